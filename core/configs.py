@@ -10,14 +10,14 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from odradek.core.config.access import access_warnings, check_access
-from odradek.core.config.authentication import AUTHENTICATION, HOST_CHECK, row_of
-from odradek.core.config.broker import ALONE, BROKER
+from odradek.core.config.authentication import AUTHENTICATION, HOST_CHECK, definition_of
+from odradek.core.config.broker import BROKER, SINGLE_NODE_DEFAULTS
 from odradek.core.config.cleaner import STRICTER
 from odradek.core.config.connections import OVERRIDES, limits_by_address
 from odradek.core.config.groups import POLICIES, assignor_warnings
-from odradek.core.config.node import Listener, NodeTopology, QuorumVoter, place
+from odradek.core.config.node import Listener, NodeTopology, QuorumVoter, parse_topology
 from odradek.core.config.operating import http_address
-from odradek.core.config.remote import OF_THE_DRIVER, check_store
+from odradek.core.config.remote import DRIVER_SETTINGS, check_store
 from odradek.core.config.setting import (
     ConfigError,
     ConfigType,
@@ -329,9 +329,11 @@ class TopicConfig(NamedTuple):
 def parse_broker(properties: Mapping[str, str]) -> BrokerConfig:
     """The configuration with which a broker starts.  Raises `ConfigError` with the names of all settings that are
     refused."""
-    own = {name: properties[name] for name in sorted(properties) if name in BROKER or row_of(name)}
+    own = {name: properties[name] for name in sorted(properties) if name in BROKER or definition_of(name)}
     others = {name: properties[name] for name in sorted(properties) if name not in own}
-    own = {name: text for name, text in own.items() if text.strip() or not row_of(name) or name.endswith(HOST_CHECK)}
+    own = {
+        name: text for name, text in own.items() if text.strip() or not definition_of(name) or name.endswith(HOST_CHECK)
+    }
     errors: list[ConfigError] = []
     warnings = access_warnings(own) + assignor_warnings(properties)
     if others:
@@ -347,7 +349,7 @@ def parse_broker(properties: Mapping[str, str]) -> BrokerConfig:
         raise all_of(errors)
 
     config = _broker(own, own)._replace(without_effect=tuple(others), ignored=others, warnings=tuple(warnings))
-    if config.secured or any(map(row_of, own)):
+    if config.secured or any(map(definition_of, own)):
         from odradek.core.config.secured import check, unused  # noqa: PLC0415 - start-up time
 
         check(config)
@@ -448,7 +450,7 @@ def _check_gzip_level(texts: Mapping[str, str]) -> None:
 def check_broker_setting(name: str, text: str | None = None) -> Setting:
     """The definition of a broker setting that may be changed while the broker runs, to `text` if that is given. Raises
     `ConfigError` for every other name."""
-    setting = BROKER.get(name) or row_of(name)
+    setting = BROKER.get(name) or definition_of(name)
     if setting is None:
         from odradek.core.config import foreign  # noqa: PLC0415 - start-up time
 
@@ -484,7 +486,7 @@ _STATIC_FIELDS = (*NodeTopology._fields, "without_effect", "ignored", "warnings"
 
 _ABSORBED = frozenset(name for row in BROKER.values() for name, _ in row.synonyms) | {
     *AUTHENTICATION,
-    *OF_THE_DRIVER,
+    *DRIVER_SETTINGS,
     "broker.id",
     "listener.security.protocol.map",
 }
@@ -505,8 +507,8 @@ def _broker(texts: Mapping[str, str], properties: Mapping[str, str]) -> BrokerCo
     for name in filter(texts.__contains__, BROKER):
         values[name] = read(BROKER[name], texts[name])
     node_id = _node_id(values, texts)
-    topology = place(node_id, values)
-    for name, text in ALONE.items():
+    topology = parse_topology(node_id, values)
+    for name, text in SINGLE_NODE_DEFAULTS.items():
         if topology.alone and name not in texts:
             values[name] = read(BROKER[name], text)
     for setting in _WITH_SYNONYMS:
@@ -567,7 +569,7 @@ def _unreadable(texts: Mapping[str, str]) -> list[ConfigError]:
     errors = []
     for name, text in texts.items():
         try:
-            read(row_of(name) or BROKER[name], text)
+            read(definition_of(name) or BROKER[name], text)
         except ConfigError as error:
             errors.append(error)
     return errors

@@ -14,17 +14,17 @@ from random import Random
 from typing import Any
 
 from odradek.core import events as ev
-from odradek.core.base.facts import HighMoved, IsrWanted, ReplicaDamaged, Returned, Soon
+from odradek.core.base.facts import HighWatermarkMoved, IsrProposed, ReplicaDamaged, Returned, Soon
 from odradek.core.base.machine import FileToken, Out
-from odradek.core.base.work import Chore
+from odradek.core.base.work import CallbackTask
 from odradek.core.cluster.controllers import Controllers
 from odradek.core.cluster.damaged_replicas import DamagedReplicas
 from odradek.core.cluster.isr_changes import IsrChanges
-from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.producer_ids import ProducerIds
 from odradek.core.configs import BrokerConfig
 from odradek.core.connections.accept import Acceptor
-from odradek.core.connections.session import Call, ItsTurn
+from odradek.core.connections.session import Call, CallUnblocked
 from odradek.core.effects import Effect
 from odradek.core.errors import Broken, ErrorCode
 from odradek.core.features.installed import CLIENT_APIS, CONTROLLER_APIS, DELEGATED, INSTALLED
@@ -116,11 +116,11 @@ class Node:
             log_facts.LogMoved: self._log_moved,
             log_facts.StartKept: self._start_kept,
             log_facts.SpaceChanged: self._space_changed,
-            HighMoved: self._high_moved,
+            HighWatermarkMoved: self._high_watermark_moved,
             Returned: self._returned,
             Soon: self._soon,
-            ItsTurn: self._its_turn,
-            IsrWanted: self._isr_changes.want,
+            CallUnblocked: self._call_unblocked,
+            IsrProposed: self._isr_changes.propose,
             ReplicaDamaged: self._damaged.found,
             log_facts.AppendsUndone: self._appends_undone,
             log_facts.LogQuarantined: self._log_quarantined,
@@ -246,10 +246,10 @@ class Node:
             self.broker.metadata.done(token, now, out)
         elif type(token) is ProducersRead:
             # Each of these reads asks for the next, through a whole log.
-            task = Chore(
-                self.broker.turns, len(value) // SCANNED_BYTES_PER_WORK, partial(self.store.done, token, value)
+            task = CallbackTask(
+                self.broker.scheduler, len(value) // SCANNED_BYTES_PER_WORK, partial(self.store.done, token, value)
             )
-            self.broker.turns.run(self.store, task, now, out)
+            self.broker.scheduler.run(self.store, task, now, out)
         else:
             self.store.done(token, value, now, out)
 
@@ -281,8 +281,8 @@ class Node:
         self.broker.features.remote_storage().request_completed(event, now, out)
 
     def _unreadable(self, event: ev.Unreadable, now: Now, out: Out) -> None:
-        """Bytes of a response cannot be read: as for any other read, the log that they belong to is quarantined.  A
-        segment that was removed meanwhile belongs to no log."""
+        """Quarantine the log whose bytes could not be read for a response, as for any other read. A segment that was
+        removed meanwhile belongs to no log."""
         log = self.store.logs.get(event.file.partition("/")[0])
         if log is not None and any(segment.file == event.file for segment in log.segments):
             log.quarantine(f"sending {event.file} from byte {event.at} failed: {event.why}", out)
@@ -311,24 +311,24 @@ class Node:
                 feature.disk_full(self.broker, out)
 
     def _quorum_fact(self, fact: Any, now: Now, out: Out) -> None:
-        self.broker.metadata.told(fact, now, out)
+        self.broker.metadata.on_fact(fact, now, out)
 
     def _soon(self, fact: Soon, now: Now, out: Out) -> None:
         fact.action(now, out)
 
     def _returned(self, fact: Returned, now: Now, out: Out) -> None:
-        if isinstance(fact.body, Unanswered):
-            fact.asker.unanswered(fact.body, now, out)
+        if isinstance(fact.body, RequestFailure):
+            fact.requester.damage_unconfirmed(fact.body, now, out)
         else:
-            fact.asker.answered(fact.body, now, out)
+            fact.requester.on_response(fact.body, now, out)
 
-    def _high_moved(self, fact: HighMoved, now: Now, out: Out) -> None:
+    def _high_watermark_moved(self, fact: HighWatermarkMoved, now: Now, out: Out) -> None:
         leader = self.broker.replicas.by_partition.get(fact.partition)
         host = self.broker.host_at(leader) if isinstance(leader, Leader) else None
         if host is not None:
-            host.committed(fact.high, now, out)
+            host.committed(fact.high_watermark, now, out)
 
-    def _its_turn(self, fact: ItsTurn, now: Now, out: Out) -> None:
+    def _call_unblocked(self, fact: CallUnblocked, now: Now, out: Out) -> None:
         if not fact.call.session.closing:
             fact.handler(self.broker, fact.call, now, out)
 
@@ -352,7 +352,7 @@ class Node:
             return
         replica = self.broker.replicas.damaged(fact.name, now, out)
         if replica is not None:
-            out.tell(ReplicaDamaged(replica.partition))
+            out.emit(ReplicaDamaged(replica.partition))
         host = self.broker.host_at(replica) if isinstance(replica, Leader) else None
         if host is not None:
             host.close(ErrorCode.COORDINATOR_NOT_AVAILABLE, now, out)

@@ -9,7 +9,7 @@ from typing import Protocol
 
 from odradek.core.base.machine import FileReader, FileToken, FileWriter
 from odradek.core.base.timers import Timers
-from odradek.core.base.work import Turns
+from odradek.core.base.work import Scheduler
 from odradek.core.configs import BrokerConfig
 from odradek.core.events import SpaceMeasured
 from odradek.core.limits import Limits
@@ -24,7 +24,7 @@ class NodeServices(Protocol):
     limits: Limits
     timers: Timers
     """Calls the method `expire` of an object at a given time."""
-    turns: Turns
+    scheduler: Scheduler
     """The scheduler for work that takes too long for one step."""
 
 

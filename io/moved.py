@@ -38,7 +38,7 @@ RENAMED = {
 }
 
 CLIENT = ("errors", "fetcher", "link", "member", "producer", "security")
-"""`client_NAME` is `client.NAME` for these names, and `client.admin.NAME` for all others."""
+"""The former module `client_NAME` is now `client.NAME` for these names, and `client.admin.NAME` for all others."""
 
 
 def present_name(old: str) -> str | None:
@@ -87,5 +87,6 @@ class AliasLoader:
         sys.modules[module.__name__] = import_module(self._present)
 
     def get_code(self, name: str) -> CodeType:
-        """For `python -m`: the scripts that `odradek shims` wrote name a module."""
+        """Return code that runs the module under its present name. `python -m` needs this, and the scripts that
+        `odradek shims` wrote use `python -m` with an old name."""
         return compile(f"import runpy; runpy.run_module({self._present!r}, run_name='__main__')", name, "exec")

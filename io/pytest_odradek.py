@@ -31,7 +31,7 @@ class Seeds(list[int]):
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """The options of `kafka_seeds`."""
+    """Add the command-line options that configure the fixture `kafka_seeds`."""
     add = parser.getgroup("odradek", "simulations of Odradek").addoption
     add("--kafka-seed", type=int, action="append", metavar="N", help="run only this seed; may be repeated")
     add("--kafka-seeds", type=int, default=SEEDS, metavar="COUNT", help=f"run so many seeds, from 0 on ({SEEDS})")

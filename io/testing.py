@@ -67,19 +67,19 @@ class Broker:
         self.host = "127.0.0.1"
         self.port = 0
         self.ready_line = ""
-        self._kept = home
+        self._kept_home = home
         self._home: str | None = None
         self._process: subprocess.Popen[bytes] | None = None
         self._finalizer: weakref.finalize[[str], Broker] | None = None
 
     @property
     def bootstrap_servers(self) -> str:
-        """The value for the setting of that name of every client: host:port."""
+        """The broker's host:port, as a value for a client's setting `bootstrap.servers`."""
         return f"{self.host}:{self.port}"
 
     @property
     def faults(self) -> "Faults":
-        """Errors, delays and lost responses on this node; needs `faults=True`."""
+        """The control for injecting errors, delays and lost responses on this node. It needs `faults=True`."""
         node = self.config.get("node.id") or self.config.get("broker.id") or 0
         return _faults(self.bootstrap_servers, [int(node)])
 
@@ -87,9 +87,9 @@ class Broker:
     def home(self) -> str:
         """The directory with everything that this broker stores.  It is created on first use, and removed when the
         block ends."""
-        if self._home is None and self._kept is not None:
-            os.makedirs(self._kept, exist_ok=True)
-            self._home = self._kept
+        if self._home is None and self._kept_home is not None:
+            os.makedirs(self._kept_home, exist_ok=True)
+            self._home = self._kept_home
         elif self._home is None:
             self._home = tempfile.mkdtemp(prefix="odradek-test-")
             self._finalizer = weakref.finalize(self, shutil.rmtree, self._home, ignore_errors=True)
@@ -102,12 +102,12 @@ class Broker:
 
     @property
     def pid(self) -> int | None:
-        """The process id, while it runs."""
+        """The id of the broker's process; None before it is started, and after it was stopped from here."""
         return None if self._process is None else self._process.pid
 
     @property
     def exit_code(self) -> int | None:
-        """Its exit code if it ended by itself; None while it runs, and after it was stopped from here."""
+        """The broker's exit code if it ended by itself; None while it runs, and after it was stopped from here."""
         return None if self._process is None else self._process.poll()
 
     def log(self) -> str:
@@ -146,7 +146,7 @@ class Broker:
     def wait_until_stopped(self) -> None:
         """Wait for the broker to end after `ask_to_stop`. Raises `BrokerFailed` when it ended with an error."""
         if self._process is not None:
-            code = self._ended()
+            code = self._wait_for_exit()
             if code:
                 raise BrokerFailed(f"the broker ended with exit code {code}: {self.last_words()}")
 
@@ -157,10 +157,10 @@ class Broker:
             self._process.send_signal(signal.SIGCONT)
 
     def kill(self) -> None:
-        """End it at once, like a crash (SIGKILL)."""
+        """End the broker at once, like a crash (SIGKILL)."""
         if self._process is not None:
             self._process.kill()
-            self._ended()
+            self._wait_for_exit()
 
     def pause(self) -> None:
         """Suspend the process (SIGSTOP): connections stay open, and no request is answered until `resume`."""
@@ -168,7 +168,7 @@ class Broker:
         self._process.send_signal(signal.SIGSTOP)
 
     def resume(self) -> None:
-        """Continue the process."""
+        """Continue the broker's process after `pause` (SIGCONT)."""
         assert self._process is not None, "the broker does not run"
         self._process.send_signal(signal.SIGCONT)
 
@@ -191,7 +191,7 @@ class Broker:
             self.close()
 
     def close(self) -> None:
-        """End it at once, and remove its files."""
+        """Kill the broker, and remove its temporary directory."""
         self.kill()
         if self._finalizer is not None:
             self._finalizer()
@@ -204,7 +204,7 @@ class Broker:
             f"--config={os.path.join(self.home, 'server.properties')}",
             f"--durability={self.durability}",
             f"--log-level={self.log_level}",
-            f"--owned={'' if self._kept else self.home}",
+            f"--owned={'' if self._kept_home else self.home}",
         ]
 
     def wait_until_ready(self) -> None:
@@ -225,7 +225,7 @@ class Broker:
         self.ready_line = line.decode().strip()
         self.port = int(self.ready_line.partition(f" ready on {self.host}:")[2].partition(",")[0])
 
-    def _ended(self) -> int:
+    def _wait_for_exit(self) -> int:
         process, self._process = self._process, None
         assert process is not None
         try:
@@ -239,7 +239,7 @@ class Broker:
                     pipe.close()
 
     def last_words(self) -> str:
-        """The end of its output on stderr."""
+        """Return the end of the broker's output on stderr, for an error message."""
         return self.log()[-LOG_BYTES_SHOWN:].strip() or "it printed nothing"
 
 
@@ -270,8 +270,8 @@ class Cluster:
     ) -> None:
         assert nodes > 0, nodes
         self.cluster_id = ""
-        self._held = [] if base_port else [held_port() for _ in range(2 * nodes)]
-        ports = [sock.getsockname()[1] for sock in self._held] or list(range(base_port, base_port + 2 * nodes))
+        self._held_ports = [] if base_port else [held_port() for _ in range(2 * nodes)]
+        ports = [sock.getsockname()[1] for sock in self._held_ports] or list(range(base_port, base_port + 2 * nodes))
         replicas = str(min(3, nodes))
         shared = {
             "controller.listener.names": "CONTROLLER",
@@ -298,12 +298,12 @@ class Cluster:
 
     @property
     def bootstrap_servers(self) -> str:
-        """The value for the setting of that name of every client: host:port of all nodes, separated by commas."""
+        """The host:port of all nodes, separated by commas, as a value for a client's setting `bootstrap.servers`."""
         return ",".join(node.bootstrap_servers for node in self.nodes)
 
     @property
     def faults(self) -> "Faults":
-        """Errors, delays and lost responses on all nodes that run; needs `faults=True`."""
+        """The control for injecting errors, delays and lost responses on all running nodes. It needs `faults=True`."""
         return _faults(self.bootstrap_servers, [])
 
     def start(self) -> None:
@@ -327,7 +327,7 @@ class Cluster:
         """End all nodes at once, and remove their files."""
         for node in self.nodes:
             node.close()
-        for sock in self._held:
+        for sock in self._held_ports:
             sock.close()
 
     def __enter__(self) -> "Cluster":
@@ -341,7 +341,7 @@ class Cluster:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        """A node that ended by itself is an error.  The others are killed, since their data is not needed."""
+        """Kill the nodes, since their data is not needed. Raises `BrokerFailed` if a node had ended by itself."""
         failures = [
             f"node {n}: {node.last_words()}" for n, node in enumerate(self.nodes, 1) if node.exit_code is not None
         ]
@@ -372,8 +372,8 @@ def _faults(brokers: str, nodes: list[int]) -> "Faults":
 
 
 def _wait_until_listed(nodes: list[Broker]) -> None:
-    """A node is ready a moment before the others list it in their metadata.  If that takes longer than
-    `SPREAD_TIMEOUT_S` it is no error: the settings may keep a node from being a broker."""
+    """Wait until each of the nodes lists all of them in its metadata, which happens a moment after they are ready. A
+    timeout (`SPREAD_TIMEOUT_S`) is no error: the settings may keep a node from being a broker."""
     from odradek.io.client import Client  # noqa: PLC0415 - only a cluster needs them
     from odradek.io.client.errors import ClientError  # noqa: PLC0415
 

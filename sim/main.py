@@ -15,13 +15,13 @@ from attrs import evolve
 
 from odradek.sim.canaries import hunt
 from odradek.sim.canaries.relapses import review
-from odradek.sim.plans.draw import SAFETY_MS, draw_deaths, draw_plan, shape
+from odradek.sim.plans.draw import SAFETY_MS, command_options, draw_deaths, draw_plan
 from odradek.sim.plans.plan import Plan, described, from_json, to_json
 from odradek.sim.plans.shrink import shrunk
 from odradek.sim.report.box import box, summary
 from odradek.sim.report.explain import explained
 from odradek.sim.report.fleet import collect_seldom, fleet
-from odradek.sim.report.mutation import measure, place_of
+from odradek.sim.report.mutation import measure, target_of
 from odradek.sim.report.terminal import printing
 from odradek.sim.report.trace import traced, walked, write_history
 from odradek.sim.report.twice import twice
@@ -40,7 +40,7 @@ CLUSTER_MODULES: Final = ("PartitionReplication", "KRaft", "Controller", "Elr")
 TXN_MODULES: Final = ("TxnCoordinator", "TxnPartition", "TxnOffsets")
 WORKLOAD_OF: Final = {**dict.fromkeys(TXN_MODULES, "transactions"), "Compaction": "compaction", "Tiering": "tiering"}
 
-SCHOOL: Final = """\
+EPILOG: Final = """\
 A seed becomes a plan (settings, clients, faults), the plan one run of the whole broker in simulated time, with every
 step checked.  The same seed takes the same steps on every machine.
 
@@ -94,107 +94,107 @@ def parser() -> Parser:
     top = Parser(
         prog="sim",
         description="One seed, one whole run of the broker, every step checked.",
-        epilog=SCHOOL,
+        epilog=EPILOG,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     top.set_defaults(act=None)
-    acts = top.add_subparsers(metavar="COMMAND", parser_class=Parser)
+    subparsers = top.add_subparsers(metavar="COMMAND", parser_class=Parser)
 
-    def add(name: str, act: Callable[[argparse.Namespace], int], about: str, more: str = "") -> Parser:
-        command: Parser = acts.add_parser(name, help=about, description=f"{about}.  {more}".strip())
+    def add(name: str, act: Callable[[argparse.Namespace], int], help_text: str, more: str = "") -> Parser:
+        command: Parser = subparsers.add_parser(name, help=help_text, description=f"{help_text}.  {more}".strip())
         command.set_defaults(act=act)
         return command
 
-    running(add("run", run_seed, "run one seed with all checks", "Without --seed: a random seed."))
-    explaining(add("explain", explain_seed, "show a run, one line for each step"))
-    shrinking(add("shrink", shrink_seed, "make a failing plan as small as it gets"))
-    replaying(add("replay", replay_file, "run a plan that is kept in a file"))
-    seeded(add("twice", twice_seed, "run a seed in two processes that differ in hash seed, locale and cores"))
-    hunting(add("canaries", canaries_all, "plant known bugs, and count the steps until each is found"))
-    reviewing(add("traces", review_files, "check that stored traces fail without their fixes"))
-    mutating(add("mutate", mutate_core, "change the core by machine, and count the changes that seeds find"))
-    sailing(add("fleet", fleet_seeds, "run many seeds, print one table"))
+    add_run_options(add("run", run_seed, "run one seed with all checks", "Without --seed: a random seed."))
+    add_explain_options(add("explain", explain_seed, "show a run, one line for each step"))
+    add_shrink_options(add("shrink", shrink_seed, "make a failing plan as small as it gets"))
+    add_replay_options(add("replay", replay_file, "run a plan that is kept in a file"))
+    add_seed_options(add("twice", twice_seed, "run a seed in two processes that differ in hash seed, locale and cores"))
+    add_canaries_options(add("canaries", canaries_all, "plant known bugs, and count the steps until each is found"))
+    add_traces_options(add("traces", review_files, "check that stored traces fail without their fixes"))
+    add_mutate_options(add("mutate", mutate_core, "change the core by machine, and count the changes that seeds find"))
+    add_fleet_options(add("fleet", fleet_seeds, "run many seeds, print one table"))
     return top
 
 
-def seeded(command: Parser, required: bool = True) -> None:
+def add_seed_options(command: Parser, required: bool = True) -> None:
     command.add_argument("--seed", required=required, metavar="TEXT", help="any text: a number, a commit")
-    lasting(command)
+    add_shape_options(command)
 
 
-def lasting(command: Parser) -> None:
-    about = f"length of the phase with faults ({SAFETY_MS})"
-    command.add_argument("--safety-ms", type=duration, default=SAFETY_MS, metavar="MS", help=about)
+def add_shape_options(command: Parser) -> None:
+    help_text = f"length of the phase with faults ({SAFETY_MS})"
+    command.add_argument("--safety-ms", type=duration, default=SAFETY_MS, metavar="MS", help=help_text)
     command.add_argument("--nodes", type=int, default=1, choices=CLUSTERS, help="brokers of the cluster (1)")
-    loading(command, f"these workloads instead of those that the seed draws ({DRAWN}), or {NONE}")
+    add_workload_option(command, f"these workloads instead of those that the seed draws ({DRAWN}), or {NONE}")
 
 
-def loading(command: Parser, about: str) -> None:
-    about += f": {', '.join(WORKLOADS)}"
-    command.add_argument("--workload", type=workloads, metavar="NAME[,NAME]", help=about)
+def add_workload_option(command: Parser, help_text: str) -> None:
+    help_text += f": {', '.join(WORKLOADS)}"
+    command.add_argument("--workload", type=workloads, metavar="NAME[,NAME]", help=help_text)
 
 
-def planned(command: Parser) -> None:
+def add_plan_options(command: Parser) -> None:
     """Add the options that select a plan: either a seed or a file."""
     which = command.add_mutually_exclusive_group(required=True)
     which.add_argument("--seed", metavar="TEXT", help="any text: a number, a commit")
     which.add_argument("--plan", metavar="FILE", help="a plan kept in a file, as in traces/")
-    lasting(command)
+    add_shape_options(command)
 
 
-def dying(command: Parser) -> None:
+def add_deaths_option(command: Parser) -> None:
     command.add_argument("--deaths", action="store_true", help="nodes are killed, nothing else: is the next ack soon")
 
 
-def running(command: Parser) -> None:
-    seeded(command, required=False)
-    dying(command)
+def add_run_options(command: Parser) -> None:
+    add_seed_options(command, required=False)
+    add_deaths_option(command)
     command.add_argument("--trace", metavar="FILE", help="write every step as a line of JSON")
-    about = "write the walks through this specification instead, for `python -m odradek.specs trace` and for TLC"
-    command.add_argument("--module", choices=(*MODULES, *CLUSTER_MODULES, *WORKLOAD_OF), help=about)
+    help_text = "write the walks through this specification instead, for `python -m odradek.specs trace` and for TLC"
+    command.add_argument("--module", choices=(*MODULES, *CLUSTER_MODULES, *WORKLOAD_OF), help=help_text)
     command.add_argument(
         "--history", metavar="FILE", help="write what clients saw, for `python -m odradek.sim.history`"
     )
     command.add_argument("--quiet", action="store_true", help="do not print the plan first")
 
 
-def explaining(command: Parser) -> None:
-    planned(command)
-    dying(command)
+def add_explain_options(command: Parser) -> None:
+    add_plan_options(command)
+    add_deaths_option(command)
     command.add_argument("--grep", default="", metavar="TEXT", help="only lines that hold this text")
     command.add_argument("--last", type=count, default=0, metavar="N", help="only the last N lines")
 
 
-def shrinking(command: Parser) -> None:
-    planned(command)
-    dying(command)
+def add_shrink_options(command: Parser) -> None:
+    add_plan_options(command)
+    add_deaths_option(command)
     command.add_argument(
         "-o", "--output", metavar="FILE", required=True, help="where the small plan goes, as it shrinks"
     )
     command.add_argument("--tries", type=count, default=400, metavar="N", help="runs it may take (400)")
 
 
-def replaying(command: Parser) -> None:
+def add_replay_options(command: Parser) -> None:
     command.add_argument("file", metavar="FILE", help="written by `sim shrink`, or one of traces/")
     command.add_argument("--trace", metavar="FILE", help="write every step as a line of JSON")
 
 
-def hunting(command: Parser) -> None:
+def add_canaries_options(command: Parser) -> None:
     command.add_argument("--only", default="", metavar="ID", help="one canary")
-    loading(command, "only the canaries of these workloads")
+    add_workload_option(command, "only the canaries of these workloads")
     command.add_argument(
         "--seeds", type=count, default=5, metavar="N", help="hunts for each, from seeds of their own (5)"
     )
     command.add_argument("--record", metavar="FILE", help="write the quickest finds, for the test that repeats them")
 
 
-def reviewing(command: Parser) -> None:
+def add_traces_options(command: Parser) -> None:
     command.add_argument("files", nargs="+", metavar="FILE", help="of traces/")
-    about = "try N variants of a trace that no longer reaches its bug, and write the first that does to its file"
-    command.add_argument("--renew", type=count, default=0, metavar="N", help=about)
+    help_text = "try N variants of a trace that no longer reaches its bug, and write the first that does to its file"
+    command.add_argument("--renew", type=count, default=0, metavar="N", help=help_text)
 
 
-def mutating(command: Parser) -> None:
+def add_mutate_options(command: Parser) -> None:
     command.add_argument("places", nargs="+", metavar="PLACE", help="of core/, such as log or log/index.py[:LINE]")
     command.add_argument(
         "--seeds", type=span, required=True, metavar="A..B", help="the runs; A also selects the sample"
@@ -206,13 +206,13 @@ def mutating(command: Parser) -> None:
     )
     command.add_argument("--alone", action="store_true", help="seeds that are odd numbers have one node, not --nodes")
     command.add_argument("--jobs", type=count, default=1, metavar="J", help="processes at once (1)")
-    lasting(command)
+    add_shape_options(command)
 
 
-def sailing(command: Parser) -> None:
+def add_fleet_options(command: Parser) -> None:
     command.add_argument("--seeds", type=span, required=True, metavar="A..B", help="first and last, both included")
     command.add_argument("--jobs", type=count, default=1, metavar="J", help="processes at once (1)")
-    lasting(command)
+    add_shape_options(command)
 
 
 def count(text: str) -> int:
@@ -254,17 +254,17 @@ def plan_of(options: argparse.Namespace) -> tuple[Plan, str]:
         if options.workload:
             refuse("--workload extends the plan of a seed; a plan in a file names its own workloads")
         return read_plan(options.plan), f"sim replay {options.plan}"
-    names = wanted(options)
-    again = f"sim run --seed {options.seed}{shape(options.safety_ms, options.nodes, names)}"
+    names = selected_workloads(options)
+    repeat_command = f"sim run --seed {options.seed}{command_options(options.safety_ms, options.nodes, names)}"
     if options.deaths:
         if options.nodes < 3:
             refuse("--deaths needs others that go on: give --nodes 3")
         plan = draw_deaths(options.seed, options.safety_ms, options.nodes)
-        return extended(plan, names), f"{again} --deaths"
-    return draw_plan(options.seed, options.safety_ms, nodes=options.nodes, workloads=names), again
+        return extended(plan, names), f"{repeat_command} --deaths"
+    return draw_plan(options.seed, options.safety_ms, nodes=options.nodes, workloads=names), repeat_command
 
 
-def wanted(options: argparse.Namespace) -> tuple[str, ...]:
+def selected_workloads(options: argparse.Namespace) -> tuple[str, ...]:
     """Return the workloads to run. A seed draws none with --deaths, which measures a time, or with --module."""
     names: tuple[str, ...] | None = options.workload
     if names is None:
@@ -294,18 +294,18 @@ def run_seed(options: argparse.Namespace) -> int:
     if options.module and not options.trace:
         refuse("--module writes a trace: --trace FILE says where")
     if name := WORKLOAD_OF.get(options.module):
-        if name not in wanted(options):
+        if name not in selected_workloads(options):
             refuse(f"{options.module} is compared with runs that have {name}: give --workload {name}")
     elif options.module and (options.module in CLUSTER_MODULES) != (options.nodes > 1):
         needed = "a cluster: give --nodes 3" if options.nodes == 1 else "one node: leave out --nodes"
         refuse(f"{options.module} is compared with runs of {needed}")
     options.seed = options.seed or str(secrets.randbelow(10**9))
-    plan, again = plan_of(options)
+    plan, repeat_command = plan_of(options)
     if options.module == "KRaft" and plan.voters:
         refuse(f"the voters change in seed {options.seed}, and KRaft describes fixed voters: give another seed")
     if not options.quiet:
         print("\n".join(described(plan)), flush=True)
-    return report(plan, again, options.trace, options.history, options.module)
+    return report(plan, repeat_command, options.trace, options.history, options.module)
 
 
 def replay_file(options: argparse.Namespace) -> int:
@@ -313,7 +313,7 @@ def replay_file(options: argparse.Namespace) -> int:
 
 
 def report(
-    plan: Plan, again: str, trace: str | None = None, history: str | None = None, module: str | None = None
+    plan: Plan, repeat_command: str, trace: str | None = None, history: str | None = None, module: str | None = None
 ) -> int:
     """Run a plan, print its outcome, and return the exit code."""
     began = time.process_time()
@@ -330,15 +330,15 @@ def report(
     if history:
         write_history(outcome.history, Path(history))
     if outcome.code != OK:
-        print(box(outcome, plan.seed, again))
+        print(box(outcome, plan.seed, repeat_command))
         return outcome.code
     print("\n".join(summary(outcome, spent)))
     return OK
 
 
 def explain_seed(options: argparse.Namespace) -> int:
-    plan, again = plan_of(options)
-    return explained(plan, options.grep, options.last, sys.stdout, again)
+    plan, repeat_command = plan_of(options)
+    return explained(plan, options.grep, options.last, sys.stdout, repeat_command)
 
 
 def shrink_seed(options: argparse.Namespace) -> int:
@@ -355,7 +355,7 @@ def shrink_seed(options: argparse.Namespace) -> int:
 
 
 def twice_seed(options: argparse.Namespace) -> int:
-    return twice(options.seed, options.safety_ms, options.nodes, wanted(options))
+    return twice(options.seed, options.safety_ms, options.nodes, selected_workloads(options))
 
 
 def canaries_all(options: argparse.Namespace) -> int:
@@ -370,12 +370,15 @@ def review_files(options: argparse.Namespace) -> int:
 
 def mutate_core(options: argparse.Namespace) -> int:
     try:
-        targets = [place_of(text) for text in options.places]
+        targets = [target_of(text) for text in options.places]
     except ValueError as error:
         refuse(str(error))
     first, last = options.seeds
     sizes = {str(seed): 1 if options.alone and seed % 2 else options.nodes for seed in range(first, last + 1)}
-    plans = [draw_plan(seed, options.safety_ms, nodes=size, workloads=wanted(options)) for seed, size in sizes.items()]
+    plans = [
+        draw_plan(seed, options.safety_ms, nodes=size, workloads=selected_workloads(options))
+        for seed, size in sizes.items()
+    ]
     if options.clients:
         kinds = options.clients.split(",")
         if missing := set(kinds) - {client.kind for plan in plans for client in plan.clients}:
@@ -388,7 +391,7 @@ def mutate_core(options: argparse.Namespace) -> int:
 
 def fleet_seeds(options: argparse.Namespace) -> int:
     first, last = options.seeds
-    return fleet(first, last, options.jobs, options.safety_ms, options.nodes, wanted(options))
+    return fleet(first, last, options.jobs, options.safety_ms, options.nodes, selected_workloads(options))
 
 
 if __name__ == "__main__":

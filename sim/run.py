@@ -51,7 +51,7 @@ from odradek.sim.clients.registrars import registrar
 from odradek.sim.history.judge import judge
 from odradek.sim.history.terms import Terms
 from odradek.sim.plans.plan import ClientPlan, Plan
-from odradek.sim.report.canon import spelled
+from odradek.sim.report.canon import canonical_text
 from odradek.sim.workloads.table import WORKLOADS
 from odradek.sim.world import Step, Violation, World
 from odradek.sim.world.cues import CUES, Cues
@@ -61,7 +61,7 @@ from odradek.sim.world.host import Host, Watcher, describe
 from odradek.sim.world.net import Net
 
 OK, CRASH, WRONG, STUCK = 0, 1, 2, 3
-HAPPENINGS_MAX = 6_000_000
+ACTIONS_MAX = 6_000_000
 FINAL_MS = 60_000
 """The timeout of each final program, counted from the last time that it made progress."""
 SETTLING_MS = 60_000
@@ -70,7 +70,7 @@ COPYING_MS = 5_000
 STALLED_MS = 20_000
 """Beyond the fault budget a partition may never serve again.  After the faults, clients then back off, and a phase ends
 after a period of this length in which no client completed an operation."""
-LOOK_MS = 500
+POLL_MS = 500
 """The interval at which a phase checks whether client operations have completed."""
 
 is_done = attrgetter("done")
@@ -98,7 +98,7 @@ class Outcome:
     history: list[Entry]
     where: str
     """The simulated time at which the run ended, as text."""
-    trail: str
+    traceback_text: str
     """The traceback of a crash."""
     tied_ns: int = 0
     """Processor time that the comparison with the specifications took."""
@@ -112,7 +112,7 @@ class Tie(Watcher, Protocol):
         """The elapsed time spent in this checker. The processor clock is too slow to read in each step."""
 
     def ends(self) -> None:
-        """The run is over."""
+        """Finish the comparison when the run is over."""
 
 
 class Run:
@@ -131,16 +131,16 @@ class Run:
         self.hosts = {node.name: Host(world, self.net, node, plan.disk, self.watch) for node in plan.nodes}
         format_disks([self.hosts[name] for name in plan.voters])
         self.faults = Faults(world, self.net, self.hosts, plan)
-        self.faults.lossy += [self.model.power_cut, self.watch.power_cut]
+        self.faults.on_power_cut += [self.model.power_cut, self.watch.power_cut]
         self.faults.damaged.append(self._damaged)
         self.watch.on_death += [self.owners.crashed]
         self.watch.on_groups_loaded += [self.owners.crashed]
         self.watch.on_group_removed += [self.owners.removed]
         self.ties: list[Tie] = []
-        self.lasting: list[Tie] = []
+        self.lasting_ties: list[Tie] = []
         """The ties that stay active after a node has lost its disk."""
         if plan.tied and alone:
-            tied = self.model.witness = self.owners.witness = Tied(world, self.told)
+            tied = self.model.witness = self.owners.witness = Tied(world, self.observed_offsets)
             self.ties.append(tied)
         elif plan.tied:
             self._tie_cluster()
@@ -149,7 +149,7 @@ class Run:
             cluster = ClusterChecks(world, self.watch.marks)
             cluster.agreement.led = self.model.led
             self.watch.others.append(cluster)
-            self.faults.lossy.append(cluster.agreement.power_cut)
+            self.faults.on_power_cut.append(cluster.agreement.power_cut)
             self.faults.wiped += [self.watch.wiped, cluster.superset.wiped, cluster.quorum.wiped, self._untied]
             self.faults.wiped.append(cluster.amnesia.wiped)
             self.model.in_sync = cluster.in_sync.has
@@ -160,7 +160,7 @@ class Run:
         if any(fault.options.get(AFTER_NOTE, "").startswith(CUES) for fault in plan.faults):
             self.watch.others.append(Cues(self.faults.noted))
         self._expectations()
-        self.waits = Waits(world, list(self.model.places), plan.next_ack_ms, lambda: not self._unsettled())
+        self.waits = Waits(world, list(self.model.partitions), plan.next_ack_ms, lambda: not self._unsettled())
         if plan.next_ack_ms:
             self.watch.others.append(self.waits)
         self.login: Login | None = None
@@ -170,12 +170,12 @@ class Run:
         """The clients that must finish before the cluster can settle."""
         self.programs: dict[str, Callable[[Client], Program]] = {}
         """The programs that workloads add, by `ClientPlan.kind`."""
-        self.finals: dict[str, Callable[[Client], Program]] = {
+        self.final_programs: dict[str, Callable[[Client], Program]] = {
             "reader": lambda reader: final_reader(reader, self.model)
         }
         """Programs that run one after the other when the cluster has settled, by the name of their client."""
-        self.lasts: list[tuple[str, Callable[[Client], Program]]] = []
-        """Programs that run one after the other after those in `finals`, each with the name of its client."""
+        self.last_programs: list[tuple[str, Callable[[Client], Program]]] = []
+        """Programs that run one after the other after those in `final_programs`, each with the name of its client."""
         for name in plan.workloads:
             WORKLOADS[name].attach(self)
 
@@ -186,42 +186,44 @@ class Run:
             changing = Changing(world, plan)
             decisions = changing.decisions
             self.ties.append(changing)
-            self.lasting.append(changing)
+            self.lasting_ties.append(changing)
             self.faults.wiped.append(changing.wiped)
         else:
             cases = partial(Decided, count=world.count), partial(Eligible, count=world.count)
             decisions = Decisions(world, range(1, len(plan.nodes) + 1), *cases)
             self.ties.append(decisions)
         brokers = sum(node.is_broker for node in plan.nodes)
-        replication = Replication(world, self.model.places, brokers, self.watch.marks)
+        replication = Replication(world, self.model.partitions, brokers, self.watch.marks)
         decisions.on_state = replication.decided
-        self.faults.lossy.append(replication.power_cut)
+        self.faults.on_power_cut.append(replication.power_cut)
         self.ties += [replication, Voters(world)]
 
     def tie(self, tie: Tie, lasting: bool = False) -> None:
-        """Compare every step with one more specification.  `lasting`: also after a disk was lost."""
+        """Compare every step with one more specification. If `lasting` is true, the comparison continues after a node
+        has lost its disk."""
         if lasting:
-            self.lasting.append(tie)
+            self.lasting_ties.append(tie)
         self.ties.append(tie)
         self.watch.others.append(tie)
 
     def _damaged(self) -> None:
-        """From here on a disk may lose or change anything, which no specification models."""
+        """Relax the checkers and remove all ties: from now on a disk may lose or change anything, which no
+        specification models."""
         self.model.beyond = self.owners.beyond = True
         self.model.witness = self.owners.witness = None
         self.watch.damaged()
-        self.lasting.clear()
+        self.lasting_ties.clear()
         self._untied(None)
-        self.faults.lossy = [
-            callback for callback in self.faults.lossy if getattr(callback, "__self__", None) not in self.ties
+        self.faults.on_power_cut = [
+            callback for callback in self.faults.on_power_cut if getattr(callback, "__self__", None) not in self.ties
         ]
         self.faults.wiped = [
             callback for callback in self.faults.wiped if getattr(callback, "__self__", None) not in self.ties
         ]
 
     def _untied(self, host: Host | None) -> None:
-        """Most specifications do not model the loss of synced data, so they are not checked from here on."""
-        over = [tie for tie in self.ties if tie not in self.lasting]
+        """Remove the ties that are not lasting, because their specifications do not model the loss of synced data."""
+        over = [tie for tie in self.ties if tie not in self.lasting_ties]
         self.watch.others = [other for other in self.watch.others if other not in over]
         for marks in self.watch.marks.values():
             marks.changes.tied = lambda log: False
@@ -231,12 +233,12 @@ class Run:
         client = Client(self.world, self.net, plan, brokers, self.history)
         client.login = self.login
         leads = self.model.leads
-        client.guide.heard = lambda partition, lead: leads.update({(partition, lead.node): lead.epoch})
+        client.metadata.on_leader = lambda partition, lead: leads.update({(partition, lead.node): lead.epoch})
         return client
 
-    def told(self, topic: str, index: int) -> frozenset[int]:
+    def observed_offsets(self, topic: str, index: int) -> frozenset[int]:
         """Return the offsets of a partition that were acknowledged to a producer or seen by a consumer."""
-        partition = self.model.places.get((topic, index))
+        partition = self.model.partitions.get((topic, index))
         return frozenset(partition.acked) | frozenset(partition.seen) if partition is not None else frozenset()
 
     def _expectations(self) -> None:
@@ -302,14 +304,14 @@ class Run:
         self._until(lambda: all(map(is_done, self.disturbers)), SETTLING_MS, "ending moves and overload", STUCK)
         if self.plan.dead:
             self._settle()
-            self.faults.bury()
+            self.faults.kill_permanently()
         for client in self.clients:
             client.finish()
         self._until(lambda: all(map(is_done, self.clients)), self.plan.liveness_ms, "finishing", STUCK)
         self._settle()
-        for name, program in (*self.finals.items(), *self.lasts):
+        for name, program in (*self.final_programs.items(), *self.last_programs):
             self._read(name, program)
-        self._judge()
+        self._check_history()
 
     def close(self) -> None:
         """Drop what the checkers remember.  It is most of a run's memory, and the collector of cycles would take ten
@@ -341,7 +343,7 @@ class Run:
 
     def _read(self, name: str, program: Callable[[Client], Program]) -> None:
         reader = self._client(_plain_plan(name, self.world.now // MS))
-        reader.backs_off, reader.calm = self.faults.beyond, not self.faults.beyond
+        reader.backs_off, reader.settled = self.faults.beyond, not self.faults.beyond
         self.clients.append(reader)
         reader.begin(program(reader))
         while not reader.done:
@@ -354,12 +356,12 @@ class Run:
         when a client has finished, and from `poll_from` on after every action."""
         world = self.world
         latest = world.now + ms * MS
-        patience = STALLED_MS * MS if self.faults.beyond and self.faults.over else ms * MS
+        stall_limit = STALLED_MS * MS if self.faults.beyond and self.faults.ended else ms * MS
         active, operations = world.now, world.tallies.get("client operations")
         while not reached():
             if world.tallies.get("client operations") != operations:
                 active, operations = world.now, world.tallies["client operations"]
-            due, limit = world.next, min(latest, active + patience)
+            due, limit = world.next, min(latest, active + stall_limit)
             if due is None or due > limit or self.faults.given_up:
                 if late == OK:
                     return
@@ -369,36 +371,36 @@ class Run:
                         client.done = True
                     return
                 raise Stuck(f"{what} took longer than {ms / 1000:g} s: {self._unfinished()}")
-            if world.happenings > HAPPENINGS_MAX:
+            if world.happenings > ACTIONS_MAX:
                 raise Stuck(f"{world.happenings} actions without finishing: {self._unfinished()}")
             if poll_from is not None and due >= poll_from:
                 world.pop()
             else:
-                end = min(limit + 1, due + LOOK_MS * MS)
-                world.run_before(end if poll_from is None else min(end, poll_from), HAPPENINGS_MAX + 1)
+                end = min(limit + 1, due + POLL_MS * MS)
+                world.run_before(end if poll_from is None else min(end, poll_from), ACTIONS_MAX + 1)
 
     def _unsettled(self) -> str:
         """Return the reason why the cluster has not settled, or an empty string if it has."""
         return "" if self.faults.beyond else unsettled(self.hosts.values(), self.faults.gone)
 
     def _unfinished(self) -> str:
-        doing = [f"{client.name} ({client.doing})" for client in [self.setup, *self.clients] if not client.done]
+        doing = [f"{client.name} ({client.activity})" for client in [self.setup, *self.clients] if not client.done]
         doing = doing or [self._unsettled()]
         nodes = [f"{name} {describe(host)}" for name, host in self.hosts.items()]
         return "; ".join(doing + nodes)
 
-    def _judge(self) -> None:
+    def _check_history(self) -> None:
         """Run the independent history checker."""
         verdict = judge(self.history.entries, Terms())
         if verdict.valid:
             return
-        pardoned = BEYOND_PARDONS if self.faults.beyond else ()
+        allowed = ALLOWED_BEYOND_BUDGET if self.faults.beyond else ()
         for finding in verdict.findings:
-            if not finding.allowed and finding.error not in pardoned:
+            if not finding.allowed and finding.error not in allowed:
                 raise Violation(finding.error, finding.text)
 
 
-BEYOND_PARDONS = (
+ALLOWED_BEYOND_BUDGET = (
     "unseen",
     "vanished",
     "lost-write",
@@ -438,7 +440,7 @@ def perform(
     Without `hashed` it takes the same steps in less time, and the outcome has no digest.  Without `exact` it takes
     still less, but a failure may be reported late and without its cause (see `backlog`)."""
     began, began_cpu = time.perf_counter_ns(), time.process_time_ns()
-    code, rule, what, trail, run = OK, "", "", "", None
+    code, rule, what, traceback_text, run = OK, "", "", "", None
     try:
         with nullcontext() if exact else batched():
             run = Run(plan, listener, hashed)
@@ -452,10 +454,10 @@ def perform(
     except Exception as error:
         last = traceback.extract_tb(error.__traceback__)[-1]
         code, rule = CRASH, type(error).__name__
-        node_name, event = run.world.taken if run is not None else ("", None)
+        node_name, event = run.world.failed_step if run is not None else ("", None)
         what = f"{error} at {last.filename.rpartition('/')[2]}:{last.lineno} in {last.name}"
-        what += f", {node_name} took {spelled(event)}" if node_name else ""
-        trail = traceback.format_exc()
+        what += f", {node_name} took {canonical_text(event)}" if node_name else ""
+        traceback_text = traceback.format_exc()
     assert run is not None, what
     world = run.world
     for tie in run.ties:
@@ -479,7 +481,7 @@ def perform(
         notes=notes,
         history=run.history.entries,
         where=world.clock,
-        trail=trail,
+        traceback_text=traceback_text,
         tied_ns=tied_ns,
     )
 

@@ -70,7 +70,7 @@ def main(argv: Sequence[str] | None = None) -> int:
             return run_trace(args.file, args.specs, args.config)
         return run_check(args.module, args.config or [None], args.states, args.coverage, args.quiet)
     except (SpecError, EvalError, trace.TraceError) as error:
-        print(bfs.told(error), file=sys.stderr)
+        print(bfs.error_text(error), file=sys.stderr)
         return 2
     except BrokenPipeError:
         return 1  # the reader closed the pipe

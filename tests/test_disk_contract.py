@@ -157,7 +157,7 @@ class SimulatedDisk:
 
     def perform(self, *effects: Effect) -> list[Event]:
         for effect in effects:
-            self.timed_disk.ask(effect)
+            self.timed_disk.submit(effect)
         assert not self.events, "a completion never arrives inside the step that asked"
         while self.world.next is not None:
             self.world.pop()
@@ -165,7 +165,7 @@ class SimulatedDisk:
         self.events.clear()
         self.disk.capacity = self.whole
         for event in came:
-            self.timed_disk.told(event)
+            self.timed_disk.delivered(event)
         return came
 
     def kill(self) -> None:

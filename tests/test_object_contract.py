@@ -50,7 +50,7 @@ class Simulated:
         if isinstance(effect, ef.Truncate):
             self.disk.disk.truncate(effect.file, effect.size)
         else:
-            self.bucket.ask(effect, self.disk, 1000)
+            self.bucket.submit(effect, self.disk, 1000)
 
     def next(self):
         while not self.events:
@@ -183,7 +183,7 @@ def test_a_put_fails_if_its_slice_is_cut_but_not_if_later_bytes_are(driver):
 
 def test_a_simulated_put_that_timed_out_arrives_after_its_delete():
     driver = Simulated()
-    driver.bucket.trouble(bucket.LATE, 1)
+    driver.bucket.begin_fault(bucket.LATE, 1)
     driver.begin(ef.PutObject("a/b", (b"late",), "put"))
     assert driver.next() == ev.ObjectFailed("put", ev.TIMED_OUT)
     done(driver, ef.DeleteObject, "a/b")
@@ -368,10 +368,10 @@ def mocked(root, mock, scheme="s3", **more):
 def test_a_put_that_arrives_damaged_fails_although_the_server_accepts_it(tmp_path, mock, scheme):
     driver = mocked(tmp_path, mock, scheme)
     for damage in (bytes.upper, lambda data: data[:-1], lambda data: data + b"!", lambda data: None):
-        mock.on_the_way = damage
+        mock.transform_put = damage
         assert ask(driver, ef.PutObject, "a/b", (b"one", b"two")).why == ev.DAMAGED
 
-    mock.on_the_way = bytes
+    mock.transform_put = bytes
     done(driver, ef.PutObject, "a/b", (b"one", b"two"))
     assert list(mock.objects.values()) == [b"onetwo"]
 

@@ -1,6 +1,6 @@
 """These facts are what replicas, and requests that a node sends to itself, report to the rest of the node.
 
-A fact is a notification within one step: a machine emits it with `Out.tell`, and `Node` routes it to the machines that
+A fact is a notification within one step: a machine emits it with `Out.emit`, and `Node` routes it to the machines that
 it concerns.  The facts of logs are in `log.facts`.
 
 Invariant: a fact states what is already true for the machine that emits it.
@@ -12,14 +12,14 @@ from typing import Any, NamedTuple
 from odradek.core.types import NodeId, Now, Offset, TopicPartition
 
 
-class HighMoved(NamedTuple):
-    """The high watermark of this partition is now `high`: records below it may be read and acknowledged."""
+class HighWatermarkMoved(NamedTuple):
+    """The high watermark of this partition has advanced: records below it may be read and acknowledged."""
 
     partition: TopicPartition
-    high: Offset
+    high_watermark: Offset
 
 
-class InSync(NamedTuple):
+class IsrMember(NamedTuple):
     """This is one member of a proposed ISR."""
 
     node: NodeId
@@ -27,7 +27,7 @@ class InSync(NamedTuple):
     """The replica's broker epoch as the leader last learned it; -1 if it has not fetched yet (KIP-903)."""
 
 
-class IsrWanted(NamedTuple):
+class IsrProposed(NamedTuple):
     """The leader proposes a new ISR, which is to be sent to the controller in an AlterPartition request.
 
     Report the result with `Leader.isr_settled` or `Leader.isr_refused`, and pass this value back.  Until then, or until
@@ -37,7 +37,7 @@ class IsrWanted(NamedTuple):
     partition: TopicPartition
     leader_epoch: int
     partition_epoch: int
-    isr: tuple[InSync, ...]
+    isr: tuple[IsrMember, ...]
 
 
 class ReplicaDamaged(NamedTuple):
@@ -60,7 +60,7 @@ class Soon(NamedTuple):
 class Returned(NamedTuple):
     """A request that this node sent to itself has completed, or a machine passes a result to another."""
 
-    asker: Any
-    """The machine that sent the request. Its method `answered` or `unanswered` is called."""
+    requester: Any
+    """The machine that sent the request. Its method `on_response` or `on_no_response` is called."""
     body: Any
-    """The response, or a `links.Unanswered` if there is none."""
+    """The response, or a `links.RequestFailure` if there is none."""

@@ -22,7 +22,7 @@ class Out:
         """Emit an effect, which the driver performs after the step."""
         self.effects.append(effect)
 
-    def tell(self, fact: Any) -> None:
+    def emit(self, fact: Any) -> None:
         """Emit a fact. Before the step ends, it is routed to the machines that it concerns."""
         self.facts.append(fact)
 
@@ -35,10 +35,10 @@ class FileReader(Protocol):
     """A file reader is a machine that has emitted a `Read` and waits for its result."""
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
-        """The bytes were read."""
+        """Receive the bytes of the read with this ticket."""
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """The bytes cannot be read."""
+        """Handle the failure of the read with this ticket; `why` names the error."""
 
 
 class FileWriter(Protocol):

@@ -21,13 +21,13 @@ class Timers:
     be the last reference to something large.
     """
 
-    __slots__ = ("_fresh", "_heap", "_key_by_order", "_live", "_order")
+    __slots__ = ("_heap", "_key_by_order", "_live", "_order", "_pending")
 
     def __init__(self) -> None:
-        self._fresh: dict[Hashable, Instant] = {}
+        self._pending: dict[Hashable, Instant] = {}
         """Keys that are not in the heap yet, with their instants."""
         self._heap: list[tuple[Instant, int]] = []
-        """Instants, each with a unique number."""
+        """The heap of instants, each with a unique sequence number."""
         self._live: dict[Hashable, int] = {}
         """The number of each key that is in the heap."""
         self._key_by_order: dict[int, Hashable] = {}
@@ -35,21 +35,21 @@ class Timers:
         self._order = count()
 
     def __len__(self) -> int:
-        return len(self._live) + len(self._fresh)
+        return len(self._live) + len(self._pending)
 
     def __contains__(self, key: Hashable) -> bool:
         """Whether the key waits for an instant."""
-        return key in self._fresh or key in self._live
+        return key in self._pending or key in self._live
 
     def set(self, key: Hashable, when: Instant) -> None:
         """Wake `key` at `when`, in place of any earlier instant of the same key."""
         if key in self._live:
             self._withdraw(key)
-        self._fresh[key] = when
+        self._pending[key] = when
 
     def cancel(self, key: Hashable) -> None:
         """Forget the key; an unknown key is ignored."""
-        if self._fresh.pop(key, None) is None and key in self._live:
+        if self._pending.pop(key, None) is None and key in self._live:
             self._withdraw(key)
 
     def _withdraw(self, key: Hashable) -> None:
@@ -59,7 +59,7 @@ class Timers:
     @property
     def first(self) -> Instant | None:
         """The earliest instant of all keys, None if there are no keys."""
-        if self._fresh:
+        if self._pending:
             self._insert()
         heap = self._heap
         while heap:
@@ -72,11 +72,11 @@ class Timers:
     def _insert(self) -> None:
         """Put the keys set since the last call into the heap, and remove the invalid entries if most of them are."""
         live, key_by_order, heap = self._live, self._key_by_order, self._heap
-        for key, when in self._fresh.items():
+        for key, when in self._pending.items():
             order = live[key] = next(self._order)
             key_by_order[order] = key
             heappush(heap, (when, order))
-        self._fresh.clear()
+        self._pending.clear()
         if len(heap) > 2 * len(live) + 64:
             self._heap = [entry for entry in heap if entry[1] in key_by_order]
             heapify(self._heap)

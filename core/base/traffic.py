@@ -49,7 +49,7 @@ class TierTraffic:
         self.copies = 0
         """Number of attempts to put an object."""
         self.copy_errors = 0
-        """Number of those attempts that failed."""
+        """Number of attempts to put an object that failed."""
         self.copied_bytes = 0
         """Bytes of the objects that were stored: batches, indexes, snapshots and manifests."""
         self.fetches = 0

@@ -49,14 +49,15 @@ class Task(Protocol):
     """A task is a piece of work that the scheduler advances in one or more turns."""
 
     partial: Sliced[Any] | None
-    """The computation that was interrupted, if any. If too many of them hold their memory, `Turns` sets this to None,
-    and the task begins the computation again later."""
+    """The computation that was interrupted, if any. If too many of them hold their memory, `Scheduler` sets this to
+    None, and the task begins the computation again later.
+    """
 
     def advance(self, now: Now, out: Out) -> bool:
-        """Make progress, and more while `Turns.left` is above 0.  Returns whether the task is done."""
+        """Make progress, and more while `Scheduler.left` is above 0.  Returns whether the task is done."""
 
 
-class Turns:
+class Scheduler:
     """This is the scheduler of one node. While tasks wait, it is in the list `clocked`, with a deadline that is due."""
 
     __slots__ = ("_clocked", "_holding", "_limits", "_ready", "_starved", "_turn", "deadline", "lanes", "left", "spent")
@@ -127,7 +128,7 @@ class Turns:
             self._clocked.append(self)
 
     def cancel(self, key: Hashable, task: Task) -> None:
-        """Forget a task; one that does not wait is ignored."""
+        """Remove a waiting task from its lane. A task that does not wait is ignored."""
         lane = self.lanes.get(key)
         if lane is not None and task in lane:
             lane.remove(task)
@@ -176,21 +177,23 @@ class Turns:
 class Computation(Generic[T]):
     """This task runs one computation, which must not raise `Refused`, and passes its result to `then`."""
 
-    __slots__ = ("_begin", "_then", "_turns", "partial")
+    __slots__ = ("_begin", "_scheduler", "_then", "partial")
 
-    def __init__(self, turns: Turns, begin: Callable[[], Sliced[T]], then: Callable[[T, Now, Out], None]) -> None:
-        self._turns = turns
+    def __init__(
+        self, scheduler: Scheduler, begin: Callable[[], Sliced[T]], then: Callable[[T, Now, Out], None]
+    ) -> None:
+        self._scheduler = scheduler
         self._begin = begin
         self._then = then
         self.partial: Sliced[Any] | None = None
 
     def advance(self, now: Now, out: Out) -> bool:
-        """See `Task`."""
-        if self._turns.left <= 0:
+        """Continue the computation within the budget of this turn. Returns whether it is done."""
+        if self._scheduler.left <= 0:
             return False
         self.partial = self.partial or self._begin()
         try:
-            result = self._turns.compute(self.partial)
+            result = self._scheduler.compute(self.partial)
         except Interrupted:
             return False
         self.partial = None
@@ -205,47 +208,47 @@ class Sweep(Generic[T]):
     units are done even if the turn is over, so a small node never waits.
     """
 
-    __slots__ = ("_items", "_then", "_turns", "_visit", "partial")
+    __slots__ = ("_items", "_scheduler", "_then", "_visit", "partial")
 
     def __init__(
         self,
-        turns: Turns,
+        scheduler: Scheduler,
         items: Iterable[T],
         visit: Callable[[T, Now, Out], int],
         then: Callable[[Now, Out], None] | None = None,
     ) -> None:
-        self._turns = turns
+        self._scheduler = scheduler
         self._items = deque(items)
         self._visit = visit
         self._then = then
         self.partial: Sliced[Any] | None = None
 
     def advance(self, now: Now, out: Out) -> bool:
-        """See `Task`."""
-        items, done, allowed = self._items, 0, max(self._turns.left, SWEEP_WORK_MIN)
+        """Visit the next items. Returns whether all have been visited."""
+        items, done, allowed = self._items, 0, max(self._scheduler.left, SWEEP_WORK_MIN)
         while items and done < allowed:
             done += self._visit(items.popleft(), now, out)
-        self._turns.left -= done
+        self._scheduler.left -= done
         if not items and self._then is not None:
             self._then(now, out)
         return not items
 
 
-class Chore:
+class CallbackTask:
     """This task calls one function, whose units of work are known in advance, as soon as a turn has budget left."""
 
-    __slots__ = ("_act", "_turns", "_work", "partial")
+    __slots__ = ("_callback", "_scheduler", "_work", "partial")
 
-    def __init__(self, turns: Turns, work: int, act: Callable[[Now, Out], None]) -> None:
-        self._turns = turns
+    def __init__(self, scheduler: Scheduler, work: int, callback: Callable[[Now, Out], None]) -> None:
+        self._scheduler = scheduler
         self._work = work
-        self._act = act
+        self._callback = callback
         self.partial: Sliced[Any] | None = None
 
     def advance(self, now: Now, out: Out) -> bool:
-        """See `Task`."""
-        if self._turns.left <= 0:
+        """Call the function if this turn has budget left. Returns whether it was called."""
+        if self._scheduler.left <= 0:
             return False
-        self._turns.left -= self._work
-        self._act(now, out)
+        self._scheduler.left -= self._work
+        self._callback(now, out)
         return True

@@ -26,7 +26,7 @@ TOO_FEW_REPLICAS: Final = "an internal topic has too few replicas: its clients s
 NOT_READ: Final = "a setting has no effect on a node with this role"
 WEAKENED: Final = "the cluster has a weaker value than this broker's file, and the cluster's is in force"
 
-OF_CONTROLLERS: Final = (
+CONTROLLER_SETTINGS: Final = (
     "auto.leader.rebalance.enable",
     "delete.topic.enable",
     "leader.imbalance.check.interval.seconds",
@@ -34,7 +34,7 @@ OF_CONTROLLERS: Final = (
 )
 """Settings that only the active controller reads, as in Kafka."""
 
-OF_BROKERS: Final = ("auto.create.topics.enable", "offsets.topic.", "transaction.state.log.")
+BROKER_SETTINGS: Final = ("auto.create.topics.enable", "offsets.topic.", "transaction.state.log.")
 """Settings, and prefixes of settings, that are about the creation of topics and yet are read by brokers."""
 
 _STRENGTH: Final = ("interval", "replicated", "sync")
@@ -47,13 +47,13 @@ Finding = tuple[str, tuple[tuple[str, Any], ...]]
 class Advice:
     """Each node has one `Advice`, which checks every new metadata image and logs the warnings that are new."""
 
-    __slots__ = ("_broker", "_misplaced", "_told", "shortfalls")
+    __slots__ = ("_broker", "_logged", "_misplaced", "shortfalls")
 
     def __init__(self, broker: NodeServices) -> None:
         self._broker = broker
         self._misplaced = list(_misplaced(broker.config))
         """The findings about settings that have no effect on this node. They never change."""
-        self._told: list[Finding] = []
+        self._logged: list[Finding] = []
         """The findings of the last review, which have been logged already."""
         self.shortfalls: list[ReplicaShortfall] = []
         """The internal topics that had too few replicas at the last review."""
@@ -76,9 +76,9 @@ class Advice:
             ]
 
         for text, fields in findings:
-            if (text, fields) not in self._told:
+            if (text, fields) not in self._logged:
                 out.note(text, level="warning", **dict(fields))
-        self._told = findings
+        self._logged = findings
 
 
 def _finding(text: str, **fields: Any) -> Finding:
@@ -101,9 +101,9 @@ def _misplaced(config: BrokerConfig) -> Iterator[Finding]:
     for name, text in config.properties.items():
         if name not in BROKER or text.strip().lower() == BROKER[name].default:
             continue
-        if CONTROLLER_ROLE not in config.process_roles and name in OF_CONTROLLERS:
+        if CONTROLLER_ROLE not in config.process_roles and name in CONTROLLER_SETTINGS:
             yield _finding(NOT_READ, name=name, read_by="controllers")
-        elif BROKER_ROLE not in config.process_roles and name.startswith(OF_BROKERS):
+        elif BROKER_ROLE not in config.process_roles and name.startswith(BROKER_SETTINGS):
             yield _finding(NOT_READ, name=name, read_by="brokers")
 
 

@@ -9,10 +9,10 @@ from random import Random
 from typing import Final, Protocol
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.ports import ClusterServices
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.brokers import UNWELCOME, unwelcome
+from odradek.core.quorum.brokers import FATAL_REGISTRATION_ERRORS, rejection_message
 from odradek.core.quorum.features import supported
 from odradek.core.types import MS, NodeId, Now
 from odradek.core.wire.brokers import (
@@ -35,13 +35,13 @@ class ControllerHost(Protocol):
 class ControllerRegistration:
     """This machine sends the ControllerRegistration request of one process, until it succeeds."""
 
-    __slots__ = ("_asked", "_broker", "_host", "_request", "done")
+    __slots__ = ("_broker", "_host", "_request", "_requested", "done")
 
     def __init__(self, broker: ClusterServices, rng: Random, host: ControllerHost) -> None:
         config = broker.config
         self._broker = broker
         self._host = host
-        self._asked = False
+        self._requested = False
         """Whether the request is in flight or has succeeded."""
         self.done = False
         """Whether the active controller has accepted the registration."""
@@ -68,29 +68,29 @@ class ControllerRegistration:
 
     def poke(self, now: Now, out: Out) -> None:
         """There is an active controller: register, unless a request is in flight or has succeeded."""
-        if not self.done and not self._asked:
-            self._asked = True
+        if not self.done and not self._requested:
+            self._requested = True
             timeout_ms = self._broker.config.broker_session_timeout_ms // 2
-            self._broker.controllers.ask(self._request, timeout_ms, self, now, out)
+            self._broker.controllers.send_request(self._request, timeout_ms, self, now, out)
 
     def expire(self, now: Now, out: Out) -> None:
         """Send the request again, now that the retry backoff is over."""
         self.poke(now, out)
 
-    def answered(self, body: ControllerRegistrationResponse, now: Now, out: Out) -> None:
-        """Handle the active controller's response (see `Asker`)."""
-        if body.error_code in UNWELCOME:
-            self._host.refused(unwelcome("controller", ErrorCode(body.error_code)), out)
+    def on_response(self, body: ControllerRegistrationResponse, now: Now, out: Out) -> None:
+        """Handle the active controller's response."""
+        if body.error_code in FATAL_REGISTRATION_ERRORS:
+            self._host.refused(rejection_message("controller", ErrorCode(body.error_code)), out)
         elif body.error_code:
             out.note("this controller is not registered yet", code=body.error_code)
-            self._again(now)
+            self._retry_later(now)
         else:
             self.done = True
 
-    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
-        """Schedule a retry, because the active controller did not respond (see `Asker`)."""
-        self._again(now)
+    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+        """Schedule a retry, because the active controller did not respond."""
+        self._retry_later(now)
 
-    def _again(self, now: Now) -> None:
-        self._asked = False
+    def _retry_later(self, now: Now) -> None:
+        self._requested = False
         self._broker.timers.set(self, now.mono + RETRY_MS * MS)

@@ -3,7 +3,7 @@
 If this node is the active controller, the request goes directly to its handler, on an internal session.  Otherwise it
 goes over the network, through `links`.
 
-Invariant: every request ends exactly once, and never inside `ask`, as with `links`.
+Invariant: every request ends exactly once, and never inside `send_request`, as with `links`.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from odradek.core.base.facts import Returned
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import Asker, Unanswered
+from odradek.core.cluster.links import Requester, RequestFailure
 from odradek.core.cluster.ports import ClusterServices, PeerServices
 from odradek.core.connections.session import Call, Session
 from odradek.core.effects import Chunks
@@ -24,32 +24,32 @@ from odradek.core.wire.registry import APIS
 LANE: Final = "control"
 """The lane (see `links`) for requests whose response comes at once, or when their decision is committed."""
 
-INSIDE: Final = ConnId(0)
+INTERNAL_CONN: Final = ConnId(0)
 """The connection id of internal sessions, which have no socket."""
 
 
 class InternalSession(Session):
     """An internal session carries one request that this node sends to itself."""
 
-    __slots__ = ("asker", "hand_back")
+    __slots__ = ("hand_back", "requester")
 
     def __init__(
-        self, asker: Asker, broker: PeerServices, hand_back: Callable[[Any, Any, Out], None] | None = None
+        self, requester: Requester, broker: PeerServices, hand_back: Callable[[Any, Any, Out], None] | None = None
     ) -> None:
-        super().__init__(INSIDE, ("", 0), ("", 0), in_flight_max=1, backlog=broker.backlog)
-        self.asker = asker
+        super().__init__(INTERNAL_CONN, ("", 0), ("", 0), in_flight_max=1, backlog=broker.backlog)
+        self.requester = requester
         """The sender of the request, which receives the decoded response."""
         self.hand_back = hand_back
         """If set, the response is passed on through this function (see `Broker.hand_back`)."""
 
-    def finish(self, call: Call, answer: Chunks, out: Out) -> None:
+    def finish(self, call: Call, response: Chunks, out: Out) -> None:
         """Pass the response on as a fact, not by a direct call: the sender may still be running."""
-        call.answer = answer
-        _, body = decode_response(call.api_key, call.version, memoryview(payload(answer)))
+        call.response = response
+        _, body = decode_response(call.api_key, call.version, memoryview(payload(response)))
         if self.hand_back is None:
-            out.tell(Returned(self.asker, body))
+            out.emit(Returned(self.requester, body))
         else:
-            self.hand_back(self.asker, body, out)
+            self.hand_back(self.requester, body, out)
 
 
 class Controllers:
@@ -61,8 +61,8 @@ class Controllers:
         self._broker = broker
         self._serve = serve
 
-    def ask(self, body: Any, timeout_ms: int, asker: Asker, now: Now, out: Out) -> None:
-        """Send a request to the active controller, and report the result to `asker` within `timeout_ms`.
+    def send_request(self, body: Any, timeout_ms: int, requester: Requester, now: Now, out: Out) -> None:
+        """Send a request to the active controller, and report the result to `requester` within `timeout_ms`.
 
         The response may have the error NOT_CONTROLLER.  In that case, retry a little later.
         """
@@ -70,11 +70,11 @@ class Controllers:
         if broker.metadata.controller is not None:
             key: int = type(body).__wire__.key
             self._serve(
-                Call(InternalSession(asker, broker), key, APIS[key].settled, 0, None, body, 0, now.mono), now, out
+                Call(InternalSession(requester, broker), key, APIS[key].settled, 0, None, body, 0, now.mono), now, out
             )
             return
-        address = broker.metadata.controller_at
+        address = broker.metadata.controller_address
         if address is None:
-            out.tell(Returned(asker, Unanswered.UNREACHABLE))
+            out.emit(Returned(requester, RequestFailure.UNREACHABLE))
         else:
-            broker.links.ask(LANE, address.host, address.port, body, timeout_ms, asker, now, out)
+            broker.links.send_request(LANE, address.host, address.port, body, timeout_ms, requester, now, out)

@@ -18,7 +18,7 @@ from typing import Final
 
 from odradek.core.base.facts import ReplicaDamaged
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.ports import ClusterServices
 from odradek.core.errors import ErrorCode
 from odradek.core.log.store import log_name
@@ -39,20 +39,20 @@ ALONE: Final = (
     " and run `odradek log repair` on its data directory"
 )
 
-ANSWER_MS: Final = 10_000
+REQUEST_TIMEOUT_MS: Final = 10_000
 RETRY_MS: Final = 500
 
 
 class DamagedReplicas:
     """This machine collects the damaged replicas that the controller does not know of yet, and reports them."""
 
-    __slots__ = ("_broker", "_noted", "_told", "_waiting")
+    __slots__ = ("_broker", "_in_flight", "_noted", "_waiting")
 
     def __init__(self, broker: ClusterServices) -> None:
         self._broker = broker
         self._waiting: dict[TopicPartition, None] = {}
         """The replicas that are to be considered for the next request."""
-        self._told: dict[TopicPartition, None] = {}
+        self._in_flight: dict[TopicPartition, None] = {}
         """The replicas in the request that is in flight."""
         self._noted: dict[TopicPartition, int] = {}
         """The replicas that the operator was notified of, each with the generation of its log."""
@@ -61,17 +61,17 @@ class DamagedReplicas:
         """A replica is damaged: notify the operator, and schedule a report to the controller."""
         self._note(fact.partition, out)
         self._waiting[fact.partition] = None
-        if not self._told:
+        if not self._in_flight:
             self._broker.timers.set(self, now.mono)
 
     def expire(self, now: Now, out: Out) -> None:
         """Report all replicas that the controller would still elect."""
-        self._told = {partition: None for partition in self._waiting if self._needs_report(partition)}
+        self._in_flight = {partition: None for partition in self._waiting if self._needs_report(partition)}
         self._waiting = {}
-        if not self._told:
+        if not self._in_flight:
             return
         topics: dict[bytes, list[AssignReplicasToDirsRequestPartitionData]] = {}
-        for topic_id, index in self._told:
+        for topic_id, index in self._in_flight:
             topics.setdefault(topic_id, []).append(AssignReplicasToDirsRequestPartitionData(partition_index=index))
         request = AssignReplicasToDirsRequest(
             broker_id=self._broker.config.node_id,
@@ -86,8 +86,8 @@ class DamagedReplicas:
                 ),
             ),
         )
-        out.note("damaged replicas given up", partitions=len(self._told))
-        self._broker.controllers.ask(request, ANSWER_MS, self, now, out)
+        out.note("damaged replicas given up", partitions=len(self._in_flight))
+        self._broker.controllers.send_request(request, REQUEST_TIMEOUT_MS, self, now, out)
 
     def _note(self, partition: TopicPartition, out: Out) -> None:
         """Notify the operator once for each generation of a log; if no other broker has the records, say what to do."""
@@ -116,11 +116,11 @@ class DamagedReplicas:
             return False
         return can_do_without(state, me) and (me in state.elr or state.isr == (me,))
 
-    def answered(self, body: AssignReplicasToDirsResponse, now: Now, out: Out) -> None:
-        """Handle the controller's response (see `Asker`). Its decision for each partition arrives with the metadata."""
+    def on_response(self, body: AssignReplicasToDirsResponse, now: Now, out: Out) -> None:
+        """Handle the controller's response. Its decision for each partition arrives with the metadata."""
         if body.error_code:
             out.note("damaged replicas not given up yet", code=ErrorCode(body.error_code).name)
-            self._again(now)
+            self._retry_later(now)
             return
         for directory in body.directories:
             for topic in directory.topics:
@@ -129,15 +129,15 @@ class DamagedReplicas:
                         partition = TopicPartition(TopicId(bytes(topic.topic_id)), result.partition_index)
                         self._broker.replicas.emptying_announced(partition, now, out)
         self._broker.replicas.following.settle(now, out)
-        self._told = {}
+        self._in_flight = {}
         if self._waiting:
             self._broker.timers.set(self, now.mono)
 
-    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
-        """Schedule a retry, because the controller did not respond (see `Asker`)."""
-        self._again(now)
+    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+        """Schedule a retry, because the controller did not respond."""
+        self._retry_later(now)
 
-    def _again(self, now: Now) -> None:
-        self._waiting |= self._told
-        self._told = {}
+    def _retry_later(self, now: Now) -> None:
+        self._waiting |= self._in_flight
+        self._in_flight = {}
         self._broker.timers.set(self, now.mono + RETRY_MS * MS)

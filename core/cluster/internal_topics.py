@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from odradek.core.quorum.names import OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
 
-USUAL_FACTOR: Final = 3
+DEFAULT_FACTOR: Final = 3
 
 _OFFSETS_FACTOR: Final = "offsets.topic.replication.factor"
 FACTOR_SETTINGS: Final = {
@@ -36,7 +36,7 @@ class ReplicaShortfall(NamedTuple):
         return f"odradek topic alter {self.topic} --replicas {self.wanted}"
 
 
-def set_factor(topic: str, settings: Mapping[str, str]) -> int | None:
+def configured_factor(topic: str, settings: Mapping[str, str]) -> int | None:
     """Return the replication factor that a broker's validated settings give this topic; None if they give none."""
     return next((int(settings[name]) for name in FACTOR_SETTINGS[topic] if name in settings), None)
 
@@ -51,7 +51,7 @@ def shortfalls(
     """
     result = []
     for topic in FACTOR_SETTINGS:
-        wanted = min(set_factor(topic, settings) or USUAL_FACTOR, brokers)
+        wanted = min(configured_factor(topic, settings) or DEFAULT_FACTOR, brokers)
         fewest = min(replicas.get(topic, ()), default=wanted)
         if fewest < wanted:
             result.append(ReplicaShortfall(topic, fewest, wanted))

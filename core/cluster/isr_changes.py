@@ -11,9 +11,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from odradek.core.base.facts import IsrWanted
+from odradek.core.base.facts import IsrProposed
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.ports import ClusterServices
 from odradek.core.errors import ErrorCode
 from odradek.core.replica.leader import Leader
@@ -26,47 +26,48 @@ from odradek.core.wire.placement import (
     BrokerState,
 )
 
-ANSWER_MS: Final = 10_000
+REQUEST_TIMEOUT_MS: Final = 10_000
 RETRY_MS: Final = 50
 
 
 class IsrChanges:
     """This machine batches the proposed changes of all leaders. A newer change of a partition replaces an older one."""
 
-    __slots__ = ("_broker", "_rests_until", "_under_way", "_waiting")
+    __slots__ = ("_backoff_until", "_broker", "_in_flight", "_waiting")
 
     def __init__(self, broker: ClusterServices) -> None:
         self._broker = broker
-        self._waiting: dict[TopicPartition, IsrWanted] = {}
+        self._waiting: dict[TopicPartition, IsrProposed] = {}
         """The changes for the next request."""
-        self._under_way: dict[TopicPartition, IsrWanted] = {}
+        self._in_flight: dict[TopicPartition, IsrProposed] = {}
         """The changes in the request that is in flight."""
-        self._rests_until: Instant = 0
+        self._backoff_until: Instant = 0
         """The end of the backoff after an error. It is needed because a leader may propose the same change again at
         once."""
 
-    def want(self, wanted: IsrWanted, now: Now, out: Out) -> None:
+    def propose(self, proposal: IsrProposed, now: Now, out: Out) -> None:
         """Queue a change that a leader proposes."""
-        self._waiting[wanted.partition] = wanted
-        self._go_on(now)
+        self._waiting[proposal.partition] = proposal
+        self._schedule(now)
 
-    def _go_on(self, now: Now) -> None:
-        if self._waiting and not self._under_way:
-            self._broker.timers.set(self, max(now.mono, self._rests_until))
+    def _schedule(self, now: Now) -> None:
+        if self._waiting and not self._in_flight:
+            self._broker.timers.set(self, max(now.mono, self._backoff_until))
 
     def expire(self, now: Now, out: Out) -> None:
         """Send all changes that wait: those of one step go into one request."""
-        self._under_way, self._waiting = self._waiting, {}
+        self._in_flight, self._waiting = self._waiting, {}
         topics: dict[bytes, list[AlterPartitionRequestPartitionData]] = {}
-        for partition, wanted in self._under_way.items():
+        for partition, proposal in self._in_flight.items():
             topics.setdefault(partition.topic_id, []).append(
                 AlterPartitionRequestPartitionData(
                     partition_index=partition.partition,
-                    leader_epoch=wanted.leader_epoch,
+                    leader_epoch=proposal.leader_epoch,
                     new_isr_with_epochs=tuple(
-                        BrokerState(broker_id=replica.node, broker_epoch=replica.broker_epoch) for replica in wanted.isr
+                        BrokerState(broker_id=replica.node, broker_epoch=replica.broker_epoch)
+                        for replica in proposal.isr
                     ),
-                    partition_epoch=wanted.partition_epoch,
+                    partition_epoch=proposal.partition_epoch,
                 )
             )
         broker = self._broker
@@ -78,39 +79,39 @@ class IsrChanges:
                 for topic_id, partitions in topics.items()
             ),
         )
-        broker.controllers.ask(request, ANSWER_MS, self, now, out)
+        broker.controllers.send_request(request, REQUEST_TIMEOUT_MS, self, now, out)
 
-    def answered(self, body: AlterPartitionResponse, now: Now, out: Out) -> None:
-        """Pass the controller's result for each partition to its leader (see `Asker`)."""
+    def on_response(self, body: AlterPartitionResponse, now: Now, out: Out) -> None:
+        """Pass the controller's result for each partition to its leader."""
         if body.error_code:
             out.note("no change of in-sync replicas", code=ErrorCode(body.error_code).name)
         for topic in body.topics:
             for result in topic.partitions:
                 partition = TopicPartition(bytes(topic.topic_id), result.partition_index)
-                wanted = self._under_way.pop(partition, None)
+                proposal = self._in_flight.pop(partition, None)
                 leader = self._broker.replicas.by_partition.get(partition)
                 if result.error_code:
-                    self._rest(now)
-                if wanted is None or not isinstance(leader, Leader):
+                    self._back_off(now)
+                if proposal is None or not isinstance(leader, Leader):
                     continue
                 if result.error_code:
-                    leader.isr_refused(wanted, ErrorCode(result.error_code), now, out)
-                elif result.leader_epoch == wanted.leader_epoch:  # Otherwise the metadata brings a new epoch.
+                    leader.isr_refused(proposal, ErrorCode(result.error_code), now, out)
+                elif result.leader_epoch == proposal.leader_epoch:  # Otherwise the metadata brings a new epoch.
                     isr = tuple(NodeId(node) for node in result.isr)
-                    leader.isr_settled(wanted, isr, result.partition_epoch, now, out)
-        self._ask_again(now)
+                    leader.isr_settled(proposal, isr, result.partition_epoch, now, out)
+        self._requeue(now)
 
-    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
-        """Schedule a retry, because the controller did not respond (see `Asker`)."""
-        self._ask_again(now)
+    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+        """Schedule a retry, because the controller did not respond."""
+        self._requeue(now)
 
-    def _ask_again(self, now: Now) -> None:
+    def _requeue(self, now: Now) -> None:
         """Queue the changes that got no result again, unless there is a newer one for the partition."""
-        if self._under_way:
-            self._rest(now)
-            self._waiting = self._under_way | self._waiting
-            self._under_way = {}
-        self._go_on(now)
+        if self._in_flight:
+            self._back_off(now)
+            self._waiting = self._in_flight | self._waiting
+            self._in_flight = {}
+        self._schedule(now)
 
-    def _rest(self, now: Now) -> None:
-        self._rests_until = now.mono + RETRY_MS * MS
+    def _back_off(self, now: Now) -> None:
+        self._backoff_until = now.mono + RETRY_MS * MS

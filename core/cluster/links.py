@@ -12,7 +12,7 @@ of its requests (Kafka's guarantee), so a long poll would delay everything behin
 With SASL, a link that is ready logs in before its first request, and again before its session ends.
 
 Invariant: every request ends exactly once, with its response or with the reason why there is none, and never inside
-`ask`.
+`send_request`.
 """
 
 from collections import deque
@@ -38,13 +38,13 @@ from odradek.core.wire.versions import ApiVersionsRequest
 if TYPE_CHECKING:
     from odradek.core.security.sasl.proving import LoginAttempt, OwnCredentials
 
-GREETING_VERSION: Final = 4
+API_VERSIONS_VERSION: Final = 4
 """The version of ApiVersions that is sent first. Every release serves it, and later ones add nothing for nodes."""
 
 SOFTWARE: Final = "odradek"
 
 
-class Unanswered(Enum):
+class RequestFailure(Enum):
     """These are the reasons for which a request can end without a response."""
 
     UNREACHABLE = "the other node cannot be reached"
@@ -57,21 +57,21 @@ class Unanswered(Enum):
     @property
     def sent(self) -> bool:
         """Whether the other node may have received the request and carried it out."""
-        return self in (Unanswered.LATE, Unanswered.BROKEN, Unanswered.GARBLED)
+        return self in (RequestFailure.LATE, RequestFailure.BROKEN, RequestFailure.GARBLED)
 
 
-class Asker(Protocol):
-    """An asker is the sender of a request, and receives its result.
+class Requester(Protocol):
+    """A requester is the sender of a request, and receives its result.
 
-    Exactly one of its two methods is called, once.  After `unanswered`, back off before sending another request: an
-    immediate retry only wakes the node in vain.
+    Exactly one of its two methods is called, once.  After `damage_unconfirmed`, back off before sending another
+    request: an immediate retry only wakes the node in vain.
     """
 
-    def answered(self, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, body: Any, now: Now, out: Out) -> None:
         """Handle the response. `body` is an object of the API's response class."""
 
-    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
-        """There is no response, and none will arrive."""
+    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+        """Handle a request that has no response, and will get none."""
 
 
 class LinkStage(Enum):
@@ -94,19 +94,19 @@ class LinkKey(NamedTuple):
 class LinkRequest:
     """This is one outgoing request, from when it is queued until it ends."""
 
-    __slots__ = ("asker", "body", "correlation_id", "key", "link", "version", "why")
+    __slots__ = ("body", "correlation_id", "key", "link", "requester", "version", "why")
 
-    def __init__(self, body: Any, asker: Asker) -> None:
+    def __init__(self, body: Any, requester: Requester) -> None:
         self.body = body
         """The request message. It is dropped after it was sent."""
-        self.asker = asker
+        self.requester = requester
         self.key: int = type(body).__wire__.key
         """The API key of the request."""
         self.version = -1
         """The API version in which the request was sent; -1 until it is sent."""
         self.correlation_id = -1
         self.link: Link | None = None
-        self.why: Unanswered | None = None
+        self.why: RequestFailure | None = None
         """The reason, if the request was rejected without being sent. It then ends at the next wake-up."""
 
 
@@ -115,18 +115,18 @@ class Link:
 
     __slots__ = (
         "address",
+        "api_versions_version",
         "conn",
         "correlation_id",
         "failures",
-        "greeting",
         "listener",
         "login_at",
         "queued",
         "ranges",
-        "retry",
+        "retry_at",
         "sent",
         "stage",
-        "used",
+        "used_at",
     )
 
     def __init__(self, address: LinkKey, listener: str) -> None:
@@ -144,29 +144,29 @@ class Link:
         """The requests that wait for their responses, in order."""
         self.ranges: dict[int, tuple[int, int]] = {}
         """The lowest and highest version of each API that the other node supports."""
-        self.greeting = 0
+        self.api_versions_version = 0
         """The version of the ApiVersions request that is in flight."""
         self.correlation_id = 0
         """The correlation id of the ApiVersions request that is in flight."""
         self.failures = 0
         """The number of consecutive connections that brought no response."""
-        self.retry: Instant = 0
+        self.retry_at: Instant = 0
         """The end of the reconnect backoff. No connection is opened before this time."""
-        self.used: Instant = 0
+        self.used_at: Instant = 0
         """When the link was last active. The idle timeout counts from this time."""
 
 
 class LinkLogin(NamedTuple):
-    """This `Asker` receives the responses to the SASL requests of one login."""
+    """This `Requester` receives the responses to the SASL requests of one login."""
 
     links: "Links"
     link: Link
     attempt: "LoginAttempt"
 
-    def answered(self, body: Any, now: Now, out: Out) -> None:
-        self.links.login_answered(self, body, now, out)
+    def on_response(self, body: Any, now: Now, out: Out) -> None:
+        self.links.on_login_response(self, body, now, out)
 
-    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
+    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
         """The connection has ended, and the next one logs in again."""
 
 
@@ -186,7 +186,7 @@ class Links:
         """The number of connections dialled so far. The id of a connection is the negative of its number."""
         self._correlation_id = 0
         self._secured: Mapping[str, str] = {}
-        self._of_controllers = ""
+        self._controller_listener = ""
         """The name of the first controller listener, which is the default listener for a request."""
         self._credentials: Mapping[str, OwnCredentials] = {}
         self._refusals = Repeats()
@@ -194,35 +194,35 @@ class Links:
     def secure(self, config: BrokerConfig, credentials: Mapping[str, "OwnCredentials"]) -> None:
         """Use the protocols of the listeners, and log in to those with SASL."""
         self._secured, self._credentials = config.secured, credentials
-        self._of_controllers = next(iter(config.controller_listener_names), "")
+        self._controller_listener = next(iter(config.controller_listener_names), "")
 
     # Sending -----------------------------------------------------------------------------------------------------
 
-    def ask(
+    def send_request(
         self,
         lane: str,
         host: str,
         port: int,
         body: Any,
         timeout_ms: int,
-        asker: Asker,
+        requester: Requester,
         now: Now,
         out: Out,
         at: str = "",
     ) -> None:
-        """Send one request, in the highest version that both nodes support, and report the result to `asker`.
+        """Send one request, in the highest version that both nodes support, and report the result to `requester`.
 
         `lane` is a constant of the code.  The requests of a lane are sent and answered in order.  `timeout_ms` counts
         from now, and includes connecting.  If a request was sent and times out, its connection is closed.  `at` is the
         name of the listener at the other node; the default is the first controller listener.
         """
-        request = LinkRequest(body, asker)
-        link = self._link_to(made(LinkKey, (lane, host, port)), at or self._of_controllers, out)
+        request = LinkRequest(body, requester)
+        link = self._link_to(made(LinkKey, (lane, host, port)), at or self._controller_listener, out)
         if link is None or len(link.queued) >= self.limits.link_requests_waiting:
-            self._refuse(request, Unanswered.CROWDED, now)
+            self._refuse(request, RequestFailure.CROWDED, now)
             return
-        if now.mono < link.retry and link.stage is LinkStage.AWAY:
-            self._refuse(request, Unanswered.UNREACHABLE, now)
+        if now.mono < link.retry_at and link.stage is LinkStage.AWAY:
+            self._refuse(request, RequestFailure.UNREACHABLE, now)
             return
 
         request.link = link
@@ -249,7 +249,7 @@ class Links:
             link = self.links[address] = Link(address, listener if listener in self._secured else "")
         return link
 
-    def _refuse(self, request: LinkRequest, why: Unanswered, now: Now) -> None:
+    def _refuse(self, request: LinkRequest, why: RequestFailure, now: Now) -> None:
         """End the request without sending it, as soon as the node is woken."""
         request.why = why
         self._wake_at(request, now.mono)
@@ -276,14 +276,14 @@ class Links:
             version = APIS[request.key].agreed(*link.ranges.get(request.key, (0, -1)))
             if version is None:
                 out.note("another node does not know a request", conn=link.conn, key=request.key)
-                self._refuse(request, Unanswered.UNSUPPORTED, now)
+                self._refuse(request, RequestFailure.UNSUPPORTED, now)
                 continue
             correlation_id = self._next_id()
             try:
                 frame = encode_request(request.key, version, correlation_id, self._client_id, request.body)
             except EncodeError as error:
                 out.note("a request cannot be encoded in a version", conn=link.conn, key=request.key, why=str(error))
-                self._refuse(request, Unanswered.UNSUPPORTED, now)
+                self._refuse(request, RequestFailure.UNSUPPORTED, now)
                 continue
             request.body, request.version, request.correlation_id = None, version, correlation_id
             sent.append(request)
@@ -302,15 +302,15 @@ class Links:
         self._wake_at(request, now.mono + self.limits.dial_ms_max * MS)
         self._transmit(login.link, deque((request,)), now, out)
 
-    def login_answered(self, login: LinkLogin, body: Any, now: Now, out: Out) -> None:
+    def on_login_response(self, login: LinkLogin, body: Any, now: Now, out: Out) -> None:
         """Continue a login, or send what has waited for it."""
         _, link, attempt = login
         try:
-            attempt.answered(body)
+            attempt.on_response(body)
         except LoginFailed as failure:
             about = {"peer": f"{link.address.host}:{link.address.port}", "listener": link.listener, "why": failure.why}
             out.note("cannot log in to another node", **self._refusals.fields(now.mono, **about))
-            self._drop(link, None, Unanswered.BROKEN, now, out)
+            self._drop(link, None, RequestFailure.BROKEN, now, out)
             return
         if attempt.request is not None:
             self._log_in(login, now, out)
@@ -327,10 +327,10 @@ class Links:
             assert link.stage is LinkStage.DIALLING, link.stage
             link.stage = LinkStage.GREETING
             self._wake_at(link, now.mono + self.limits.dial_ms_max * MS)
-            self._greet(link, GREETING_VERSION, out)
+            self._request_versions(link, API_VERSIONS_VERSION, out)
 
-    def _greet(self, link: Link, version: int, out: Out) -> None:
-        link.greeting, link.correlation_id = version, self._next_id()
+    def _request_versions(self, link: Link, version: int, out: Out) -> None:
+        link.api_versions_version, link.correlation_id = version, self._next_id()
         hello = ApiVersionsRequest(client_software_name=SOFTWARE, client_software_version=VERSION)
         frame = encode_request(API_VERSIONS, version, link.correlation_id, self._client_id, hello)
         out.do(Send(link.conn, frame))
@@ -341,17 +341,17 @@ class Links:
         if link is None:
             return
         if link.stage is LinkStage.GREETING:
-            self._greeted(link, frame, now, out)
+            self._on_versions_response(link, frame, now, out)
         else:
-            self._answered(link, frame, now, out)
+            self._on_response(link, frame, now, out)
 
-    def _greeted(self, link: Link, frame: memoryview, now: Now, out: Out) -> None:
+    def _on_versions_response(self, link: Link, frame: memoryview, now: Now, out: Out) -> None:
         """Handle the ApiVersions response of the other node.
 
         A node that does not support the version of the request responds in version 0, with the versions that it
         supports (KIP-511).  The request is then sent again in a lower version.
         """
-        requested_version = link.greeting
+        requested_version = link.api_versions_version
         older = (
             requested_version > 0 and int.from_bytes(frame[4:6], "big", signed=True) == ErrorCode.UNSUPPORTED_VERSION
         )
@@ -367,18 +367,18 @@ class Links:
         ranges = {api.api_key: (api.min_version, api.max_version) for api in body.api_keys}
         if older:
             out.note("another node is older", conn=link.conn, asked=requested_version)
-            self._greet(link, min(requested_version - 1, max(0, ranges.get(API_VERSIONS, (0, 0))[1])), out)
+            self._request_versions(link, min(requested_version - 1, max(0, ranges.get(API_VERSIONS, (0, 0))[1])), out)
             return
 
         link.ranges = ranges
         link.stage = LinkStage.READY
         link.login_at = now.mono if link.listener in self._credentials else None
-        link.used = now.mono
+        link.used_at = now.mono
         self._wake_at(link, now.mono + self.limits.link_idle_ms_max * MS)
 
         self._send(link, now, out)
 
-    def _answered(self, link: Link, frame: memoryview, now: Now, out: Out) -> None:
+    def _on_response(self, link: Link, frame: memoryview, now: Now, out: Out) -> None:
         try:
             if not link.sent:
                 raise WireError("a response without a request")
@@ -391,24 +391,24 @@ class Links:
             return
 
         link.sent.popleft()
-        link.used = now.mono
+        link.used_at = now.mono
         self._cancel(request)
 
-        if type(request.asker) is not LinkLogin:
+        if type(request.requester) is not LinkLogin:
             link.failures = 0
             if link.queued:
                 self._send(link, now, out)
-        request.asker.answered(body, now, out)
+        request.requester.on_response(body, now, out)
 
     def closed(self, conn: ConnId, now: Now, out: Out) -> None:
         """A connection closed, or could not be opened.  A connection that this node closed itself is ignored."""
         link = self._by_conn.get(conn)
         if link is not None:
-            self._lost(link, None, Unanswered.BROKEN, now, out)
+            self._lost(link, None, RequestFailure.BROKEN, now, out)
 
     # Giving up ---------------------------------------------------------------------------------------------------
 
-    def _drop(self, link: Link, request: LinkRequest | None, why: Unanswered, now: Now, out: Out) -> None:
+    def _drop(self, link: Link, request: LinkRequest | None, why: RequestFailure, now: Now, out: Out) -> None:
         """Close the connection. `request` is the request that caused this, if any, and it ends with the reason
         `why`."""
         out.do(Close(link.conn))
@@ -416,40 +416,40 @@ class Links:
 
     def _garbled(self, link: Link, error: WireError, now: Now, out: Out) -> None:
         out.note("another node sent a response that cannot be decoded", level="warning", conn=link.conn, why=str(error))
-        self._drop(link, link.sent[0] if link.sent else None, Unanswered.GARBLED, now, out)
+        self._drop(link, link.sent[0] if link.sent else None, RequestFailure.GARBLED, now, out)
 
-    def _lost(self, link: Link, culprit: LinkRequest | None, why: Unanswered, now: Now, out: Out) -> None:
+    def _lost(self, link: Link, cause: LinkRequest | None, why: RequestFailure, now: Now, out: Out) -> None:
         """The connection closed: end all its requests."""
         if link.failures == 0:
             out.note("connection to another node lost", host=link.address.host, port=link.address.port)
         link.failures += 1
-        link.retry = now.mono + self._pause(link.failures)
-        link.used = now.mono
+        link.retry_at = now.mono + self._backoff_ns(link.failures)
+        link.used_at = now.mono
         self._wake_at(link, now.mono + self.limits.link_idle_ms_max * MS)
         sent, queued = link.sent, link.queued
         link.sent, link.queued = deque(), deque()
         self._leave(link)
 
         for request in sent:
-            self._end(request, why if request is culprit else Unanswered.BROKEN, now, out)
+            self._end(request, why if request is cause else RequestFailure.BROKEN, now, out)
         for request in queued:
-            self._end(request, Unanswered.UNREACHABLE, now, out)
+            self._end(request, RequestFailure.UNREACHABLE, now, out)
 
     def _leave(self, link: Link) -> None:
         del self._by_conn[link.conn]
         link.stage = LinkStage.AWAY
         link.ranges = {}
 
-    def _pause(self, failures: int) -> int:
+    def _backoff_ns(self, failures: int) -> int:
         """Return the reconnect backoff in nanoseconds. It doubles with each failure up to a limit, with 20% of
         jitter."""
         limits = self.limits
         backoff = min(limits.link_retry_ms_first << min(failures - 1, 20), limits.link_retry_ms_max) * MS
         return backoff * 4 // 5 + self._rng.randrange(backoff * 2 // 5 + 1)
 
-    def _end(self, request: LinkRequest, why: Unanswered, now: Now, out: Out) -> None:
+    def _end(self, request: LinkRequest, why: RequestFailure, now: Now, out: Out) -> None:
         self._cancel(request)
-        request.asker.unanswered(why, now, out)
+        request.requester.damage_unconfirmed(why, now, out)
 
     # Time --------------------------------------------------------------------------------------------------------
 
@@ -476,28 +476,28 @@ class Links:
 
     def _overdue(self, request: LinkRequest, now: Now, out: Out) -> None:
         if request.why is not None:
-            request.asker.unanswered(request.why, now, out)
+            request.requester.damage_unconfirmed(request.why, now, out)
             return
         link = request.link
         assert link is not None
         if request.version < 0:
             link.queued.remove(request)
-            request.asker.unanswered(
-                Unanswered.CROWDED if link.stage is LinkStage.READY else Unanswered.UNREACHABLE, now, out
+            request.requester.damage_unconfirmed(
+                RequestFailure.CROWDED if link.stage is LinkStage.READY else RequestFailure.UNREACHABLE, now, out
             )
         else:
             out.note("another node did not answer in time", conn=link.conn, key=request.key)
-            self._drop(link, request, Unanswered.LATE, now, out)
+            self._drop(link, request, RequestFailure.LATE, now, out)
 
     def _unused(self, link: Link, now: Now, out: Out) -> None:
         """Handle the timer of a link: either the ApiVersions response is overdue, or the link may have become idle."""
         if link.stage is LinkStage.GREETING:
             out.note("another node did not report its versions", conn=link.conn)
-            self._drop(link, None, Unanswered.LATE, now, out)
+            self._drop(link, None, RequestFailure.LATE, now, out)
             return
         if link.sent:
-            link.used = now.mono
-        until = link.used + self.limits.link_idle_ms_max * MS
+            link.used_at = now.mono
+        until = link.used_at + self.limits.link_idle_ms_max * MS
         if until > now.mono:
             self._wake_at(link, until)
             return

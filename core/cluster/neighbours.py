@@ -1,6 +1,6 @@
 """`Neighbour` sends requests to another broker, at the inter-broker listener that the metadata has for it.
 
-Invariant: every request ends exactly once, and never inside `ask`, as with `links`.
+Invariant: every request ends exactly once, and never inside `send_request`, as with `links`.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from typing import Any
 
 from odradek.core.base.facts import Returned
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import Asker, Unanswered
+from odradek.core.cluster.links import Requester, RequestFailure
 from odradek.core.cluster.ports import PeerServices
 from odradek.core.quorum.image import ListenerAddress
 from odradek.core.types import NodeId, Now
@@ -36,15 +36,15 @@ class Neighbour:
                 return endpoint
         return None
 
-    def ask(self, body: Any, timeout_ms: int, asker: Asker, now: Now, out: Out) -> None:
-        """Send a request to the broker, and report the result to `asker` within `timeout_ms`.
+    def send_request(self, body: Any, timeout_ms: int, requester: Requester, now: Now, out: Out) -> None:
+        """Send a request to the broker, and report the result to `requester` within `timeout_ms`.
 
         A broker without an address counts as unreachable.
         """
         address = self.address
         if address is None:
-            out.tell(Returned(asker, Unanswered.UNREACHABLE))
+            out.emit(Returned(requester, RequestFailure.UNREACHABLE))
         else:
-            self._broker.links.ask(
-                self._lane, address.host, address.port, body, timeout_ms, asker, now, out, address.name
+            self._broker.links.send_request(
+                self._lane, address.host, address.port, body, timeout_ms, requester, now, out, address.name
             )

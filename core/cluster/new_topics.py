@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from odradek.core.cluster.internal_topics import FACTOR_SETTINGS, USUAL_FACTOR, set_factor
+from odradek.core.cluster.internal_topics import DEFAULT_FACTOR, FACTOR_SETTINGS, configured_factor
 from odradek.core.quorum.placement import machine_count
 from odradek.core.quorum.ports import ImageServices
 from odradek.core.quorum.topics import default_shape, internal_settings
@@ -14,7 +14,7 @@ CREATE_MS: Final = 5_000
 """The timeout of an automatic creation. The response then comes even if not every broker knows of the topic."""
 
 
-def wanted_topic(broker: ImageServices, name: str) -> CreatableTopic:
+def auto_created_topic(broker: ImageServices, name: str) -> CreatableTopic:
     """Return the entry of a CreateTopics request for a topic that is created automatically.
 
     As in Kafka, the broker that needs an internal topic decides its number of partitions and its replication factor.
@@ -29,7 +29,7 @@ def wanted_topic(broker: ImageServices, name: str) -> CreatableTopic:
 
     # Kafka's default fails on fewer than three brokers.  The controller may know better: it may be the whole quorum.
     machines = max(1, machine_count(broker.metadata.image))
-    factor = set_factor(name, config.properties) or (USUAL_FACTOR if machines >= USUAL_FACTOR else -1)
+    factor = configured_factor(name, config.properties) or (DEFAULT_FACTOR if machines >= DEFAULT_FACTOR else -1)
     settings = internal_settings(name, config, factor if factor > 0 else machines)
     configs = tuple(CreatableTopicConfig(name=key, value=value) for key, value in settings.items())
     return CreatableTopic(name=name, num_partitions=count, replication_factor=factor, configs=configs)

@@ -3,7 +3,7 @@
 from typing import Any, Protocol
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import Asker, Links
+from odradek.core.cluster.links import Links, Requester
 from odradek.core.connections.session import Backlog
 from odradek.core.log.log import Log
 from odradek.core.quorum.controller import Controller
@@ -27,7 +27,7 @@ class PeerServices(ImageServices, Protocol):
 class ControllerClient(Protocol):
     """Sends requests to the active controller (see `Controllers`)."""
 
-    def ask(self, body: Any, timeout_ms: int, asker: Asker, now: Now, out: Out) -> None:
+    def send_request(self, body: Any, timeout_ms: int, asker: Requester, now: Now, out: Out) -> None:
         """Send a request, and report the result to `asker` within `timeout_ms`."""
 
 
@@ -43,7 +43,7 @@ class QuorumState(CommittedMetadata, Protocol):
     """Set while this node is the active controller."""
 
     @property
-    def controller_at(self) -> Endpoint | None:
+    def controller_address(self) -> Endpoint | None:
         """The address of the active controller, if it is known."""
 
     def expected(self, elections: bool = True) -> Image:

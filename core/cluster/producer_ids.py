@@ -10,7 +10,7 @@ from collections import deque
 from typing import Protocol
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.ports import ClusterServices
 from odradek.core.quorum.controller import ProducerIdBlock
 from odradek.core.types import Now
@@ -33,37 +33,38 @@ class ProducerIdWaiter(Protocol):
 class ProducerIds:
     """This machine holds the broker's current block of producer ids, and requests the next when it is used up."""
 
-    __slots__ = ("_block", "_broker", "_coming", "_waiting")
+    __slots__ = ("_block", "_broker", "_in_flight", "_waiting")
 
     def __init__(self, broker: ClusterServices) -> None:
         self._broker = broker
         self._block = ProducerIdBlock(0, 0)
         """The ids of the current block that have not been handed out yet."""
-        self._coming = False
+        self._in_flight = False
         """Whether an AllocateProducerIds request is in flight."""
         self._waiting: deque[ProducerIdWaiter] = deque()
 
-    def want(self, waiter: ProducerIdWaiter, now: Now, out: Out) -> None:
-        """Give a producer id, at once or when a new block is committed."""
+    def request_id(self, waiter: ProducerIdWaiter, now: Now, out: Out) -> None:
+        """Pass a producer id to `waiter`, at once or when a new block is committed."""
         if self._block.size:
             self._give(waiter, out)
             return
         self._waiting.append(waiter)
-        if self._coming:
+        if self._in_flight:
             return
-        self._coming = True
+        self._in_flight = True
         broker = self._broker
         request = AllocateProducerIdsRequest(broker_id=broker.config.node_id, broker_epoch=broker.epoch)
-        broker.controllers.ask(request, ALLOCATE_MS, self, now, out)
+        broker.controllers.send_request(request, ALLOCATE_MS, self, now, out)
 
     def _give(self, waiter: ProducerIdWaiter, out: Out) -> None:
         first, size = self._block
         self._block = ProducerIdBlock(first + 1, size - 1)
         waiter.given(first, out)
 
-    def answered(self, body: AllocateProducerIdsResponse, now: Now, out: Out) -> None:
-        """The controller has committed a block, or rejected the request (see `Asker`)."""
-        self._coming = False
+    def on_response(self, body: AllocateProducerIdsResponse, now: Now, out: Out) -> None:
+        """Hand out ids from the block that the controller has committed, or fail all waiters if it rejected the
+        request."""
+        self._in_flight = False
         if body.error_code:
             self._deny(out)
             return
@@ -71,11 +72,11 @@ class ProducerIds:
         while self._waiting and self._block.size:
             self._give(self._waiting.popleft(), out)
         if self._waiting:
-            self.want(self._waiting.popleft(), now, out)
+            self.request_id(self._waiting.popleft(), now, out)
 
-    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
-        """Fail all waiters, because the controller did not respond (see `Asker`)."""
-        self._coming = False
+    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+        """Fail all waiters, because the controller did not respond."""
+        self._in_flight = False
         self._deny(out)
 
     def _deny(self, out: Out) -> None:

@@ -17,11 +17,11 @@ from random import Random
 from typing import Any, Final, Protocol
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.ports import ClusterServices
 from odradek.core.config.node import protocol_code
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.brokers import EMPTY_DIRECTORY, UNWELCOME, unwelcome
+from odradek.core.quorum.brokers import EMPTY_DIRECTORY, FATAL_REGISTRATION_ERRORS, rejection_message
 from odradek.core.quorum.features import supported
 from odradek.core.quorum.placement import machine_feature
 from odradek.core.raft.leader import RaftLeader
@@ -38,10 +38,10 @@ from odradek.core.wire.brokers import (
 RETRY_MS: Final = 100
 """A request without a result is repeated after this time, or at once when a new controller is known."""
 
-ALONE_MS: Final = 2_000
+NO_CONTROLLER_MS: Final = 2_000
 """A broker that shuts down and finds no active controller for this long stops: the whole cluster may be stopping."""
 
-FORGOTTEN: Final = (ErrorCode.STALE_BROKER_EPOCH, ErrorCode.BROKER_ID_NOT_REGISTERED)
+NOT_REGISTERED_ERRORS: Final = (ErrorCode.STALE_BROKER_EPOCH, ErrorCode.BROKER_ID_NOT_REGISTERED)
 """These errors mean that the controller no longer has this broker's registration."""
 
 
@@ -72,21 +72,21 @@ class BrokerRegistration:
     """This state machine registers the broker and sends its heartbeats, one request at a time."""
 
     __slots__ = (
-        "_asked",
-        "_asked_at",
         "_broker",
-        "_heard_at",
+        "_confirmed_at",
         "_host",
+        "_in_flight",
         "_leave_by",
         "_no_response_since",
-        "place",
+        "_sent_at",
         "request",
+        "state",
     )
 
     def __init__(self, broker: ClusterServices, request: BrokerRegistrationRequest, host: BrokerHost) -> None:
         self._broker = broker
         self._host = host
-        self._asked = False
+        self._in_flight = False
         """Whether a registration or a heartbeat is in flight."""
         self._leave_by: Instant = 0
         """The time at which a controlled shutdown ends even without the controller's permission."""
@@ -94,11 +94,11 @@ class BrokerRegistration:
         """During a controlled shutdown: since when no controller has responded without an error."""
         self.request = request
         """The registration request of this process (see the function `registration`)."""
-        self.place = RegistrationState.AWAY
+        self.state = RegistrationState.AWAY
         """The current state of the membership."""
-        self._asked_at: Instant = 0
+        self._sent_at: Instant = 0
         """When the latest request was sent."""
-        self._heard_at: Instant | None = None
+        self._confirmed_at: Instant | None = None
         """When the last answered heartbeat was sent; None unless it found the broker caught up and not fenced."""
         broker.replicas.leadership.session = self
 
@@ -108,23 +108,23 @@ class BrokerRegistration:
         That is so if the controller has responded to a later heartbeat.  If this node is the active controller, it is
         so if a majority has fetched from it later.
         """
-        heard, raft = self._heard_at, self._broker.metadata.raft
+        heard, raft = self._confirmed_at, self._broker.metadata.raft
         if self._broker.metadata.controller is not None and raft is not None and isinstance(raft.role, RaftLeader):
-            heard = raft.role.majority_heard(raft.voters, raft.key, now.mono) or now.mono
-        return heard is not None and heard >= since and self.place is RegistrationState.IN
+            heard = raft.role.majority_fetched_at(raft.voters, raft.key, now.mono) or now.mono
+        return heard is not None and heard >= since and self.state is RegistrationState.IN
 
     def expire(self, now: Now, out: Out) -> None:
         """A heartbeat, a retry or the end of the shutdown is due."""
         if (
-            self.place is RegistrationState.LEAVING
-            and min(self._leave_by, self._no_response_since + ALONE_MS * MS) <= now.mono
+            self.state is RegistrationState.LEAVING
+            and min(self._leave_by, self._no_response_since + NO_CONTROLLER_MS * MS) <= now.mono
         ):
             out.note("stopped without the controller's permission", level="warning")
-            self._go(now, out)
-        elif self.place is RegistrationState.LEAVING and self._asked:
-            self._again(RETRY_MS, now)
-        elif self.place is not RegistrationState.GONE and not self._asked:
-            self._say(now, out)
+            self._stop(now, out)
+        elif self.state is RegistrationState.LEAVING and self._in_flight:
+            self._schedule(RETRY_MS, now)
+        elif self.state is not RegistrationState.GONE and not self._in_flight:
+            self._send_next(now, out)
 
     def poke(self, now: Now, out: Out) -> None:
         """Send the next request now, without waiting for the heartbeat interval.
@@ -132,55 +132,55 @@ class BrokerRegistration:
         This is called when there is a new controller, when this broker was fenced, or when a request waits for
         `in_session`.
         """
-        if self.place is not RegistrationState.GONE and not self._asked:
-            self._say(now, out)
+        if self.state is not RegistrationState.GONE and not self._in_flight:
+            self._send_next(now, out)
 
     def leave(self, within_ms: int, now: Now, out: Out) -> None:
         """Hand over the partitions that this broker leads, and stop: when the controller allows it, or after
         `within_ms`."""
-        if self.place not in (RegistrationState.IN, RegistrationState.FENCED):
-            self._go(now, out)
+        if self.state not in (RegistrationState.IN, RegistrationState.FENCED):
+            self._stop(now, out)
             return
-        self.place = RegistrationState.LEAVING
+        self.state = RegistrationState.LEAVING
         self._leave_by = now.mono + within_ms * MS
         self._no_response_since = now.mono
         self.poke(now, out)
 
-    def _go(self, now: Now, out: Out) -> None:
-        self.place = RegistrationState.GONE
+    def _stop(self, now: Now, out: Out) -> None:
+        self.state = RegistrationState.GONE
         self._broker.timers.cancel(self)
         self._host.left(now, out)
 
-    def _say(self, now: Now, out: Out) -> None:
+    def _send_next(self, now: Now, out: Out) -> None:
         """Register, or send a heartbeat."""
         config, metadata = self._broker.config, self._broker.metadata
-        self._asked, self._asked_at = True, now.mono
+        self._in_flight, self._sent_at = True, now.mono
         body: Any = self.request
-        if self.place is not RegistrationState.AWAY:
+        if self.state is not RegistrationState.AWAY:
             body = BrokerHeartbeatRequest(
                 broker_id=config.node_id,
                 broker_epoch=self._broker.epoch,
                 current_metadata_offset=metadata.applied - 1,
-                want_shut_down=self.place is RegistrationState.LEAVING,
+                want_shut_down=self.state is RegistrationState.LEAVING,
             )
-        self._broker.controllers.ask(body, config.broker_session_timeout_ms // 2, self, now, out)
-        if self.place is RegistrationState.LEAVING:
-            self._again(RETRY_MS, now)  # A response may never arrive: the broker must stop anyway.
+        self._broker.controllers.send_request(body, config.broker_session_timeout_ms // 2, self, now, out)
+        if self.state is RegistrationState.LEAVING:
+            self._schedule(RETRY_MS, now)  # A response may never arrive: the broker must stop anyway.
 
-    def _again(self, ms: int, now: Now) -> None:
+    def _schedule(self, ms: int, now: Now) -> None:
         when = now.mono + ms * MS
-        self._broker.timers.set(self, min(when, self._leave_by) if self.place is RegistrationState.LEAVING else when)
+        self._broker.timers.set(self, min(when, self._leave_by) if self.state is RegistrationState.LEAVING else when)
 
-    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
-        """Schedule a retry, because the controller did not respond (see `Asker`)."""
-        self._asked = False
-        if self.place is not RegistrationState.GONE:
-            self._again(RETRY_MS, now)
+    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+        """Schedule a retry, because the controller did not respond."""
+        self._in_flight = False
+        if self.state is not RegistrationState.GONE:
+            self._schedule(RETRY_MS, now)
 
-    def answered(self, body: Any, now: Now, out: Out) -> None:
-        """Handle the controller's response to a registration or a heartbeat (see `Asker`)."""
-        self._asked = False
-        if self.place is RegistrationState.GONE:
+    def on_response(self, body: Any, now: Now, out: Out) -> None:
+        """Handle the controller's response to a registration or a heartbeat."""
+        self._in_flight = False
+        if self.state is RegistrationState.GONE:
             return
         code = ErrorCode(body.error_code)
         if code != ErrorCode.NONE:
@@ -191,52 +191,52 @@ class BrokerRegistration:
             self._registered(body.broker_epoch, now, out)
         else:
             assert isinstance(body, BrokerHeartbeatResponse)
-            self._heard(body, now, out)
+            self._on_heartbeat_response(body, now, out)
 
     def _rejected(self, code: ErrorCode, now: Now, out: Out) -> None:
-        if code in UNWELCOME:
-            self._host.refused(unwelcome("broker", code), out)
+        if code in FATAL_REGISTRATION_ERRORS:
+            self._host.refused(rejection_message("broker", code), out)
             return
-        if code in FORGOTTEN and self.place is not RegistrationState.LEAVING:
+        if code in NOT_REGISTERED_ERRORS and self.state is not RegistrationState.LEAVING:
             out.note("this broker is no longer registered, and registers again", code=code.name)
-            self.place = RegistrationState.AWAY
-            self._say(now, out)
+            self.state = RegistrationState.AWAY
+            self._send_next(now, out)
         else:
-            self._again(RETRY_MS, now)
+            self._schedule(RETRY_MS, now)
 
     def _registered(self, epoch: int, now: Now, out: Out) -> None:
         self._broker.epoch = epoch
-        self.place = RegistrationState.FENCED
+        self.state = RegistrationState.FENCED
         out.note("registered", broker_epoch=epoch)
         registered = self._broker.metadata.image.brokers.get(NodeId(self.request.broker_id))
         if registered is not None and registered.epoch == epoch and not registered.fenced:
-            self._enter(now, out)
+            self._join(now, out)
         else:
-            self._again(RETRY_MS, now)
+            self._schedule(RETRY_MS, now)
 
-    def _heard(self, body: BrokerHeartbeatResponse, now: Now, out: Out) -> None:
-        self._heard_at = self._asked_at if body.is_caught_up and not body.is_fenced else None
-        if self.place is RegistrationState.LEAVING:
+    def _on_heartbeat_response(self, body: BrokerHeartbeatResponse, now: Now, out: Out) -> None:
+        self._confirmed_at = self._sent_at if body.is_caught_up and not body.is_fenced else None
+        if self.state is RegistrationState.LEAVING:
             if body.should_shut_down:
-                self._go(now, out)
+                self._stop(now, out)
             else:
-                self._again(RETRY_MS, now)
-        elif self.place is RegistrationState.FENCED and not body.is_fenced:
-            self._enter(now, out)
-        elif self.place is RegistrationState.FENCED:
-            self._again(RETRY_MS, now)
+                self._schedule(RETRY_MS, now)
+        elif self.state is RegistrationState.FENCED and not body.is_fenced:
+            self._join(now, out)
+        elif self.state is RegistrationState.FENCED:
+            self._schedule(RETRY_MS, now)
         else:
-            self._rest(now)
+            self._schedule_heartbeat(now)
             self._broker.replicas.leadership.session_renewed(now, out)
 
-    def _rest(self, now: Now) -> None:
+    def _schedule_heartbeat(self, now: Now) -> None:
         """Wait for the next heartbeat.  If the active controller is in this process, it needs none."""
         if self._broker.metadata.controller is None:
-            self._again(self._broker.config.broker_heartbeat_interval_ms, now)
+            self._schedule(self._broker.config.broker_heartbeat_interval_ms, now)
 
-    def _enter(self, now: Now, out: Out) -> None:
-        self.place = RegistrationState.IN
-        self._rest(now)
+    def _join(self, now: Now, out: Out) -> None:
+        self.state = RegistrationState.IN
+        self._schedule_heartbeat(now)
         self._host.joined(now, out)
 
 

@@ -42,8 +42,11 @@ def without_protocol(text: str) -> str:
 
 
 def _lacks_port(text: str) -> bool:
-    """In an IPv6 address without brackets, the last number is a port if it follows a whole address, and is not one of
-    the ports of the system: `::1:9092` has a port, `fe80::1:2` has none."""
+    """Whether `text` is a host without a port.
+
+    In an IPv6 address without brackets, the last number is a port if it follows a whole address and is at least 1024:
+    `::1:9092` has a port, `fe80::1:2` has none.
+    """
     if text.startswith("["):
         return text.endswith("]")
     host, colon, last = text.rpartition(":")

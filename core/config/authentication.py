@@ -20,7 +20,7 @@ MECHANISMS: Final = (PLAIN, SCRAM_256, SCRAM_512, OAUTHBEARER)
 
 PREFIX: Final = "listener.name."
 HOST_CHECK: Final = "ssl.endpoint.identification.algorithm"
-"""The only setting for which an empty value differs from none."""
+"""The setting that checks a server's host name. It is the only one for which an empty value differs from no value."""
 
 KEYS_URL: Final = "sasl.oauthbearer.jwks.endpoint.url"
 TOKEN_URL: Final = "sasl.oauthbearer.token.endpoint.url"
@@ -143,12 +143,13 @@ _NODE = (
     Setting("delegation.token.expiry.time.ms", _LONG, "86400000", "Milliseconds until a token must be renewed.", 1),
 )
 
-OF_A_LISTENER: Final = {row.name: row for row in (*_TLS, *_SASL)}
-AUTHENTICATION: Final = OF_A_LISTENER | {row.name: row for row in _NODE}
+LISTENER_SETTINGS: Final = {row.name: row for row in (*_TLS, *_SASL)}
+AUTHENTICATION: Final = LISTENER_SETTINGS | {row.name: row for row in _NODE}
 
 
 def unprefixed(name: str) -> str:
-    """A name without `listener.name.NAME.` and the mechanism after it."""
+    """Return the name of a setting without its prefix `listener.name.NAME.` and without the mechanism that may follow
+    the prefix."""
     if not name.startswith(PREFIX):
         return name
     rest = name.removeprefix(PREFIX).partition(".")[2]
@@ -156,10 +157,10 @@ def unprefixed(name: str) -> str:
     return last if mechanism.upper() in MECHANISMS else rest
 
 
-def row_of(name: str) -> Setting | None:
+def definition_of(name: str) -> Setting | None:
     """The definition of an authentication setting, with or without a listener prefix, or of a listener's connection
     rate; None for any other name."""
-    setting = CONNECTION_RATE if rated_listener(name) else OF_A_LISTENER.get(unprefixed(name))
+    setting = CONNECTION_RATE if rated_listener(name) else LISTENER_SETTINGS.get(unprefixed(name))
     return AUTHENTICATION.get(name) if setting is None else setting._replace(name=name)
 
 

@@ -446,7 +446,7 @@ _PRODUCERS = (
     )._replace(listed=False),
 )
 
-ROWS = (
+DEFINITIONS = (
     *_NODE,
     *_QUORUM,
     *_REPLICAS,
@@ -461,7 +461,7 @@ ROWS = (
     *OPERATING,
 )
 
-BROKER: dict[str, Setting] = {row.name: row for row in ROWS} | AUTHENTICATION
+BROKER: dict[str, Setting] = {row.name: row for row in DEFINITIONS} | AUTHENTICATION
 
 _LOOSE = (
     "connections.max.idle.ms",
@@ -482,5 +482,5 @@ _LOOSE = (
 
 BROKER |= {name: BROKER[name]._replace(loose=True) for name in _LOOSE}
 
-ALONE = {"offsets.topic.replication.factor": "1"}
+SINGLE_NODE_DEFAULTS = {"offsets.topic.replication.factor": "1"}
 """Defaults that are different on a node that is a quorum of its own."""

@@ -36,4 +36,5 @@ STRICTER = {
     for row in CLEANER
     if row.name == f"log.cleaner.{name}"
 }
-"""Kafka's ranges, for values that a client sets now."""
+"""The cleaner settings with Kafka's narrower ranges, by name. They apply to values that a client sets now, not to
+stored ones."""

@@ -55,7 +55,8 @@ MISSED_AT_START: Final = {
     "share.coordinator.state.topic.compression.codec": "__share_group_state is not compressed",
     "transaction.partition.verification.enable": "the partitions of transactions are always verified",
 }
-"""As `MISSED`, but only a warning when a node starts: a client may still change those that are dynamic."""
+"""Settings of Kafka whose effect a user would miss, like those of `MISSED`. They only cause a warning when a node
+starts: a client may still change those that are dynamic."""
 
 REMOVED: Final = {
     "advertised.host.name": "it was removed from Kafka; use advertised.listeners",
@@ -72,7 +73,7 @@ REMOVED: Final = {
 }
 """Settings of earlier releases of Kafka, which Kafka 4 ignores."""
 
-PROMISES: Final = (
+GUARANTEE_SETTINGS: Final = (
     "authorizer.class.name",
     "default.replication.factor",
     "log.dirs",
@@ -80,7 +81,8 @@ PROMISES: Final = (
     "log.flush.interval.ms",
     "min.insync.replicas",
 )
-"""Settings whose default promises less than a value that a user sets.  Those of TLS and SASL are such settings too."""
+"""Settings whose default guarantees less than a value that a user sets, so that a misspelling of one is rejected. The
+same holds for the settings of TLS and SASL."""
 
 _CHECKS: Final = re.compile(r"(^|\.)(crl|ocsp|revoc|verif|auth|requir|expect|allow|assertion|class)")
 """Words in the name of an unknown setting of TLS or SASL that ask for a check, or for another way to log in."""
@@ -100,7 +102,7 @@ class SettingVerdict(NamedTuple):
 
 def verdict(name: str, properties: Mapping[str, str]) -> SettingVerdict:
     """Decide about one unimplemented setting with which a node starts. An empty value is ignored silently."""
-    text, setting = properties[name].strip(), kafkas_row(name)
+    text, setting = properties[name].strip(), kafka_definition(name)
     if not text or (setting is not None and _is_default(setting, text)):
         return SettingVerdict()
     if name == _TIERING and text.lower() == "true" and properties.get(URL, "").strip():
@@ -126,7 +128,7 @@ def changeable(name: str, text: str | None = None) -> Setting | None:
     A response cannot carry a warning, so a value that would cause a warning at startup raises `ConfigError` here.  A
     name that resembles no known setting is a custom setting, as in Kafka.
     """
-    setting, base = kafkas_row(name), unprefixed(name)
+    setting, base = kafka_definition(name), unprefixed(name)
     if setting is not None:
         why = REFUSED.get(base) or MISSED.get(base) or (_PLUGIN if setting.type is ConfigType.CLASS else "")
         if setting.dynamic and why and (text is None or (text.strip() and not _is_default(setting, text.strip()))):
@@ -140,7 +142,7 @@ def changeable(name: str, text: str | None = None) -> Setting | None:
     return custom(name)
 
 
-def kafkas_row(name: str) -> Setting | None:
+def kafka_definition(name: str) -> Setting | None:
     """The definition of a setting that only Kafka implements, with or without a listener prefix; else None."""
     setting = UNIMPLEMENTED.get(unprefixed(name))
     return setting if setting is None or setting.name == name else setting._replace(name=name)
@@ -153,7 +155,7 @@ def custom(name: str) -> Setting:
 
 def has_no_effect(name: str) -> bool:
     """Whether Kafka has the setting, and every value of it may be ignored."""
-    setting, base = kafkas_row(name), unprefixed(name)
+    setting, base = kafka_definition(name), unprefixed(name)
     return setting is not None and base not in REFUSED and not (_layer(base) and _CHECKS.search(base))
 
 
@@ -179,7 +181,8 @@ def _of_kafka(setting: Setting, text: str, properties: Mapping[str, str]) -> Set
 
 
 def data_directory(properties: Mapping[str, str]) -> str:
-    """The data directory of a node with `metadata.log.dir`: that one, unless the node is a broker and names another."""
+    """Return the data directory of a node that sets `metadata.log.dir`. It is that directory, unless the node is a
+    broker and names another in `log.dirs` or `log.dir`."""
     named = properties.get("log.dirs", properties.get("log.dir", "")).strip()
     is_broker = "broker" in properties.get("process.roles", "broker")
     return named if named and is_broker else properties["metadata.log.dir"].strip()
@@ -204,7 +207,7 @@ def _unknown(name: str, text: str, properties: Mapping[str, str]) -> SettingVerd
     secures = meant == "listeners" and any(
         "SSL" in protocol or "SASL" in protocol for protocol in _meant_protocols(text, properties)
     )
-    return SettingVerdict(why, meant in PROMISES or secures or _is_used(meant, properties))
+    return SettingVerdict(why, meant in GUARANTEE_SETTINGS or secures or _is_used(meant, properties))
 
 
 def _meant_protocols(listeners: str, properties: Mapping[str, str]) -> list[str]:

@@ -39,7 +39,8 @@ _TIMES: Final[tuple[Any, ...]] = tuple(
         ("assignment.interval.ms", 0, 1_000, 0, 15_000, "Least milliseconds between two assignments of a group."),
     )
 )
-"""The name for a group, the least value, the broker's default, its bounds for groups, and the meaning."""
+"""The timing settings of each type of group. An entry has the name for a group, the least value, the broker's default,
+the broker's default minimum and maximum for groups, and the help text."""
 
 _NUMBERS: Final[tuple[Any, ...]] = (
     *_TIMES,
@@ -50,7 +51,8 @@ _NUMBERS: Final[tuple[Any, ...]] = (
     ("streams.num.standby.replicas", 0, 0, None, 2, "Copies of each task with state, on other processes."),
     ("streams.task.offset.interval.ms", 1, 60_000, 15_000, None, "Milliseconds between two reports of task offsets."),
 )
-"""The same, where None is no bound."""
+"""All numeric settings of groups, as entries like those of `_TIMES`. A minimum or maximum of None means that the broker
+has no such bound."""
 
 _DYNAMIC: Final = ("consumer.assignment.interval.ms", "share.assignment.interval.ms", "streams.assignment.interval.ms")
 _UNLISTED: Final = ("streams.task.offset.interval.ms",)
@@ -98,7 +100,7 @@ GROUP: Final = {
     name: Setting(name, ConfigType.INT, str(default), doc, least, INT_MAX, synonyms=((f"group.{name}", 1),))
     for name, least, default, _, _, doc in _NUMBERS
 } | {row.name: row for row in (*_SENT_TO_STREAMS, *_WITHOUT_EFFECT, *SHARE_TEXTS.values())}
-"""The settings of one group."""
+"""The definitions of the settings that a single group can have, by name."""
 
 
 def bound_of(name: str, which: str) -> str:
@@ -150,7 +152,7 @@ GROUPS: Final = (
         "The protocols of groups that are served. classic is always served.",
     ),
 )
-"""The settings of the broker."""
+"""The definitions of the broker settings that concern consumer, share and streams groups."""
 
 
 def assignor_warnings(properties: Mapping[str, str]) -> list[tuple[str, str]]:
@@ -166,6 +168,7 @@ def assignor_warnings(properties: Mapping[str, str]) -> list[tuple[str, str]]:
 
 
 def assignors_named(names: Iterable[str]) -> tuple[str, ...]:
-    """The assignors of `group.consumer.assignors`.  No class is loaded: see `assignor_warnings`."""
+    """Return the short names of the built-in assignors in a value of `group.consumer.assignors`; uniform and range if
+    it names none. No class is loaded: see `assignor_warnings`."""
     known = dict.fromkeys([_ASSIGNORS[name] for name in names if name in _ASSIGNORS])
     return tuple(known) or ("uniform", "range")

@@ -36,7 +36,8 @@ _OPTION: Final = re.compile(rf"\s*+{_WORD}\s*+=\s*+{_WORD}", re.DOTALL)
 
 
 def parse(text: str) -> tuple[tuple[str, ...], dict[str, str]]:
-    """The mechanisms that the module is for, and its options.  Raises ValueError."""
+    """Parse a JAAS entry, and return the SASL mechanisms of its login module and the module's options. Raises
+    ValueError."""
     head = _HEAD.match(text)
     if head is None:
         raise ValueError('write it as MODULE required NAME="VALUE" ...;')
@@ -66,8 +67,11 @@ def module_of(settings: ListenerSettings) -> tuple[tuple[str, ...], dict[str, st
 
 
 def options(settings: ListenerSettings) -> dict[str, str]:
-    """The options for the mechanism of these settings.  A plain setting replaces an option, unless the module has the
-    longer prefix.  Raises `ConfigError`."""
+    """Return the JAAS options for the listener and mechanism of `settings`. Raises `ConfigError`.
+
+    A plain setting such as `sasl.username` replaces its option, unless `sasl.jaas.config` is set with a longer listener
+    prefix.
+    """
     module_options = module_of(settings)[1]
     prefix = settings.source(JAAS).removesuffix(JAAS)
     for name, option in _AS_OPTION.items():

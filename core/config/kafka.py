@@ -195,13 +195,13 @@ unclean.leader.election.interval.ms LONG 1.. unlisted =300000
 unstable.api.versions.enable BOOLEAN unlisted =false
 unstable.feature.versions.enable BOOLEAN unlisted =false
 """
-"""NAME TYPE [MINIMUM..[MAXIMUM]] [dynamic|per-broker] [unlisted] [=DEFAULT]"""
+"""Kafka's definitions, one on each line: NAME TYPE [MINIMUM..[MAXIMUM]] [dynamic|per-broker] [unlisted] [=DEFAULT]"""
 
 _OAUTH: Final = "org.apache.kafka.common.security.oauthbearer"
 _NO_EFFECT: Final = "A setting of Apache Kafka that this broker does not implement."
 
 
-def _row(line: str) -> Setting:
+def _parse_definition(line: str) -> Setting:
     words, equals, default = line.partition("=")
     name, kind, *more = words.split()
     least, _, most = next((word for word in more if ".." in word), "").partition("..")
@@ -219,7 +219,7 @@ def _row(line: str) -> Setting:
     )
 
 
-UNIMPLEMENTED: Final = {row.name: row for row in map(_row, _TABLE.splitlines()) if row.name not in BROKER}
+UNIMPLEMENTED: Final = {row.name: row for row in map(_parse_definition, _TABLE.splitlines()) if row.name not in BROKER}
 
 DESCRIBED_AS: Final = {
     "controller.quorum.bootstrap.servers": (ConfigType.LIST, ""),
@@ -242,4 +242,5 @@ DESCRIBED_AS: Final = {
     "share.coordinator.state.topic.replication.factor": (ConfigType.SHORT, None),
     "transaction.state.log.replication.factor": (ConfigType.SHORT, None),
 }
-"""Type and default in DescribeConfigs of implemented settings whose rows say the same in another way than Kafka's."""
+"""The type and default that DescribeConfigs shows for implemented settings whose definitions here express the same in
+another way than Kafka's."""

@@ -2,8 +2,8 @@
 
 The rules are those of Kafka's `KafkaConfig`.  Whether an address can be reached is not checked.
 
-Invariant: the `NodeTopology` that `place` returns is consistent: every role has its listener, and every node has a
-quorum.
+Invariant: the `NodeTopology` that `parse_topology` returns is consistent: every role has its listener, and every node
+has a quorum.
 """
 
 from collections.abc import Iterable, Mapping
@@ -15,15 +15,18 @@ from odradek.core.config.setting import INT_MAX, ConfigError, Value, shown
 BROKER_ROLE: Final = "broker"
 CONTROLLER_ROLE: Final = "controller"
 PROTOCOLS: Final = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
-EVERYWHERE: Final = ("", "0.0.0.0", "::")
+WILDCARD_HOSTS: Final = ("", "0.0.0.0", "::")
 """Hosts that mean every address.  A node can listen on them, but clients cannot connect to them."""
 
 _LOOPBACK: Final = ("localhost", "127.0.0.1", "::1")
 
 
 class Listener(NamedTuple):
-    """One listener.  An empty host is every address; port 0 is any free port.  In an advertised listener they stand for
-    the name of the machine and for the port that the listener got: the driver puts these in."""
+    """The name and address of a listener. An empty host is every address, and port 0 is any free port.
+
+    In an advertised listener they stand for the name of the machine and for the port that the listener got: the driver
+    fills these in.
+    """
 
     name: str
     host: str
@@ -53,7 +56,7 @@ class NodeTopology(NamedTuple):
     secured: Mapping[str, str]
 
 
-def place(node_id: int, values: Mapping[str, Value]) -> NodeTopology:
+def parse_topology(node_id: int, values: Mapping[str, Value]) -> NodeTopology:
     """Read the settings of roles, listeners and the quorum, and check that they agree. Raises `ConfigError`."""
     roles = _texts(values["process.roles"])
     names = tuple(name.upper() for name in _texts(values["controller.listener.names"]))
@@ -94,7 +97,7 @@ def place(node_id: int, values: Mapping[str, Value]) -> NodeTopology:
         _check_controller(node_id, voters, names, quorum, alone)
     else:
         _check_broker_only(node_id, voters, names, quorum)
-    between = _between(values, clients, alone, secured) if BROKER_ROLE in roles else ""
+    between = _inter_broker_listener(values, clients, alone, secured) if BROKER_ROLE in roles else ""
     return NodeTopology(
         clients, tuple(listener for listener in advertised if listener.name not in names), quorum, quorum_advertised,
         names, between, voters, servers, alone, secured,
@@ -149,9 +152,10 @@ def _texts(value: Value) -> tuple[str, ...]:
 
 
 def _address(setting: str, text: str, whole: str, form: str) -> Address:
-    """An address to connect to; `whole` is the list element that contains it.  Without a host it is this machine."""
+    """Parse `text` as an address to connect to; an empty host is this machine. `whole` is the list element that
+    contains it, for the error message."""
     address = parse_address(without_protocol(text))
-    if address is None or not address.port or (address.host and address.host in EVERYWHERE):
+    if address is None or not address.port or (address.host and address.host in WILDCARD_HOSTS):
         raise ConfigError(setting, f"'{shown(whole)}' is not {form} of a node that can be connected to")
     return Address(address.host or "localhost", address.port)
 
@@ -224,7 +228,7 @@ def _check_advertised(advertised: Iterable[Listener], opened: Iterable[Listener]
     for entry in advertised:
         if entry.name not in known:
             raise ConfigError("advertised.listeners", f"{entry.name} is not one of the listeners ({', '.join(known)})")
-        if entry.host and entry.host in EVERYWHERE:
+        if entry.host and entry.host in WILDCARD_HOSTS:
             raise ConfigError("advertised.listeners", f"{entry.name} must name an address that clients can connect to")
 
 
@@ -240,7 +244,7 @@ def _alone(
     return all(voter.id == node_id for voter in voters) and all(server in own for server in servers)
 
 
-_OPEN_HERE: Final = (*EVERYWHERE, *_LOOPBACK)
+_OPEN_HERE: Final = (*WILDCARD_HOSTS, *_LOOPBACK)
 
 
 def _check_controller(
@@ -293,7 +297,7 @@ def _check_broker_only(
         )
 
 
-def _between(
+def _inter_broker_listener(
     values: Mapping[str, Value], clients: tuple[Listener, ...], alone: bool, secured: Mapping[str, str]
 ) -> str:
     """The name of the inter-broker listener."""

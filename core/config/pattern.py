@@ -10,7 +10,8 @@ from typing import Final
 CHARS_MAX: Final = 8_000
 PROGRAM_BYTES_MAX: Final = 256 * 1024
 UNICODE_CLASSES_MAX: Final = 20
-"""Each has hundreds of ranges, and is parsed before the size of the program is known."""
+"""The maximum number of Unicode classes in an expression. Each has hundreds of ranges, and is parsed before the size of
+the program is known."""
 
 
 class Pattern:

@@ -36,8 +36,8 @@ _SCHEMES: Final = {
 }
 """The kinds of store on which each of these settings has an effect.  With another kind it is refused."""
 
-OF_THE_DRIVER: Final = (*KEYS, *_SCHEMES)
-"""These have no field in `BrokerConfig`: the driver reads them from `properties`."""
+DRIVER_SETTINGS: Final = (*KEYS, *_SCHEMES)
+"""The settings of the object store that have no field in `BrokerConfig`: the driver reads them from `properties`."""
 
 ENCRYPTIONS: Final = ("AES256", "aws:kms", "aws:kms:dsse")
 

@@ -21,7 +21,7 @@ from odradek.core.config.authentication import (
     UNSIGNED,
     UNVERIFIED,
     ListenerSettings,
-    row_of,
+    definition_of,
     unprefixed,
 )
 from odradek.core.config.jaas import JAAS, UNSIGNED_USER, known_mechanism, options, plain_users
@@ -75,8 +75,8 @@ def mechanisms(settings: ListenerSettings) -> tuple[str, ...]:
 
 
 def own_logins(config: NetworkSettings) -> list[ListenerSettings]:
-    """The settings, with their mechanisms, with which this node logs in to others.  A single node need not have any.
-    Raises `ConfigError`."""
+    """Return the settings, each with its SASL mechanism, with which this node logs in to other nodes. A single node
+    need not have any. Raises `ConfigError`."""
     logins = []
     for settings in dialled(config, "SASL"):
         to = "inter.broker" if settings.listener == config.inter_broker_listener_name else "controller"
@@ -140,9 +140,9 @@ def unverified(settings: ListenerSettings) -> list[str]:
 
 
 def unused(config: NetworkSettings) -> list[str]:
-    """The settings that no listener of this node uses."""
+    """Return the names of the TLS and SASL settings that are set, and that no listener of this node uses."""
     names = []
-    for name in filter(row_of, config.properties):
+    for name in filter(definition_of, config.properties):
         own = name.removeprefix(PREFIX).partition(".")[0].upper() if name.startswith(PREFIX) else ""
         protocols = config.secured.get(own, "") if own else " ".join(config.secured.values())
         layer = {"ssl": "SSL", "security": "", "delegation": "", "max": ""}.get(

@@ -10,7 +10,7 @@ from enum import IntEnum
 from typing import NamedTuple
 
 Value = bool | int | float | str | tuple[str, ...] | None
-"""What a setting's text becomes.  None only if the table has no default."""
+"""The parsed value of a setting. It is None only for a setting that is not set and has no default."""
 
 INT_MAX = 2**31 - 1
 LONG_MAX = 2**63 - 1
@@ -80,9 +80,9 @@ class Setting(NamedTuple):
     """Whether Kafka checks less than this definition does. A number below the minimum then counts as the minimum, and
     empty elements of a list are dropped."""
     per_broker: bool = False
-    """If true, a client cannot set it for all brokers at once."""
+    """Whether a client can change the setting only for a single broker, and not for all at once."""
     listed: bool = True
-    """If false, DescribeConfigs shows the setting only while it is set."""
+    """Whether DescribeConfigs always shows the setting. Otherwise it shows it only while it is set."""
 
     @property
     def field(self) -> str:
@@ -133,7 +133,7 @@ def canonical(setting: Setting, text: str) -> str:
 
 
 def _as_java_double(value: float) -> str:
-    """Java uses an exponent outside of 0.001 to 10,000,000."""
+    """Format a number as Java does, with an exponent outside of 0.001 to 10,000,000."""
     if value == 0 or 1e-3 <= abs(value) < 1e7:
         return repr(value)
     if abs(value) == float("inf"):
@@ -151,7 +151,8 @@ def similar(name: str, names: Iterable[str]) -> str:
 
 
 def strongest(setting: Setting, own: Value, synonyms: Mapping[str, Value]) -> Value:
-    """The first of the setting and its synonyms that has a value.  A negative value means "none" and is not scaled."""
+    """Return the value in force: `own` if it is set, or else that of the first synonym with a value, converted to the
+    setting's unit. A negative value means "none" and is not scaled."""
     if own is not None:
         return own
     for name, factor in setting.synonyms:
@@ -211,7 +212,7 @@ def _in_range(setting: Setting, text: str, number: float) -> float:
 
 
 def _elements(setting: Setting, text: str) -> tuple[str, ...]:
-    """An element that is in the list twice counts once."""
+    """Parse a comma-separated list. An element that occurs twice counts once."""
     parts = (part.strip() for part in text.split(",")) if text else ()
     elements = tuple(dict.fromkeys(filter(None, parts) if setting.loose else parts))
     for element in elements:

@@ -32,7 +32,7 @@ SHARE_TEXTS: Final = {
         Setting("share.assignor.offload.enable", _BOOLEAN, "true", "No effect: the coordinator assigns."),
     )
 }
-"""Settings of one group."""
+"""The definitions of the non-numeric settings that a single share group can have, by name."""
 
 _TOPIC: Final = "share.coordinator.state.topic"
 
@@ -74,7 +74,7 @@ SHARES: Final = (
         dynamic=True,
     ),
 )
-"""The settings of the broker."""
+"""The definitions of the broker settings of share groups, their state topic and their dead-letter topics."""
 
 _DURATION: Final = (
     r"by_duration:P(?=.)(?:(\d{1,9})D)?(?:T(?=.)(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,12}(?:\.\d{0,9})?)S)?)?"
@@ -82,7 +82,8 @@ _DURATION: Final = (
 
 
 def duration_ms(reset: str) -> int | None:
-    """The age in a value of `share.auto.offset.reset`, in the form of ISO 8601; None if it has none."""
+    """Return the ISO 8601 duration of a `share.auto.offset.reset` value such as `by_duration:PT1H`, in milliseconds;
+    None for any other value."""
     match = re.fullmatch(_DURATION, reset, re.IGNORECASE | re.ASCII)
     if match is None:
         return None

@@ -11,7 +11,7 @@ from odradek.core.config.setting import LONG_MAX, ConfigError, ConfigType, Setti
 
 ENABLE: Final = "remote.storage.enable"
 SAME_AS_TOTAL: Final = -2
-"""As a local retention: that of both tiers."""
+"""The value of `local.retention.ms` or `local.retention.bytes` that means the same as the topic's total retention."""
 
 
 def _long(name: str, value: int, least: int, doc: str, dynamic: bool = True) -> Setting:
@@ -161,7 +161,8 @@ def _check_unit(unit: str, total: int, local: int, lag: int, paused: bool) -> No
 
 
 def check_untiered(topic: TieredTopicSettings) -> None:
-    """Raise `ConfigError` unless a tiered topic may get these settings, with which it is not tiered."""
+    """Raise `ConfigError` unless these new settings of a tiered topic, which switch tiering off, also allow deleting
+    what was uploaded."""
     if not topic.remote_log_delete_on_disable:
         raise ConfigError(
             ENABLE,

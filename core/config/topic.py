@@ -12,7 +12,7 @@ COMPRESSIONS = ("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd")
 TIMESTAMP_TYPES = ("CreateTime", "LogAppendTime")
 SEGMENT_BYTES_MIN = 1024
 DECOMPRESSED_MAX = INT_MAX - 8
-"""Kafka's largest record, which stands for no limit."""
+"""The size of Kafka's largest record. As a value of `max.decompressed.message.bytes` it means no limit."""
 
 _INT, _LONG, _STRING, _BOOLEAN, _LIST = (
     ConfigType.INT,
@@ -42,7 +42,7 @@ def _replicas(name: str, side: str) -> Setting:
     return Setting(name, _LIST, "", text, dynamic=True, loose=True)
 
 
-ROWS = (
+DEFINITIONS = (
     _topic(
         "cleanup.policy",
         _LIST,
@@ -255,20 +255,20 @@ ROWS = (
     ),
 )
 
-TOPIC: dict[str, Setting] = {row.name: row for row in sorted((*ROWS, *TIERED), key=lambda row: row.name)}
+TOPIC: dict[str, Setting] = {row.name: row for row in sorted((*DEFINITIONS, *TIERED), key=lambda row: row.name)}
 
 COMPACTION = ("delete.retention.ms", "max.compaction.lag.ms", "min.cleanable.dirty.ratio", "min.compaction.lag.ms")
-"""The first release does not know these settings."""
+"""The topic settings of compaction that the first release does not know."""
 
 
-def _idle(name: str, kind: ConfigType, text: str, documentation: str) -> Setting:
+def _without_effect(name: str, kind: ConfigType, text: str, documentation: str) -> Setting:
     return Setting(name, kind, text, documentation, dynamic=True)
 
 
-IDLE: dict[str, Setting] = {
+WITHOUT_EFFECT: dict[str, Setting] = {
     row.name: row
     for row in (
-        _idle(
+        _without_effect(
             "errors.deadletterqueue.group.enable",
             _BOOLEAN,
             "false",
@@ -289,7 +289,7 @@ SMALL_SEGMENTS = Setting(
     listed=False,
 )
 
-ACCEPTED: dict[str, Setting] = {**IDLE, SMALL_SEGMENTS.name: SMALL_SEGMENTS, **TOPIC}
+ACCEPTED: dict[str, Setting] = {**WITHOUT_EFFECT, SMALL_SEGMENTS.name: SMALL_SEGMENTS, **TOPIC}
 """All settings that a topic can have."""
 
 OWN = ("durability",)

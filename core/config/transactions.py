@@ -5,7 +5,7 @@ from typing import Final
 from odradek.core.config.setting import INT_MAX, ConfigType, Setting
 from odradek.core.config.topic import SEGMENT_BYTES_MIN
 
-_ROWS: Final = (
+_DEFINITIONS: Final = (
     ("transaction.max.timeout.ms", "900000", "Longest transaction.timeout.ms that a producer may request.", 1, INT_MAX),
     (
         "transaction.state.log.min.isr",
@@ -39,5 +39,5 @@ _ROWS: Final = (
 )
 
 TRANSACTIONS: Final = tuple(
-    Setting(name, ConfigType.INT, default, doc, least, most) for name, default, doc, least, most in _ROWS
+    Setting(name, ConfigType.INT, default, doc, least, most) for name, default, doc, least, most in _DEFINITIONS
 )

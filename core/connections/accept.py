@@ -25,7 +25,7 @@ class Acceptor:
         self._broker = broker
         self._for_clients = for_clients
         self._for_nodes = for_nodes
-        self._rate = ConnectionRate(broker, self._is_among_nodes, self._admit)
+        self._rate = ConnectionRate(broker, self._is_between_nodes, self._admit)
         self._idle_check_set = False
         """Whether a timer for the next check for idle connections is set."""
 
@@ -33,15 +33,15 @@ class Acceptor:
         """A connection opened.  It is served as its listener says, or closed at once if there are too many."""
         broker = self._broker
         host = event.peer[0]
-        if self._full(host):
+        if self._is_at_limit(host):
             out.note("connection refused, too many are open", level="warning", peer=host)
             out.do(Close(event.conn))
             return
         limits = broker.limits
         session = Session(event.conn, event.peer, event.local, limits.requests_in_flight_per_conn, broker.backlog)
         session.opened = session.last_seen = now.mono
-        session.listener, among_nodes = broker.listener_at(event.local)
-        session.handlers = self._for_nodes if among_nodes else self._for_clients
+        session.listener, is_controller_listener = broker.listener_at(event.local)
+        session.handlers = self._for_nodes if is_controller_listener else self._for_clients
         broker.sessions[event.conn] = session
         if broker.authenticator is not None:
             broker.authenticator.opened(session, event.subject, now, out)
@@ -52,10 +52,10 @@ class Acceptor:
             self._check_idle_at(now.mono + limits.idle_ms_max * MS)
 
     def _admit(self, session: Session, now: Now, out: Out) -> None:
-        if self._broker.access.quotas and not self._is_among_nodes(session):
+        if self._broker.access.quotas and not self._is_between_nodes(session):
             self._broker.throttler.opened(session, now.mono, out)
 
-    def _is_among_nodes(self, session: Session) -> bool:
+    def _is_between_nodes(self, session: Session) -> bool:
         """Whether the connection came through a controller listener, or through the inter-broker listener of a cluster
         that has another listener for clients."""
         if session.handlers is self._for_nodes:
@@ -63,7 +63,7 @@ class Acceptor:
         config, others = self._broker.config, len(self._broker.metadata.image.brokers) > 1
         return others and len(config.listeners) > 1 and session.listener == config.inter_broker_listener_name
 
-    def _full(self, host: str) -> bool:
+    def _is_at_limit(self, host: str) -> bool:
         """Whether there are too many connections.  The settings may change while the broker runs."""
         broker = self._broker
         limits, config = broker.limits, broker.config

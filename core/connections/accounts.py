@@ -13,7 +13,7 @@ from functools import lru_cache
 from odradek.core.connections.ports import LoginServices
 from odradek.core.quorum.records import RegisterBrokerRecord
 from odradek.core.quorum.tokens import TokenRules
-from odradek.core.security.sasl.exchange import Proven
+from odradek.core.security.sasl.exchange import AuthenticatedIdentity
 from odradek.core.security.sasl.records import UserRecord, UserScramCredentialRecord
 from odradek.core.security.sasl.scram import ITERATIONS_MIN, Account, Scram, ScramKeys
 
@@ -26,18 +26,22 @@ class Accounts:
         self._tokens = tokens
         self._token_keys = lru_cache(2 * broker.limits.tokens_max)(self._derive)
 
-    def find(self, scram: Scram, of_quorum: bool, name: str, is_token: bool, wall: int) -> Account:
-        """The keys of a user or token, and the identity that they prove; made-up keys and None for an unknown name.
-
-        `of_quorum` is true for a login on a controller listener.
-        """
+    def find(self, scram: Scram, is_controller_listener: bool, name: str, is_token: bool, wall: int) -> Account:
+        """Return the keys of a user or token, and the identity that they prove. An unknown name gets made-up keys and
+        None."""
         known, salt = self._broker.metadata.image.credentials, self._salt(scram, name)
         if is_token:
             token = known.tokens.get(name)
             if self._tokens is not None and token is not None and wall < token.expiration_timestamp:
-                return self._token_keys(scram, name, salt), Proven(token.owner, token.expiration_timestamp, True)
-        elif user := self._newest((name, scram.code)) if of_quorum else known.users.get((name, scram.code)):
-            return ScramKeys(user.salt, user.stored_key, user.server_key, user.iterations), Proven(f"User:{name}")
+                return self._token_keys(scram, name, salt), AuthenticatedIdentity(
+                    token.owner, token.expiration_timestamp, True
+                )
+        elif (
+            user := self._newest((name, scram.code)) if is_controller_listener else known.users.get((name, scram.code))
+        ):
+            return ScramKeys(user.salt, user.stored_key, user.server_key, user.iterations), AuthenticatedIdentity(
+                f"User:{name}"
+            )
         return ScramKeys(salt, bytes(scram.size), bytes(scram.size), ITERATIONS_MIN), None
 
     def _newest(self, key: tuple[str, int]) -> UserScramCredentialRecord | None:

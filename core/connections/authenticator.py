@@ -34,8 +34,8 @@ from odradek.core.types import Now
 class SaslListener:
     """The settings and the unauthenticated connections of one SASL listener."""
 
-    def __init__(self, settings: ListenerSettings, of_quorum: bool) -> None:
-        self.of_quorum = of_quorum
+    def __init__(self, settings: ListenerSettings, is_controller_listener: bool) -> None:
+        self.is_controller_listener = is_controller_listener
         """Whether this is a controller listener."""
         self.mechanisms = mechanisms(settings)
         self.session_ms: dict[str, int] = {
@@ -75,7 +75,8 @@ class Authenticator:
         self._failures = Repeats()
 
     def opened(self, session: Session, subject: str | None, now: Now, out: Out) -> None:
-        """A connection was accepted; `subject` is that of its verified certificate."""
+        """Begin the authentication of a connection that was accepted. `subject` is the subject of its verified
+        certificate, if it has one."""
         listener = self.listeners.get(session.listener)
         if listener is not None:
             if len(listener.waiting) >= self.broker.limits.logins_max:
@@ -92,11 +93,13 @@ class Authenticator:
                 session.principal = f"User:{user}"
 
     def verifier(self, listener: SaslListener, mechanism: str) -> Verifier:
-        """The server's side of a new exchange."""
+        """Return the server's side of a new SASL exchange."""
         scram = SCRAMS.get(mechanism)
         if scram is None:
             return listener.shared[mechanism]
-        return ScramVerifier(scram, self._entropy.nonce(), partial(self._accounts.find, scram, listener.of_quorum))
+        return ScramVerifier(
+            scram, self._entropy.nonce(), partial(self._accounts.find, scram, listener.is_controller_listener)
+        )
 
     def failed(self, session: Session, failure: LoginFailed, now: Now, out: Out) -> None:
         """Log a failed login with its user, address and reason."""

@@ -6,7 +6,7 @@ partition's leader, and checks the partition again only after the leader reports
 depends on what changed, not on the size of the session.
 
 Invariant: a response omits a partition only if it has no records, no error, and the offsets that the client already
-knows.  A partition that is not in `FetchSession.loud` meets all three conditions, and its leader notifies the session
+knows.  A partition that is not in `FetchSession.dirty` meets all three conditions, and its leader notifies the session
 when that changes.
 """
 
@@ -40,11 +40,11 @@ class WaitingFetch(Protocol):
 class SessionFetch(WaitingFetch, Protocol):
     """A waiting fetch of a session."""
 
-    def give_way(self, out: Out) -> None:
+    def supersede(self, out: Out) -> None:
         """The next fetch of the session has arrived: respond at once, without records."""
 
 
-class Watched(Protocol):
+class WatchedReplica(Protocol):
     """A partition's leader, as a session knows it."""
 
     @property
@@ -55,14 +55,14 @@ class Watched(Protocol):
     def unlisten(self, listener: WaitingFetch) -> None: ...
 
 
-class Wanted:
+class CachedPartition:
     """One partition of a fetch session: the client's request for it, and what the client was last sent about it."""
 
-    __slots__ = ("high", "last_error", "partition", "start")
+    __slots__ = ("high_watermark", "last_error", "partition", "start")
 
     def __init__(self, partition: FetchPartition) -> None:
         self.partition = partition
-        self.high = -1
+        self.high_watermark = -1
         """The high watermark that the client knows."""
         self.start = -1
         """The log start offset that the client knows."""
@@ -72,7 +72,7 @@ class Wanted:
 class FetchSession:
     """The partitions that one consumer fetches, kept between its requests."""
 
-    __slots__ = ("by_id", "epoch", "id", "loud", "used", "waiting", "wanted", "watched")
+    __slots__ = ("by_id", "cached", "dirty", "epoch", "id", "used", "waiting", "watched")
 
     def __init__(self, session_id: int, by_id: bool) -> None:
         self.id = session_id
@@ -81,13 +81,13 @@ class FetchSession:
         self.epoch = 1
         self.used: Instant = 0
         """When the session was last used."""
-        self.wanted: dict[Key, Wanted] = {}
+        self.cached: dict[Key, CachedPartition] = {}
         """All partitions of the session."""
-        self.loud: dict[Key, Wanted] = {}
+        self.dirty: dict[Key, CachedPartition] = {}
         """The partitions that the next fetch must check; those that got records longest ago come first.  The client is
         up to date with all others."""
-        self.watched: dict[TopicPartition, tuple[Watched, Key]] = {}
-        """The leaders that this session listens to, each with the key of its partition in `wanted`."""
+        self.watched: dict[TopicPartition, tuple[WatchedReplica, Key]] = {}
+        """The leaders that this session listens to, each with the key of its partition in `cached`."""
         self.waiting: dict[SessionFetch, None] = {}
         """The fetches of this session that are in progress."""
 
@@ -96,48 +96,49 @@ class FetchSession:
         for forgotten in request.forgotten_topics_data:
             for index in forgotten.partitions:
                 key = (forgotten.topic, forgotten.topic_id, index)
-                self.wanted.pop(key, None)
-                self.loud.pop(key, None)
+                self.cached.pop(key, None)
+                self.dirty.pop(key, None)
         for topic in request.topics:
             for partition in topic.partitions:
                 key = (topic.topic, topic.topic_id, partition.partition)
-                known = self.wanted.get(key)
+                known = self.cached.get(key)
                 if known is None:
-                    known = self.wanted[key] = Wanted(partition)
+                    known = self.cached[key] = CachedPartition(partition)
                 else:
                     known.partition = partition
-                self.loud.setdefault(key, known)
+                self.dirty.setdefault(key, known)
 
     def served(self, key: Key) -> None:
-        """This partition got records: the next fetch begins with the others, so that each gets its share (KIP-227)."""
-        wanted = self.loud.pop(key, None)
-        if wanted is not None:
-            self.loud[key] = wanted
+        """Move a partition that got records to the end, so that the next fetch begins with the others and each gets its
+        share (KIP-227)."""
+        cached = self.dirty.pop(key, None)
+        if cached is not None:
+            self.dirty[key] = cached
 
-    def quieten(self, key: Key, leader: Watched) -> None:
+    def mark_up_to_date(self, key: Key, leader: WatchedReplica) -> None:
         """The client is up to date with this partition: check it again only when its leader reports a change."""
-        if self.loud.pop(key, None) is not None:
+        if self.dirty.pop(key, None) is not None:
             self.watch(leader, key)
 
-    def watch(self, leader: Watched, key: Key) -> None:
+    def watch(self, leader: WatchedReplica, key: Key) -> None:
         """Listen to the leader of a partition, until it reports a change while no fetch waits."""
         self.watched[leader.partition] = (leader, key)
         leader.listen(self)
 
-    def wanted_at(self, partition: TopicPartition) -> Wanted | None:
+    def cached_at(self, partition: TopicPartition) -> CachedPartition | None:
         """The session's entry for a watched partition; None if it has none."""
         known = self.watched.get(partition)
-        return None if known is None else self.wanted.get(known[1])
+        return None if known is None else self.cached.get(known[1])
 
     def poke(self, partition: TopicPartition, out: Out) -> None:
         """A partition changed: the next fetch checks it, and so do those that wait."""
         leader, key = self.watched[partition]
-        wanted = self.wanted.get(key)
-        if wanted is not None:
-            self.loud.setdefault(key, wanted)
+        cached = self.cached.get(key)
+        if cached is not None:
+            self.dirty.setdefault(key, cached)
             for fetch in list(self.waiting):
                 fetch.poke(partition, out)
-        if wanted is None or (not self.waiting and key in self.loud):
+        if cached is None or (not self.waiting and key in self.dirty):
             self.watched.pop(partition, None)
             leader.unlisten(self)
 
@@ -202,7 +203,7 @@ class FetchSessions:
             raise Refused(ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR)
         if request.session_epoch != session.epoch:
             raise Refused(ErrorCode.INVALID_FETCH_SESSION_EPOCH)
-        if len(session.wanted) + count > self._partitions_max or self.partitions + count > self._partitions_total:
+        if len(session.cached) + count > self._partitions_max or self.partitions + count > self._partitions_total:
             self._forget(session.id)
             raise Refused(ErrorCode.FETCH_SESSION_ID_NOT_FOUND, "the session has grown past its bound, begin a new one")
 
@@ -231,12 +232,12 @@ class FetchSessions:
         return session
 
     def _update(self, session: FetchSession, request: FetchRequest) -> None:
-        before = len(session.wanted)
+        before = len(session.cached)
         session.update(request)
-        self.partitions += len(session.wanted) - before
+        self.partitions += len(session.cached) - before
 
     def _forget(self, session_id: int) -> None:
         session = self._by_use.pop(session_id, None)
         if session is not None:
-            self.partitions -= len(session.wanted)
+            self.partitions -= len(session.cached)
             session.close()

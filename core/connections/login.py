@@ -20,7 +20,7 @@ from odradek.core.config.setting import INT_MAX, shown
 from odradek.core.connections.session import Call, Session
 from odradek.core.effects import Send
 from odradek.core.errors import ErrorCode
-from odradek.core.security.sasl.exchange import LoginFailed, Proven, Verifier
+from odradek.core.security.sasl.exchange import AuthenticatedIdentity, LoginFailed, Verifier
 from odradek.core.types import MS, Instant, Now
 from odradek.core.wire.frames import API_VERSIONS
 from odradek.core.wire.sasl import SaslAuthenticateResponse, SaslHandshakeResponse
@@ -32,7 +32,7 @@ HANDSHAKE, AUTHENTICATE = 17, 36
 FRAMES_MAX: Final = 8
 """The most frames before a login: ApiVersions up to three times, a handshake, and two messages."""
 
-GREETING_BYTES_MAX: Final = 4096
+HANDSHAKE_BYTES_MAX: Final = 4096
 LINGER_MS: Final = 1000
 """The time from the error response to the close. kafka-python drops a response that arrives together with the end of
 the connection."""
@@ -85,7 +85,7 @@ class Login:
             return False
         key = AUTHENTICATE if self._raw else int.from_bytes(frame[:2])
         expected = (AUTHENTICATE,) if self.stage is LoginStage.EXCHANGING else (API_VERSIONS, HANDSHAKE)
-        max_bytes = self._listener.frame_bytes_max if key == AUTHENTICATE else GREETING_BYTES_MAX
+        max_bytes = self._listener.frame_bytes_max if key == AUTHENTICATE else HANDSHAKE_BYTES_MAX
         if key not in expected and self._logins:
             out.note("session expired, connection closed", principal=self._session.principal, conn=self._session.conn)
             self._session.close(out)
@@ -128,15 +128,19 @@ class Login:
         assert self._verifier is not None
         session = self._session
         try:
-            server_message, proven = self._verifier.step(message, now.wall)
-            if proven and self._logins and (proven.principal, proven.by_token) != (session.principal, session.by_token):
-                raise LoginFailed("a connection cannot change its principal", user=proven.principal)
+            server_message, identity = self._verifier.step(message, now.wall)
+            if (
+                identity
+                and self._logins
+                and (identity.principal, identity.by_token) != (session.principal, session.by_token)
+            ):
+                raise LoginFailed("a connection cannot change its principal", user=identity.principal)
         except LoginFailed as failure:
             code, text = ErrorCode.SASL_AUTHENTICATION_FAILED, f"Authentication failed: {failure}"
             self._refuse(call, SaslAuthenticateResponse(error_code=code, error_message=text), failure, now, out)
             return
 
-        lifetime_ms = 0 if proven is None else self._enter(proven, now, out)
+        lifetime_ms = 0 if identity is None else self._begin_session(identity, now, out)
 
         if call is None:
             out.do(Send(session.conn, (len(server_message).to_bytes(4) + server_message,)))
@@ -146,20 +150,20 @@ class Login:
             )
             self._broker.reply(call, response, out)
 
-    def _enter(self, proven: Proven, now: Now, out: Out) -> int:
+    def _begin_session(self, identity: AuthenticatedIdentity, now: Now, out: Out) -> int:
         """Begin an authenticated session, and return its lifetime in ms, 0 for no end.  The lifetime is at most
         `INT_MAX`, because JavaScript's timers overflow beyond that."""
         session = self._session
-        bounds_ms = (self._listener.session_ms[self._mechanism], proven.until and max(proven.until - now.wall, 1))
+        bounds_ms = (self._listener.session_ms[self._mechanism], identity.until and max(identity.until - now.wall, 1))
         lifetime_ms = min((min(bound_ms, INT_MAX) for bound_ms in bounds_ms if bound_ms), default=0)
         self._stop_waiting()
         if lifetime_ms:
             self._broker.timers.set(self, now.mono + lifetime_ms * MS)
             self._renew_from = now.mono + (min(RENEW_MS_MIN, lifetime_ms // 2) * MS if self._logins else 0)
-        session.principal, session.by_token, session.gate = proven.principal, proven.by_token, None
+        session.principal, session.by_token, session.gate = identity.principal, identity.by_token, None
         self.stage, self._verifier, self._raw, self._frames = LoginStage.IN, None, False, 0
         self._logins += 1
-        about = {"conn": session.conn, "principal": proven.principal, "peer": session.peer[0]}
+        about = {"conn": session.conn, "principal": identity.principal, "peer": session.peer[0]}
         out.note(LOGGED_IN if self._logins == 1 else LOGGED_IN_AGAIN, level="debug", **about)
         return lifetime_ms
 
@@ -173,7 +177,8 @@ class Login:
         self._owner.failed(self._session, failure, now, out)
 
     def expire(self, now: Now, out: Out) -> None:
-        """The timer is due."""
+        """Handle the timer: send a delayed error response, close the connection, or require a new login because the
+        session has ended."""
         if self._refusal is not None:
             refusal, self._refusal = self._refusal, None
             self._broker.timers.set(self, now.mono + LINGER_MS * MS)
@@ -192,7 +197,7 @@ class Login:
         self._session.close(out)
 
     def closed(self) -> None:
-        """The connection closed."""
+        """Cancel the timer and detach from the session, because the connection has closed."""
         self._stop_waiting()
         self._session.login = self._session.gate = None
 

@@ -25,7 +25,7 @@ from odradek.core.types import Instant, Now
 NODE: Final = ""
 """The key of the rate of the whole node, in place of the name of a listener."""
 
-UNTIL_ITS_TURN: Final = 2**63 - 1
+UNTIL_ADMITTED: Final = 2**63 - 1
 """Mutes a connection without a deadline: it is unmuted when it is admitted."""
 
 
@@ -50,7 +50,7 @@ class ConnectionRate:
 
     def opened(self, session: Session, now: Now, out: Out) -> None:
         """Admit a new connection, or let it wait."""
-        self._follow(now.mono)
+        self._apply_settings(now.mono)
         if not self._allowances and not self._waiting:
             self._admit(session, now, out)
             return
@@ -58,7 +58,7 @@ class ConnectionRate:
         self.expire(now, out)
         if session in self._waiting.get(session.listener, ()):
             out.note("connection waits for max.connection.creation.rate", listener=session.listener)
-            session.mute(UNTIL_ITS_TURN, out)
+            session.mute(UNTIL_ADMITTED, out)
 
     def closed(self, session: Session) -> None:
         """Remove a connection from the queue, if it waits there."""
@@ -71,15 +71,15 @@ class ConnectionRate:
     def expire(self, now: Now, out: Out) -> None:
         """Admit the connections that the rates now allow; listeners alternate.  A changed rate applies within a
         second."""
-        self._follow(now.mono)
+        self._apply_settings(now.mono)
         while self._waiting:
             session = min(
-                (next(iter(queue)) for queue in self._waiting.values()), key=lambda head: self._turn(head, now)
+                (next(iter(queue)) for queue in self._waiting.values()), key=lambda head: self._admit_at(head, now)
             )
-            if (admit_at := self._turn(session, now)) > now.mono:
+            if (admit_at := self._admit_at(session, now)) > now.mono:
                 self._broker.timers.set(self, min(admit_at, now.mono + SECOND))
                 return
-            for allowance in self._of(session):
+            for allowance in self._allowances_of(session):
                 allowance.charge(1, now.mono)
             self._waiting[session.listener] = self._waiting.pop(session.listener)
             self.closed(session)
@@ -88,14 +88,16 @@ class ConnectionRate:
             if not session.closing:
                 session.resume_if_drained(out)
 
-    def _turn(self, session: Session, now: Now) -> Instant:
-        return max((now.mono, *(allowance.paid + floor(allowance.price) for allowance in self._of(session))))
+    def _admit_at(self, session: Session, now: Now) -> Instant:
+        return max(
+            (now.mono, *(allowance.paid_until + floor(allowance.price) for allowance in self._allowances_of(session)))
+        )
 
-    def _of(self, session: Session) -> list[Allowance]:
+    def _allowances_of(self, session: Session) -> list[Allowance]:
         names = (session.listener,) if self._is_exempt(session) else (session.listener, NODE)
         return [self._allowances[name] for name in dict.fromkeys(names) if name in self._allowances]
 
-    def _follow(self, now: Instant) -> None:
+    def _apply_settings(self, now: Instant) -> None:
         """Rebuild the allowances if the settings have changed.
 
         A rate of 0 admits one connection per second, as in Kafka, so that a client can still correct the setting.

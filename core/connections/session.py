@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from odradek.core.connections.login import Login
 
 
-NO_ANSWER: Chunks = ()
+NO_RESPONSE: Chunks = ()
 """Completes a request that has no response (Produce with acks=0): nothing is sent."""
 
 
@@ -36,13 +36,13 @@ class Call:
     """One request that is being served."""
 
     __slots__ = (
-        "amends",
-        "answer",
         "api_key",
         "body",
         "client_id",
         "correlation_id",
         "received",
+        "response",
+        "response_hooks",
         "session",
         "size",
         "version",
@@ -67,13 +67,13 @@ class Call:
         self.body = body
         self.size = size
         self.received = received
-        self.answer: Chunks | None = None
+        self.response: Chunks | None = None
         """The encoded response; None until it is ready."""
-        self.amends: tuple[Callable[[Call, Any, Out], None], ...] = ()
+        self.response_hooks: tuple[Callable[[Call, Any, Out], None], ...] = ()
         """Functions that change the handler's response before it is sent, in order."""
 
 
-class ItsTurn(NamedTuple):
+class CallUnblocked(NamedTuple):
     """A fact: this call was held behind earlier calls of its connection, and can now be served."""
 
     call: Call
@@ -94,7 +94,7 @@ class HeldCall(NamedTuple):
     """The handler of a call that must wait, and the APIs whose calls it need not wait for."""
 
     handler: Any
-    beside: frozenset[int]
+    overtakes: frozenset[int]
 
 
 class Session:
@@ -107,6 +107,7 @@ class Session:
         "calls",
         "closing",
         "conn",
+        "decoded_produces",
         "expected",
         "gate",
         "handlers",
@@ -123,7 +124,6 @@ class Session:
         "principal",
         "software",
         "timed",
-        "unlike",
         "waited",
     )
 
@@ -156,7 +156,7 @@ class Session:
         self.expected: object = None
         """The form of the client's earlier produce requests, which lets equal ones skip decoding.  It belongs to
         `requests/repeated.py`, and the session only keeps it."""
-        self.unlike = 0
+        self.decoded_produces = 0
         """The number of produce requests that took the general path, and were decoded in full."""
         self.login: Login | None = None
         """The SASL state; set only on a listener with SASL."""
@@ -188,7 +188,7 @@ class Session:
         served.time_next(call.received)
         if self.timed is None:
             self.timed = TimedCall(call, name)
-            self.backlog.begun.append(self.timed)
+            self.backlog.timed_started.append(self.timed)
 
     def mute(self, until: Instant, out: Out) -> None:
         """Stop reading from the connection, until `muted_until` is set to 0."""
@@ -197,20 +197,22 @@ class Session:
             self.paused = True
             out.do(Pause(self.conn))
 
-    def must_wait(self, call: Call, beside: frozenset[int]) -> bool:
+    def must_wait(self, call: Call, overtakes: frozenset[int]) -> bool:
         """Whether the newest call must wait: it must if an earlier call has no response yet, and its API is not in
-        `beside`."""
+        `overtakes`."""
         return any(
-            earlier.answer is None and earlier.api_key not in beside for earlier in self.calls if earlier is not call
+            earlier.response is None and earlier.api_key not in overtakes
+            for earlier in self.calls
+            if earlier is not call
         )
 
     def finish(self, call: Call, response: Chunks, out: Out) -> None:
         """The response to `call` is ready.  Send it, and later ones that are ready, as far as the order allows."""
-        assert call.answer is None, "a request is answered once"
-        call.answer = response
+        assert call.response is None, "a request is answered once"
+        call.response = response
         call.body = None
         calls, backlog = self.calls, self.backlog
-        while calls and (ready := calls[0].answer) is not None:
+        while calls and (ready := calls[0].response) is not None:
             backlog.bytes -= calls.popleft().size
             if ready and not self.closing:
                 out.effects.append(made(Send, (self.conn, ready)))
@@ -222,20 +224,20 @@ class Session:
         if self.paused and not self.closing:
             self.resume_if_drained(out)
         if backlog.starved:
-            backlog.relieve(out)
+            backlog.resume_starved(out)
 
     def _release(self, out: Out) -> None:
         """Let the held calls that need not wait any longer be served, in order."""
-        unanswered: set[int] = set()
+        pending_apis: set[int] = set()
         for call in self.calls:
             held = self.held.get(call)
-            if held is not None and unanswered <= held.beside:
+            if held is not None and pending_apis <= held.overtakes:
                 del self.held[call]
-                out.tell(ItsTurn(call, held.handler))
+                out.emit(CallUnblocked(call, held.handler))
             if not self.held:
                 return
-            if call.answer is None:
-                unanswered.add(call.api_key)
+            if call.response is None:
+                pending_apis.add(call.api_key)
 
     def close(self, out: Out) -> None:
         """Close this connection; responses that are not sent yet are dropped."""
@@ -251,7 +253,7 @@ class Session:
         self.calls.clear()
         self.held.clear()
         self.backlog.starved.pop(self.conn, None)
-        self.backlog.relieve(out)
+        self.backlog.resume_starved(out)
 
     def resume_if_drained(self, out: Out) -> None:
         """Read from the connection again when at most half of its bound is in use and the backlog has room; otherwise
@@ -269,7 +271,7 @@ class Session:
 class Backlog:
     """The bytes of the requests in progress on all connections of a node, and their bound."""
 
-    __slots__ = ("begun", "bytes", "bytes_max", "starved", "timed")
+    __slots__ = ("bytes", "bytes_max", "starved", "timed", "timed_started")
 
     def __init__(self, bytes_max: int) -> None:
         self.bytes = 0
@@ -278,7 +280,7 @@ class Backlog:
         """The connections that are paused until fewer bytes are in use, the longest waiting first."""
         self.timed: deque[tuple[str, Instant]] = deque(maxlen=TIMED_MAX)
         """The name and the time of arrival of each timed call that was completed.  The driver takes them."""
-        self.begun: deque[TimedCall] = deque(maxlen=0)
+        self.timed_started: deque[TimedCall] = deque(maxlen=0)
         """The timed calls that began in this step.  The default queue keeps nothing; a driver that wants them replaces
         it."""
 
@@ -286,7 +288,7 @@ class Backlog:
     def full(self) -> bool:
         return self.bytes >= self.bytes_max
 
-    def relieve(self, out: Out) -> None:
+    def resume_starved(self, out: Out) -> None:
         """Resume connections that were paused because the backlog was full.
 
         When at most half of the bound is in use, all of them are resumed.  Between half and the bound, only the one

@@ -85,25 +85,25 @@ class Quota(NamedTuple):
 class Allowance:
     """This is what one user, client id or address has used of one quota: a token bucket, kept as a single instant."""
 
-    __slots__ = ("burst", "paid", "price")
+    __slots__ = ("burst", "paid_until", "price")
 
     def __init__(self, rate: float, burst: int, now: Instant) -> None:
         self.price = SECOND / rate
         """The nanoseconds that one unit of usage costs."""
         self.burst = burst
         """The most unused time that can be saved up, in nanoseconds."""
-        self.paid = now - burst
+        self.paid_until = now - burst
         """The instant at which all usage so far is paid for. The client is over its quota while this is in the
         future."""
 
     def charge(self, units: int, now: Instant) -> Instant:
-        """Charge this many units, and return the new `paid`."""
-        paid, oldest = self.paid, now - self.burst
+        """Charge this many units, and return the new `paid_until`."""
+        paid, oldest = self.paid_until, now - self.burst
         if paid < oldest:
             paid = oldest
         elif paid > now:
             paid = min(paid, now + DEBT_MAX)
-        self.paid = paid = paid + floor(units * self.price)
+        self.paid_until = paid = paid + floor(units * self.price)
         return paid
 
 
@@ -116,7 +116,7 @@ class Account:
         self.client_id = client_id
         self.changes = changes
         self.allowances = allowances
-        """For produced bytes, fetched bytes and time."""
+        """The allowances for produced bytes, fetched bytes and request time, in this order."""
 
 
 class Muted(NamedTuple):
@@ -183,15 +183,15 @@ class Throttler:
         produce, fetch, time = account.allowances
         if meter is Meter.PRODUCED_BYTES:
             if produce is not None and produce.charge(size, now) > now:
-                self.delay(call, produce.paid, out)
+                self.delay(call, produce.paid_until, out)
         elif meter is Meter.FETCHED_BYTES and fetch is not None:
-            saved = min(now - fetch.paid, fetch.burst)
+            saved = min(now - fetch.paid_until, fetch.burst)
             call.body.max_bytes = min(call.body.max_bytes, int(max(saved, SECOND // 10) / fetch.price) + 1)
-            call.amends += (self._fetched,)
+            call.response_hooks += (self._charge_fetched,)
         elif meter is Meter.CHANGED_PARTITIONS:
-            call.amends += (self._decided,)
-        if time is not None and time.paid > now and (call.api_key != ApiKey.PRODUCE or call.body.acks):
-            self.delay(call, min(time.paid, now + self._config.quota_window_size_seconds * SECOND), out)
+            call.response_hooks += (self._mute_for_mutations,)
+        if time is not None and time.paid_until > now and (call.api_key != ApiKey.PRODUCE or call.body.acks):
+            self.delay(call, min(time.paid_until, now + self._config.quota_window_size_seconds * SECOND), out)
 
     def covers(self, call: Call, size: int, now: Instant) -> bool:
         """Charge a Produce that stays within its quotas, as a fast path of `charge`. If this returns False, nothing was
@@ -200,18 +200,18 @@ class Throttler:
         if account is None or account.client_id != call.client_id or account.changes != self._rules.changes:
             return False
         produce, _, time = account.allowances
-        if time is not None and time.paid > now:
+        if time is not None and time.paid_until > now:
             return False
         if produce is not None:
             oldest = now - produce.burst
-            paid = (oldest if produce.paid < oldest else produce.paid) + floor(size * produce.price)
+            paid = (oldest if produce.paid_until < oldest else produce.paid_until) + floor(size * produce.price)
             if paid > now:
                 return False
-            produce.paid = paid
+            produce.paid_until = paid
         return True
 
     def spent(self, session: Session | None, nanoseconds: int, now: Instant, out: Out) -> None:
-        """The driver has worked this long for a connection."""
+        """Charge the time that the driver has worked for a connection to its request quota."""
         if not self._rules.quotas:
             self._measure(False, out)
         elif session is not None and session.account is not None and (time := session.account.allowances[2]):
@@ -223,14 +223,14 @@ class Throttler:
         allowance = self._allowance(quota.CONNECTION_RATE, quota.of_host(self._rules.quotas, session.peer[0]), now)
         if allowance is None:
             return
-        if allowance.paid + allowance.price > now + SECOND:
+        if allowance.paid_until + allowance.price > now + SECOND:
             out.note("connection over the rate of its address", peer=session.peer[0])
             session.mute(now + SECOND, out)
             self._timers.set(OverRate(session), now + SECOND)
         elif allowance.charge(1, now) > now:
-            self._mute(session, allowance.paid, now, out)
+            self._mute(session, allowance.paid_until, now, out)
 
-    def of(self, key: str, session: Session, client_id: str | None, now: Instant) -> Allowance | None:
+    def allowance_of(self, key: str, session: Session, client_id: str | None, now: Instant) -> Allowance | None:
         """The allowance of a client for one quota; None if it has no limit."""
         entity_and_rate = quota.of_client(self._rules.quotas, key, session.principal.partition(":")[2], client_id or "")
         return self._allowance(key, entity_and_rate, now)
@@ -238,10 +238,11 @@ class Throttler:
     def delay(self, call: Call, until: Instant, out: Out) -> None:
         """Do not read from the connection of a call before an instant, and say so in its response."""
         self._mute(call.session, until, call.received, out)
-        call.amends += (_name_delay,)
+        call.response_hooks += (_set_throttle_time,)
 
     def review(self, session: Session, now: Instant, out: Out) -> None:
-        """A muted connection is looked at each second, so that a change of its quota ends a long delay."""
+        """Unmute a connection whose delay is over. This runs each second, so that a change of its quota ends a long
+        delay."""
         if session.closing:
             return
         before = session.account
@@ -261,24 +262,27 @@ class Throttler:
             session.mute(until, out)
             self._timers.set(Muted(self, session), min(until, now + SECOND))
 
-    def _fetched(self, call: Call, response: Any, out: Out) -> None:
+    def _charge_fetched(self, call: Call, response: Any, out: Out) -> None:
         account = call.session.account
         allowance = account.allowances[1] if account is not None and account.client_id == call.client_id else None
-        allowance = allowance or self.of(quota.FETCH_RATE, call.session, call.client_id, call.received)
+        allowance = allowance or self.allowance_of(quota.FETCH_RATE, call.session, call.client_id, call.received)
         chunks = [chunk for topic in response.responses for part in topic.partitions for chunk in part.records or ()]
         size = sum(chunk.size if isinstance(chunk, FileSlice) else len(chunk) for chunk in chunks)
         if allowance is not None and allowance.charge(size, call.received) > call.received:
-            self._mute(call.session, allowance.paid, call.received, out)
-            _name_delay(call, response, out)
+            self._mute(call.session, allowance.paid_until, call.received, out)
+            _set_throttle_time(call, response, out)
 
-    def _decided(self, call: Call, response: Any, out: Out) -> None:
-        """The controller has the allowance for mutations, and this node has the connection."""
+    def _mute_for_mutations(self, call: Call, response: Any, out: Out) -> None:
+        """Mute the connection for the throttle time in the controller's response. The controller has the allowance for
+        mutations, and this node has the connection."""
         if response.throttle_time_ms:
             self._mute(call.session, call.received + response.throttle_time_ms * MS, call.received, out)
 
     def _account(self, session: Session, client_id: str | None, now: Instant, out: Out) -> Account:
         keys = (quota.PRODUCE_RATE, quota.FETCH_RATE, quota.REQUEST_PERCENTAGE)
-        account = Account(client_id, self._rules.changes, *(self.of(key, session, client_id, now) for key in keys))
+        account = Account(
+            client_id, self._rules.changes, *(self.allowance_of(key, session, client_id, now) for key in keys)
+        )
         if account.allowances[2] is not None:
             self._measure(True, out)
         return account
@@ -291,12 +295,13 @@ class Throttler:
     def _allowance(
         self, key: str, entity_and_rate: tuple[quota.Entity, float] | None, now: Instant
     ) -> Allowance | None:
-        """When the table is full, all further clients with the same rate share one allowance."""
+        """Return the allowance for a quota, creating it if needed. When the table is full, all further clients with the
+        same rate share one allowance."""
         if entity_and_rate is None:
             return None
         entity, rate = entity_and_rate
         table_key = (key, tuple((kind, name and name[:NAME_CHARS]) for kind, name in entity), rate)
-        if table_key not in self._allowances and not self._make_room(now):
+        if table_key not in self._allowances and not self._has_capacity(now):
             table_key = (key, (), rate)
         if table_key not in self._allowances:
             config = self._config
@@ -307,7 +312,7 @@ class Throttler:
             self._allowances[table_key] = Allowance(units, seconds * SECOND, now)
         return self._allowances[table_key]
 
-    def _make_room(self, now: Instant) -> bool:
+    def _has_capacity(self, now: Instant) -> bool:
         """Return whether the table can take another allowance. A full table first drops the allowances that have saved
         up their whole burst, because they equal new ones."""
         if len(self._allowances) >= self._limits.quota_allowances and now - self._swept >= SECOND:
@@ -315,7 +320,7 @@ class Throttler:
             self._allowances = {
                 table_key: allowance
                 for table_key, allowance in self._allowances.items()
-                if allowance.paid > now - allowance.burst
+                if allowance.paid_until > now - allowance.burst
             }
             for session in self._sessions.values():
                 if session.account is not None:
@@ -324,10 +329,10 @@ class Throttler:
 
 
 def delay_ms(until: Instant, now: Instant) -> int:
-    """A delay as responses name it."""
+    """Return the throttle time for a response: the milliseconds until `until`, rounded up."""
     return min(max(0, -((now - until) // MS)), DELAY_MS_MAX)
 
 
-def _name_delay(call: Call, response: Any, out: Out) -> None:
+def _set_throttle_time(call: Call, response: Any, out: Out) -> None:
     if hasattr(response, "throttle_time_ms"):
         response.throttle_time_ms = max(response.throttle_time_ms, delay_ms(call.session.muted_until, call.received))

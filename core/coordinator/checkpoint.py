@@ -23,7 +23,8 @@ class ShardCheckpoint(NamedTuple):
     """The content of a checkpoint record."""
 
     start: Offset
-    """The records from this offset to the checkpoint give the whole state of the shard."""
+    """The offset at which a replay can begin: the records from there to the checkpoint give the whole state of the
+    shard."""
     work: int
     """The size of the restatement among those records, in the units of `out.work_of`."""
 

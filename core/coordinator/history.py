@@ -61,14 +61,15 @@ class ShardHistory:
         self._key = key
         self._first = False
         self._trim_to: tuple[Offset, Offset] | None = None
-        """The start of the last checkpoint and the offset after it, until it is committed."""
+        """The start offset of the last checkpoint, and the offset after its record; None once that record is
+        committed."""
         self.since = since
         """The part of the log since the last restatement began."""
         self.restating = False
         """Whether a restatement has begun and is not complete yet."""
 
     def appended(self, records: tuple[Record, ...], size: int) -> None:
-        """The shard appended a batch of `size` bytes."""
+        """Count a batch of `size` bytes that the shard has appended."""
         self.since.size += size
         for _, value in records:
             if value is None:
@@ -78,7 +79,7 @@ class ShardHistory:
         """Begin a restatement if the log has grown enough since the last one, or much of the state was deleted."""
         since, log = self.since, self._leader.log
         grown = work_of(log.end - since.start, since.size) - since.restated
-        if self.restating or grown < self._broker.limits.shard_history_min or self._leader.short:
+        if self.restating or grown < self._broker.limits.shard_history_min or self._leader.under_min_isr:
             return
         if grown >= 2 * since.restated or 2 * since.tombstones >= since.restated:
             if log.active is not None and log.active.size >= SEGMENT_BYTES:
@@ -89,7 +90,7 @@ class ShardHistory:
     def work(self, shard: HostedShard, budget: Budget, now: Now, out: Out) -> bool:
         """Append the next slice of the restatement.  Returns whether more can be done at once."""
         leader, since, log = self._leader, self.since, self._leader.log
-        if log.end - leader.high > AHEAD_MAX:
+        if log.end - leader.high_watermark > AHEAD_MAX:
             return False
         budget_before = budget.left
         live, complete = shard.restate(self._first, budget)
@@ -121,10 +122,10 @@ class ShardHistory:
         if self._trim_to is None or high_watermark < self._trim_to[1]:
             return
         log = self._leader.log
-        bound, self._trim_to = min(self._trim_to[0], log.stable(high_watermark)), None
+        bound, self._trim_to = min(self._trim_to[0], log.last_stable_offset(high_watermark)), None
         if not level.reached(self._broker.metadata.image, level.SHARD_HISTORY):
             min_kept_bytes = SEGMENT_BYTES
-        elif not self._broker.cleans:
+        elif not self._broker.compaction_enabled:
             min_kept_bytes = max(SEGMENT_BYTES, log.config.segment_bytes)
         else:
             return

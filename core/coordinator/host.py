@@ -52,7 +52,7 @@ class HostedShard(Protocol):
         """When `wake` must be called next; None for never."""
 
     def wake(self, budget: Budget, now: Now, out: ShardOut) -> None:
-        """The deadline has come."""
+        """Process the shard's timers, because `deadline` has come."""
 
     def replayed(self, header: Header, records: list[LogRecord]) -> None:
         """Take the next records of the log, all of one batch.  Raises `Refused` if one is unreadable."""
@@ -61,7 +61,8 @@ class HostedShard(Protocol):
         """The log is replayed: prepare to serve.  Returns whether that is complete."""
 
     def committed(self, steps: list[Any], now: Now, out: ShardOut) -> None:
-        """The records before these `ShardOut.steps` are committed, however long that took."""
+        """Take the next steps for these values of `ShardOut.steps`. The records before them are now committed, however
+        long that took."""
 
     def refused(self, appended: ShardAppend, code: ErrorCode, now: Now, out: ShardOut) -> None:
         """The log rejected a batch: undo it.  Batches come back newest first, in the step that produced them."""
@@ -97,14 +98,14 @@ class ShardKind(NamedTuple, Generic[S]):
     """A valid record key of the topic that no real state can have (see `checkpoint`)."""
 
 
-class ShardAsker(Hashable, Protocol):
+class ShardRequester(Hashable, Protocol):
     """The receiver of a shard's response.  Every `Ticket` implements this protocol."""
 
-    def told(self, body: Any, out: Out) -> None:
+    def on_shard_response(self, body: Any, out: Out) -> None:
         """Receive the response.  All records that it depends on are committed."""
 
 
-class HeldAnswer(NamedTuple):
+class HeldResponse(NamedTuple):
     """A response that waits for records to be committed."""
 
     upto: Offset
@@ -119,23 +120,23 @@ class HeldAnswer(NamedTuple):
     """Builds the response to a read from the committed state, after a timeout (see `out.Reply.otherwise`)."""
 
 
-class StateAnswer:
+class UnconfirmedResponse:
     """A response that waits for confirmation that this node was still the coordinator when it built the response."""
 
-    __slots__ = ("asker", "body", "shard")
+    __slots__ = ("body", "requester", "shard")
 
-    def __init__(self, shard: HostedShard, asker: ShardAsker, body: Any) -> None:
+    def __init__(self, shard: HostedShard, requester: ShardRequester, body: Any) -> None:
         self.shard = shard
-        self.asker = asker
+        self.requester = requester
         self.body = body
 
     def reached(self, index: int, out: Out) -> None:
         """This node was still the coordinator (see `replica.leader.Waiter`): send the response."""
-        self.asker.told(self.body, out)
+        self.requester.on_shard_response(self.body, out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
         """Another node may have been the coordinator: the client gets an error and looks up the coordinator again."""
-        self.asker.told(self.shard.failed(self.body, code), out)
+        self.requester.on_shard_response(self.shard.failed(self.body, code), out)
 
 
 class ShardHost(Generic[S]):
@@ -164,7 +165,7 @@ class ShardHost(Generic[S]):
         self._loader: ShardLoader | None = None
         self.kind = kind
         self.leader = leader
-        self.held: deque[HeldAnswer] = deque()
+        self.held: deque[HeldResponse] = deque()
         """The responses that wait for the high watermark, oldest first."""
         self.steps: deque[tuple[Offset, list[Any]]] = deque()
         """Next steps of the shard, each with the offset below which the log must be committed."""
@@ -181,7 +182,7 @@ class ShardHost(Generic[S]):
 
     @property
     def name(self) -> str:
-        """The partition, for notes."""
+        """The topic and number of the partition, for log lines."""
         return f"{self.leader.name}-{self.leader.partition.partition}"
 
     def _fresh_shard(self) -> S:
@@ -216,7 +217,7 @@ class ShardHost(Generic[S]):
         out.effects.extend(step.notes)
         for act in step.acts:
             assert not isinstance(act, ShardAppend), "a shard that resigns writes nothing"
-            self._tell(act.ticket, act.body, out)
+            self._send_response(act.ticket, act.body, out)
         self.arm()
 
     def resume(self, now: Now, out: Out) -> None:
@@ -226,7 +227,8 @@ class ShardHost(Generic[S]):
             self._broker.pacer.run(self, now, out)
 
     def work(self, budget: Budget, now: Now, out: Out) -> bool:
-        """Do a slice (see `pacer.PacedJob`)."""
+        """Do one slice of loading, of timers or of restating. Returns whether more can be done at once (see
+        `pacer.PacedJob`)."""
         more = self._loader is not None and self._load(self._loader, budget, now, out)
         if not self.loading:
             if self._is_due(now):
@@ -275,7 +277,7 @@ class ShardHost(Generic[S]):
                 if refused is not None:
                     lost.append(act)
             elif refused is not None and act.tentative:
-                self._tell(act.ticket, self.shard.failed(act.body, refused), out)
+                self._send_response(act.ticket, self.shard.failed(act.body, refused), out)
             else:
                 self._reply(act, wrote, now, out)
         if step.steps:
@@ -288,29 +290,29 @@ class ShardHost(Generic[S]):
         elif wrote and not self.loading:
             self.history.begin_if_due(now, out)
         if step.steps:
-            self._go_on(now, out)
+            self._run_committed_steps(now, out)
         if self.history.restating:
             self.resume(now, out)
         self.arm()
 
     def _reply(self, reply: Reply, wrote: bool, now: Now, out: Out) -> None:
         if not reply.after_commit and not reply.current:
-            self._tell(reply.ticket, reply.body, out)
+            self._send_response(reply.ticket, reply.body, out)
             return
         upto = self.leader.log.end if reply.after_commit else 0
         due = self._due(now)
         if reply.otherwise is not None:
-            due = min(due, now.mono + (0 if self.leader.short else READ_WAIT_MS * MS))
+            due = min(due, now.mono + (0 if self.leader.under_min_isr else READ_WAIT_MS * MS))
         current = reply.current and not (wrote and reply.after_commit)
-        self._answer(HeldAnswer(upto, reply.ticket, reply.body, due, current, reply.otherwise), now, out)
+        self._hold_or_release(HeldResponse(upto, reply.ticket, reply.body, due, current, reply.otherwise), now, out)
 
     def _due(self, now: Now) -> Instant:
         return now.mono + self._broker.config.offsets_commit_timeout_ms * MS
 
-    def _go_on(self, now: Now, out: Out) -> None:
+    def _run_committed_steps(self, now: Now, out: Out) -> None:
         """Let the shard take the next steps whose records are committed."""
         due: list[Any] = []
-        while self.steps and self.steps[0][0] <= self.leader.high:
+        while self.steps and self.steps[0][0] <= self.leader.high_watermark:
             due += self.steps.popleft()[1]
         if due:
             step = ShardOut()
@@ -331,14 +333,14 @@ class ShardHost(Generic[S]):
     def expire(self, now: Now, out: Out) -> None:
         """Handle the host's timer: a timer of the shard is due, or held responses may have timed out."""
         if self.overdue_at is not None and self.overdue_at <= now.mono:
-            self._give_up(now, out)
+            self._time_out_responses(now, out)
         if self.reload_at is not None and self.reload_at <= now.mono:
             self.load(now, out)
         elif not self.loading and self._is_due(now):
             self.resume(now, out)
         self.arm()
 
-    def _give_up(self, now: Now, out: Out) -> None:
+    def _time_out_responses(self, now: Now, out: Out) -> None:
         """Respond to the requests whose records were not committed in time."""
         overdue = [held for held in self.held if held.due <= now.mono]
         if overdue:
@@ -350,19 +352,26 @@ class ShardHost(Generic[S]):
         for held in overdue:
             self._respond_after_timeout(held, now, out)
 
-    def _respond_after_timeout(self, held: HeldAnswer, now: Now, out: Out) -> None:
-        """A read gets the committed state, and any other request an error.  Its records stay in the log and may still
-        be committed; the client retries, or reads them."""
+    def _respond_after_timeout(self, held: HeldResponse, now: Now, out: Out) -> None:
+        """Respond to a request whose records were not committed in time: a read gets the committed state, and any other
+        request an error.
+
+        The records stay in the log and may still be committed; the client retries, or reads them.
+        """
         if held.otherwise is None:
-            self._tell(held.ticket, self.shard.failed(held.body, ErrorCode.REQUEST_TIMED_OUT), out)
+            self._send_response(held.ticket, self.shard.failed(held.body, ErrorCode.REQUEST_TIMED_OUT), out)
         else:
-            self._go_on(now, out)
+            self._run_committed_steps(now, out)
             self._release(held._replace(body=held.otherwise()), now, out)
 
     def _append(self, act: ShardAppend, now: Now, out: Out) -> ErrorCode | None:
         """Append one batch; returns the error code if the log rejects it."""
         leader, log = self.leader, self.leader.log
-        if leader.short and log.end - max(leader.high, leader.begun_at) >= self._broker.limits.shard_uncommitted_max:
+        if (
+            leader.under_min_isr
+            and log.end - max(leader.high_watermark, leader.epoch_start_offset)
+            >= self._broker.limits.shard_uncommitted_max
+        ):
             return ErrorCode.NOT_ENOUGH_REPLICAS
         before = log.size
         try:
@@ -371,11 +380,11 @@ class ShardHost(Generic[S]):
             return refused.code
         self.history.appended(act.records, log.size - before)
         for ticket, body in act.replies:
-            self._answer(HeldAnswer(upto, ticket, body, self._due(now)), now, out)
+            self._hold_or_release(HeldResponse(upto, ticket, body, self._due(now)), now, out)
         return None
 
-    def _answer(self, held: HeldAnswer, now: Now, out: Out) -> None:
-        if held.upto <= self.leader.high:
+    def _hold_or_release(self, held: HeldResponse, now: Now, out: Out) -> None:
+        if held.upto <= self.leader.high_watermark:
             self._release(held, now, out)
         elif held.due <= now.mono:
             self._respond_after_timeout(held, now, out)
@@ -384,24 +393,24 @@ class ShardHost(Generic[S]):
             if self.overdue_at is None or held.due < self.overdue_at:
                 self.overdue_at = held.due
 
-    def _release(self, held: HeldAnswer, now: Now, out: Out) -> None:
+    def _release(self, held: HeldResponse, now: Now, out: Out) -> None:
         """Send a response whose records are committed.  If it reports the current state, confirm leadership first."""
         if held.current and self.leader.followers is not None:
-            waiter = StateAnswer(self.shard, held.ticket, held.body)  # type: ignore[arg-type]
+            waiter = UnconfirmedResponse(self.shard, held.ticket, held.body)  # type: ignore[arg-type]
             self._broker.replicas.leadership.confirm(self.leader, waiter, 0, now, out, held.otherwise is not None)
         else:
-            self._tell(held.ticket, held.body, out)
+            self._send_response(held.ticket, held.body, out)
 
-    def _tell(self, ticket: Ticket, body: Any, out: Out) -> None:
-        asker: ShardAsker = ticket  # type: ignore[assignment]
-        asker.told(body, out)
+    def _send_response(self, ticket: Ticket, body: Any, out: Out) -> None:
+        requester: ShardRequester = ticket  # type: ignore[assignment]
+        requester.on_shard_response(body, out)
 
     def committed(self, high_watermark: Offset, now: Now, out: Out) -> None:
         """The high watermark moved: send the responses that waited for it."""
         while self.held and self.held[0].upto <= high_watermark:
             self._release(self.held.popleft(), now, out)
         if self.steps:
-            self._go_on(now, out)
+            self._run_committed_steps(now, out)
         self.history.committed(high_watermark, now, out)
         if self.history.restating:
             self.resume(now, out)
@@ -414,7 +423,7 @@ class ShardHost(Generic[S]):
         self.held.clear()
         self.held.extend(kept)
         for held in lost:
-            self._tell(held.ticket, self.shard.failed(held.body, ErrorCode.COORDINATOR_NOT_AVAILABLE), out)
+            self._send_response(held.ticket, self.shard.failed(held.body, ErrorCode.COORDINATOR_NOT_AVAILABLE), out)
         if lost or now.mono - self.loaded_at >= RELOAD_MS * MS:
             self.load(now, out)
             return
@@ -428,7 +437,7 @@ class ShardHost(Generic[S]):
         `code`."""
         self._resign(now, out)
         for held in list(self.held):
-            self._tell(held.ticket, self.shard.failed(held.body, code), out)
+            self._send_response(held.ticket, self.shard.failed(held.body, code), out)
         self.held.clear()
         self.overdue_at = None
         self.arm()

@@ -38,14 +38,17 @@ class ShardHosts(Generic[S]):
         host.load(now, out)
 
     def leaderless(self, index: int, now: Now, out: Out) -> None:
-        """This node no longer leads the partition, or the partition was deleted."""
+        """Close the shard of a partition that this node no longer leads, or that was deleted."""
         host = self.hosts.pop(index, None)
         if host is not None:
             host.close(ErrorCode.NOT_COORDINATOR, now, out)
 
     def host_of(self, key: str) -> ShardHost[S]:
-        """The shard of a group or a transactional id.  While it is loading, the shard itself answers with an error.
-        Raises `Refused`: COORDINATOR_NOT_AVAILABLE (no topic yet, or its log has failed) or NOT_COORDINATOR."""
+        """Return the host of the shard that owns a group id or a transactional id. While it is loading, the shard
+        itself responds with an error.
+
+        Raises `Refused`: COORDINATOR_NOT_AVAILABLE (no topic yet, or its log has failed) or NOT_COORDINATOR.
+        """
         topic = self._broker.topics.get(self.kind.topic)
         if topic is None:
             raise Refused(ErrorCode.COORDINATOR_NOT_AVAILABLE)

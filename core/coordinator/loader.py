@@ -64,7 +64,8 @@ class ShardLoader:
         self._span *= 2
 
     def work(self, budget: Budget, now: Now, out: Out) -> bool:
-        """Do a slice.  Returns whether more can be done at once; if not, the host is called when a read is complete."""
+        """Load until the budget is spent. Returns whether more can be done at once; if not, the host is resumed when
+        the next read completes."""
         try:
             while budget.left > 0 and (self._open is not None or self._batches):
                 self._hand_over(budget)
@@ -76,7 +77,7 @@ class ShardLoader:
             self._reading = True
             if self._replay.next < self._replay.until:
                 budget.spend(0, min(self._replay.read_bytes, self._host.leader.log.size))
-            self._replay.go_on(now, out)
+            self._replay.read_next(now, out)
         return self._replay is not None and not self._reading
 
     def _hand_over(self, budget: Budget) -> None:
@@ -101,7 +102,7 @@ class ShardLoader:
             self._host.shard.replayed(header, taken)
 
     def stop(self) -> None:
-        """Read nothing more.  The replay refers to this loader: a reference cycle, which would keep the shard in
+        """Stop reading, and drop the replay. It refers back to this loader, and that cycle would keep the shard in
         memory."""
         if self._replay is not None:
             self._replay.stop()
@@ -122,7 +123,8 @@ class ShardLoader:
         self._host.resume(now, out)
 
     def finished(self, now: Now, out: Out) -> None:
-        """A span was searched, or the log is replayed."""
+        """Handle the end of a replay: search the next span for a checkpoint, begin to replay from the checkpoint, or
+        finish the load."""
         log, replay = self._host.leader.log, self._replay
         assert replay is not None
         self._reading = False

@@ -27,12 +27,12 @@ class Reply(NamedTuple):
     ticket: Ticket
     body: Any
     after_commit: bool
-    """Send the response only when everything that this shard has appended so far is committed."""
+    """Whether the response is sent only when everything that this shard has appended so far is committed."""
     current: bool = False
-    """The client relies on the response being the current state, so a coordinator that may have been replaced must not
-    send it.  The commit of a record of the same step is sufficient proof of leadership."""
+    """Whether the client relies on the response being the current state, so that a coordinator that may have been
+    replaced must not send it. The commit of a record of the same step is sufficient proof of leadership."""
     tentative: bool = False
-    """The response becomes an error if the log rejects an earlier batch of the same step."""
+    """Whether the response becomes an error if the log rejects an earlier batch of the same step."""
     otherwise: Callable[[], Any] | None = None
     """Set for a request that only reads: builds the response from the committed state if the commit takes too long. Any
     other request fails in that case."""
@@ -91,7 +91,8 @@ class ShardOut:
 
 
 def work_of(records: int, size: int) -> int:
-    """The work of reading or writing records of `size` bytes together.  One unit takes about 10 µs."""
+    """Return the units of work for reading or writing this many records, with `size` bytes in total. One unit takes
+    about 10 µs."""
     return records + size // BYTES_PER_WORK
 
 

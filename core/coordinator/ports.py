@@ -14,5 +14,5 @@ class CoordinatorServices(ImageServices, ReplicaServices, Protocol):
     topics: dict[str, Topic]
     pacer: Pacer
     """Runs the long work of all shards in slices."""
-    cleans: bool
+    compaction_enabled: bool
     """Whether this node compacts its logs."""

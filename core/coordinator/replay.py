@@ -31,16 +31,17 @@ class Sink(Protocol):
         unreadable."""
 
     def finished(self, now: Now, out: Out) -> None:
-        """Every batch was handed over."""
+        """Handle the end of the replay: every batch was passed to `replayed`."""
 
     def broke(self, why: str, now: Now, out: Out) -> None:
-        """The rest of the log cannot be read."""
+        """Handle a failure: the rest of the log cannot be read, for the reason `why`."""
 
 
 class Replay:
     """One pass over one log.
 
-    If a callback `paused` is given, the replay calls it after each read, and then waits for the next call of `go_on`.
+    If a callback `paused` is given, the replay calls it after each read, and then waits for the next call of
+    `read_next`.
     """
 
     __slots__ = ("_broker", "_log", "_paused", "_probe", "_sink", "_stopped", "_upto", "next", "read_bytes", "until")
@@ -62,7 +63,7 @@ class Replay:
         self.read_bytes = broker.limits.recovery_read_bytes
         """How many bytes are read at a time."""
 
-    def go_on(self, now: Now, out: Out) -> None:
+    def read_next(self, now: Now, out: Out) -> None:
         """Read the next part of the log, or finish."""
         if self.next >= self.until:
             self._sink.finished(now, out)
@@ -87,8 +88,8 @@ class Replay:
             out.do(Read(slice_.file, slice_.at, slice_.size, self._broker.expect_read(self)))
 
     def expire(self, now: Now, out: Out) -> None:
-        """The records that were not written at the last attempt may be written now."""
-        self.go_on(now, out)
+        """Try to read again: the records that had not reached their file at the last attempt may be there now."""
+        self.read_next(now, out)
 
     def stop(self) -> None:
         """Hand over nothing more: the state is no longer needed."""
@@ -96,7 +97,7 @@ class Replay:
         self._broker.timers.cancel(self)
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
-        """A part of the log was read."""
+        """Pass the batches of a completed read to the sink, and continue."""
         if self._stopped:
             return
         if self._probe is not None:
@@ -107,10 +108,10 @@ class Replay:
             except Refused as refused:
                 self._sink.broke(str(refused), now, out)
                 return
-        (self._paused or self.go_on)(now, out)
+        (self._paused or self.read_next)(now, out)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """The disk could not read a part of the log."""
+        """Report to the sink that the disk could not read a part of the log."""
         if self._stopped:
             return
         if self._probe is not None:

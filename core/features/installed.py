@@ -24,7 +24,7 @@ DELEGATED: Final = tuple(chain.from_iterable(feature.delegated for feature in IN
 """The handlers of features for requests to APIs of the kernel."""
 
 CLIENT_APIS: Final = by_key(ALL_APIS, Listeners.CLIENTS)
-"""What the listeners for clients serve, by key."""
+"""The APIs that the listeners for clients serve, by API key."""
 
 CONTROLLER_APIS: Final = by_key(ALL_APIS, Listeners.CONTROLLERS)
-"""What the listeners of the controllers serve, by key."""
+"""The APIs that the listeners of the controllers serve, by API key."""

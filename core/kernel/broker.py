@@ -18,7 +18,7 @@ from odradek.core.base.facts import Returned, Soon
 from odradek.core.base.machine import FileReader, FileToken, FileWriter, Out
 from odradek.core.base.timers import Timers
 from odradek.core.base.traffic import Traffic
-from odradek.core.base.work import Chore, Turns
+from odradek.core.base.work import CallbackTask, Scheduler
 from odradek.core.cluster.controllers import Controllers
 from odradek.core.cluster.links import Links
 from odradek.core.cluster.producer_ids import ProducerIds
@@ -84,12 +84,57 @@ class Broker:
 
     # CPython reads attributes slowly where an object without slots has more than 30.
     __slots__ = (
-        "__weakref__", "_readers", "_tickets", "accepted", "access", "advertised", "authenticator", "authorizer",
-        "backlog", "certificates", "cleans", "clocked", "closed", "cluster_id", "config", "controllers", "coordinators",
-        "copied", "delegates", "deleted", "epoch", "features", "fetch_sessions", "handlers", "hosts", "identity",
-        "limits", "links", "log_level", "metadata", "outdated", "pacer", "parked", "producer_ids", "read_ahead",
-        "ready", "replica_fetches", "replica_sessions", "replicas", "rng", "served", "sessions", "space", "store",
-        "throttler", "timers", "topics", "topics_by_id", "turns", "uncreated", "uncreated_told",
+        "__weakref__",
+        "_readers",
+        "_tickets",
+        "accepted",
+        "access",
+        "advertised",
+        "authenticator",
+        "authorizer",
+        "backlog",
+        "certificates",
+        "clocked",
+        "closed",
+        "cluster_id",
+        "compaction_enabled",
+        "config",
+        "controllers",
+        "coordinators",
+        "copied",
+        "delegates",
+        "deleted_traffic",
+        "epoch",
+        "features",
+        "fetch_sessions",
+        "handlers",
+        "hosts",
+        "identity",
+        "limits",
+        "links",
+        "log_level",
+        "metadata",
+        "outdated",
+        "pacer",
+        "parked",
+        "producer_ids",
+        "read_ahead",
+        "ready",
+        "replica_fetches",
+        "replica_sessions",
+        "replicas",
+        "rng",
+        "scheduler",
+        "served",
+        "sessions",
+        "space",
+        "store",
+        "throttler",
+        "timers",
+        "topics",
+        "topics_by_id",
+        "uncreated",
+        "uncreated_reported",
     )  # fmt: skip
 
     # Set by `Node` and by the machines that it makes.
@@ -125,18 +170,18 @@ class Broker:
         self.coordinators: dict[str, ShardHosts[Any]] = {}
         """The coordinators that are in use, by the name of their topic."""
         self.uncreated: dict[str, Instant] = {}
-        """For each coordinator topic that cannot be created because there are too few brokers: since when."""
-        self.uncreated_told: dict[str, None] = {}
+        """The time since which each coordinator topic could not be created because there are too few brokers."""
+        self.uncreated_reported: dict[str, None] = {}
         """The topics in `uncreated` whose problem has been reported to the operator and to clients."""
         self.authenticator: Authenticator | None = None
-        """None on a node without TLS, SASL and delegation tokens."""
+        """The machine that authenticates connections; None on a node without TLS, SASL and delegation tokens."""
         self.sessions: dict[ConnId, Session] = {}
         self.hosts: dict[str, int] = {}
         """The number of open connections from each peer address."""
         self.accepted: dict[str, int] = {}
         """The number of connections that each listener has accepted since the start."""
         self.closed: dict[str, int] = {}
-        """The number of those connections that have been closed, by listener."""
+        """The number of accepted connections that have been closed, by listener."""
         self.backlog = Backlog(limits.queued_request_bytes)
         self.links = Links(limits, Random(config.node_id), f"node-{config.node_id}")
         """Connections to other nodes.  Their randomness only keeps nodes from acting at the same time, so the node's id
@@ -144,7 +189,7 @@ class Broker:
         self.timers = Timers()
         """The deadlines of parked calls, and of all objects with a method `expire`."""
         self.pacer = Pacer(self.timers, limits.shard_work_per_step)
-        self.cleans = False
+        self.compaction_enabled = False
         """Whether this node compacts its logs."""
         self.access = AccessRules()
         """The committed ACLs and quotas: this object is a part of the metadata image."""
@@ -152,13 +197,13 @@ class Broker:
         self.throttler = Throttler(config, limits, self.access, self.timers, self.sessions)
         self.clocked: list[Clocked] = [store.committer, self.links]
         """Machines that are so often busy that they have a deadline of their own."""
-        self.turns = Turns(limits, self.clocked)
+        self.scheduler = Scheduler(limits, self.clocked)
         """The scheduler for work that takes too long for one step."""
         self.topics: dict[str, Topic] = {}
         self.topics_by_id: dict[TopicId, Topic] = {}
         self.fetch_sessions, self.replica_sessions = _fetch_sessions(limits, Random(rng.getrandbits(64)))
         self.read_ahead = ReadAhead(self)
-        self.deleted = Traffic()
+        self.deleted_traffic = Traffic()
         """The client traffic of deleted topics, kept so that the node's totals never fall."""
         self.copied = Traffic()
         """The replication traffic of deleted topics."""
@@ -167,7 +212,7 @@ class Broker:
         self.served: tuple[Handlers, ...] = ()
         """The request handlers for the listeners of clients, and those for the listeners of controllers."""
         self.log_level = ""
-        """The level that a client has set, by Kafka's name for it; empty while `logger.level` is in force."""
+        """The log level that a client has set, by Kafka's name for it; empty while `logger.level` is in force."""
         self.parked: dict[Call, Parked] = {}
         self._readers: dict[int, FileReader] = {}
         self._tickets = 0
@@ -209,8 +254,8 @@ class Broker:
             raise Refused(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         return self.leader_at(topic, index)
 
-    def led(self, name: str, index: int) -> Leader | None:
-        """The leader of a partition by its topic's name, if that is this node, even if its log failed; else None."""
+    def local_leader(self, name: str, index: int) -> Leader | None:
+        """Return the leader of a partition if this node leads it, even if its log has failed; otherwise None."""
         topic = self.topics.get(name)
         return topic.leaders[index] if topic is not None and 0 <= index < len(topic.leaders) else None
 
@@ -247,7 +292,7 @@ class Broker:
                 return listener.name, listener in config.controller_listeners
         return "", False
 
-    def reachable(self, session: Session, fenced_too: bool = False) -> list[tuple[NodeId, str, int, str | None]]:
+    def broker_addresses(self, session: Session, fenced_too: bool = False) -> list[tuple[NodeId, str, int, str | None]]:
         """Return (node, host, port, rack) of each unfenced broker, or of every broker with `fenced_too`.
 
         The address of another broker is that of its listener with the same name as the listener of `session`.  A broker
@@ -265,7 +310,7 @@ class Broker:
         return addresses
 
     @property
-    def shown_controller(self) -> int:
+    def advertised_controller(self) -> int:
         """The node that responses to clients name as the controller.
 
         That is the leader of the quorum if it is also a live broker.  Otherwise it is this node, which forwards
@@ -284,7 +329,7 @@ class Broker:
 
     def reply(self, call: Call, body: object, out: Out) -> None:
         """Send the response to a call, after those to earlier calls of its connection."""
-        for amend in call.amends:
+        for amend in call.response_hooks:
             amend(call, body, out)
         call.session.finish(call, encode_response(call.api_key, call.version, call.correlation_id, body), out)
 
@@ -305,12 +350,12 @@ class Broker:
         return True
 
     @property
-    def crowded(self) -> bool:
+    def parked_limit_reached(self) -> bool:
         """Whether the limit of parked calls is reached, so that `park` would reject another one."""
         return len(self.parked) >= self.limits.parked_requests
 
     def unpark(self, call: Call) -> None:
-        """The call no longer waits.  A call that was not parked is ignored."""
+        """End the wait of a call, and cancel its timeout. A call that was not parked is ignored."""
         if self.parked.pop(call, None) is not None:
             self.timers.cancel(call)
             call.session.waited = True
@@ -318,21 +363,21 @@ class Broker:
     def hand_back(self, asker: Any, body: Any, out: Out) -> None:
         """Pass `body` to the machine `asker`, which waits for it.
 
-        Normally this emits the fact `Returned`.  If the step has many facts already, `asker.answered` is called in a
-        later turn instead.  Use this where one event may resume any number of machines, because too many facts in one
-        step halt the node.
+        Normally this emits the fact `Returned`.  If the step has many facts already, `asker.on_response` is called
+        in a later turn instead.  Use this where one event may resume any number of machines, because too many facts in
+        one step halt the node.
         """
         if len(out.facts) < self.limits.facts_per_step // 10:
-            out.tell(Returned(asker, body))
+            out.emit(Returned(asker, body))
         else:
-            self.turns.add(Returned, Chore(self.turns, RETURN_WORK, partial(asker.answered, body)))
+            self.scheduler.add(Returned, CallbackTask(self.scheduler, RETURN_WORK, partial(asker.on_response, body)))
 
     def soon(self, action: Callable[[Now, Out], None], out: Out) -> None:
         """Call `action` later in this step, or in a later turn if the step has many facts already."""
         if len(out.facts) < self.limits.facts_per_step // 10:
-            out.tell(Soon(action))
+            out.emit(Soon(action))
         else:
-            self.turns.add(Returned, Chore(self.turns, RETURN_WORK, action))
+            self.scheduler.add(Returned, CallbackTask(self.turns, RETURN_WORK, action))
 
     # Connections that close --------------------------------------------------------------------------------------
 

@@ -37,9 +37,9 @@ from odradek.core.quorum.records import (
     RemoveTopicRecord,
     TopicRecord,
 )
+from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
-from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.replicas import Replicas
 from odradek.core.replica.throttle import throttled
 from odradek.core.replica.topic import Topic
@@ -72,13 +72,13 @@ class Catalog:
 
     __slots__ = (
         "_broker",
+        "_config_cache",
+        "_context",
         "_dynamic",
         "_hooks",
         "_image",
-        "_known",
+        "_known_topics",
         "_last_log_config",
-        "_made",
-        "_member",
         "_static",
         "compacts",
     )  # fmt: skip
@@ -91,20 +91,20 @@ class Catalog:
         """The broker's configuration at the start, without dynamic settings."""
         self._dynamic: object = None
         """The dynamic broker settings from which `broker.config` was last derived."""
-        self._member = ReplicaContext(
+        self._context = ReplicaContext(
             NodeId(broker.config.node_id), image.brokers, replica_config(broker.config, broker.limits)
         )
-        self._member.announces_emptying = True
-        self._made: dict[tuple[tuple[str, str], ...], TopicConfig] = {}
+        self._context.announces_emptying = True
+        self._config_cache: dict[tuple[tuple[str, str], ...], TopicConfig] = {}
         """A cache of topic configurations by their overrides, valid for the current broker settings."""
         self._last_log_config = LogConfig()
         """The latest log configuration, which is reused while the next ones are equal to it."""
         self.compacts = False
         """Whether any topic has had the cleanup policy `compact` since the start."""
-        self._known: dict[TopicId, str] = {}
+        self._known_topics: dict[TopicId, str] = {}
         """Topics in the metadata log on this disk, kept until the logs of deleted ones are removed."""
         replication, leadership = (partial(Neighbour, broker, lane=lane) for lane in (REPLICATION, LEADERSHIP))
-        broker.replicas = Replicas(self._member, replication, leadership, broker)
+        broker.replicas = Replicas(self._context, replication, leadership, broker)
 
     # The disk ----------------------------------------------------------------------------------------------------
 
@@ -115,16 +115,16 @@ class Catalog:
         assert broker.store.directory is not None
         self.reconfigure_broker()
         expected = broker.metadata.expected(elections=False)
-        self._known = known_topics(broker.metadata)
+        self._known_topics = known_topics(broker.metadata)
         configs: dict[str, LogConfig] = {}
         logs = []
         for name in broker.store.directory.names:
             partition = partition_of(name)
-            topic = None if partition is None else self._known.get(partition.topic_id)
+            topic = None if partition is None else self._known_topics.get(partition.topic_id)
             if topic is None:
                 continue
             if topic not in configs:
-                settings = self._with(expected.settings(TOPIC_RESOURCE, topic))
+                settings = self._config_with_overrides(expected.settings(TOPIC_RESOURCE, topic))
                 configs[topic] = self._log_config(settings, topic)
             logs.append((name, configs[topic]))
         return logs
@@ -155,13 +155,13 @@ class Catalog:
             partition = partition_of(name)
             if name == METADATA_LOG or (partition is not None and partition.topic_id in self._image.topics_by_id):
                 continue
-            if partition is not None and partition.topic_id in self._known:
-                topic = self._known[partition.topic_id]
+            if partition is not None and partition.topic_id in self._known_topics:
+                topic = self._known_topics[partition.topic_id]
                 out.note("log of a deleted topic removed", topic=topic, **self._content_of(name))
                 store.delete(name, now, out)
             else:
                 out.note("log of an unknown topic left alone", log=name)
-        self._known.clear()
+        self._known_topics.clear()
 
     def _content_of(self, name: str) -> dict[str, object]:
         """Return the fields for a note that describe which records are lost when this log is deleted."""
@@ -172,7 +172,7 @@ class Catalog:
 
     def open_all(self, now: Now, out: Out) -> None:
         """Apply the whole image: after a start, or when a snapshot replaced it."""
-        self._member.epoch = self._broker.epoch
+        self._context.epoch = self._broker.epoch
         self.reconfigure_broker()
         for topic_id in [
             known_id for known_id in self._broker.topics_by_id if known_id not in self._image.topics_by_id
@@ -236,10 +236,10 @@ class Catalog:
         for index in range(len(topic_image.partitions)) if changed is None else sorted(changed):
             state = topic_image.partitions[index]
             before = topic.leaders[index]
-            if self._member.id in state.replicas:
+            if self._context.id in state.replicas:
                 leads = self._assign(topic_image, index, topic, config.min_insync_replicas, log_settings, now, out)
             else:
-                self._leave(TopicPartition(topic_image.topic_id, index), now, out)
+                self._remove_replica(TopicPartition(topic_image.topic_id, index), now, out)
                 leads = None
             topic.leaders[index] = leads
             if leads is not before and (hosts := broker.coordinator_of(topic_image.name)) is not None:
@@ -264,7 +264,7 @@ class Catalog:
         now: Now,
         out: Out,
     ) -> Leader | None:
-        """Give one replica its role.  Returns the leader, if it is one."""
+        """Give one replica its role. Returns the replica if it is the leader, and otherwise None."""
         broker = self._broker
         partition = TopicPartition(topic_image.topic_id, index)
         name = log_name(partition)
@@ -294,7 +294,7 @@ class Catalog:
         for hooks in self._hooks:
             hooks.after_role(broker, change, replica, now, out)
         if log.quarantined:
-            out.tell(ReplicaDamaged(partition))
+            out.emit(ReplicaDamaged(partition))
         if not isinstance(replica, Leader):
             log.traffic = topic.copied
             # A controller of an earlier release marks an unclean election only with `recovering`.
@@ -316,7 +316,7 @@ class Catalog:
             self._apply_topic(topic_image, (partition.partition,), now, out)
             self._broker.replicas.following.settle(now, out)
 
-    def _leave(self, partition: TopicPartition, now: Now, out: Out) -> None:
+    def _remove_replica(self, partition: TopicPartition, now: Now, out: Out) -> None:
         """Drop the replica of a partition that is not assigned to this node, and delete its log if there is one."""
         name = log_name(partition)
         self._drop(partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
@@ -337,7 +337,7 @@ class Catalog:
         if topic is None:
             return
         del broker.topics[topic.name]
-        broker.deleted.add(topic.traffic)
+        broker.deleted_traffic.add(topic.traffic)
         broker.copied.add(topic.copied)
         deleted_bytes = 0
         for index in range(len(topic.leaders)):
@@ -358,11 +358,11 @@ class Catalog:
         """Apply the changed settings of a broker or of a topic."""
         if kind == BROKER_RESOURCE:
             self.reconfigure_broker()
-            self.compacts |= "compact" in self._with({}).cleanup_policy
-            turns = self._broker.turns
-            for earlier in tuple(turns.lanes.get(self, ())):
-                turns.cancel(self, earlier)
-            turns.run(self, Sweep(turns, self._broker.topics, self._revisit), now, out)
+            self.compacts |= "compact" in self._config_with_overrides({}).cleanup_policy
+            scheduler = self._broker.scheduler
+            for earlier in tuple(scheduler.lanes.get(self, ())):
+                scheduler.cancel(self, earlier)
+            scheduler.run(self, Sweep(scheduler, self._broker.topics, self._apply_defaults), now, out)
         elif kind == TOPIC_RESOURCE and name in self._broker.topics:
             topic = self._broker.topics[name]
             previous = topic.config
@@ -370,7 +370,7 @@ class Catalog:
             for hooks in self._hooks:
                 hooks.topic_configured(self._broker, topic, previous, now, out)
 
-    def _revisit(self, name: str, now: Now, out: Out) -> int:
+    def _apply_defaults(self, name: str, now: Now, out: Out) -> int:
         """Apply the broker's new defaults to one topic. Returns the units of work, as `Sweep` requires."""
         topic = self._broker.topics.get(name)
         if topic is None:
@@ -387,7 +387,7 @@ class Catalog:
         if dynamic != self._dynamic:
             self._broker.config = with_dynamic(self._static, *dynamic)
             self._dynamic = dynamic
-            self._made.clear()
+            self._config_cache.clear()
         replicas, config = self._broker.replicas, self._broker.config
         replicas.leader_throttle.limit(config.leader_replication_throttled_rate)
         replicas.follower_throttle.limit(config.follower_replication_throttled_rate)
@@ -409,7 +409,7 @@ class Catalog:
 
     def _throttle(self, topic: Topic) -> None:
         """Set which replicas of the topic on this node are throttled."""
-        config, count, node = topic.config, len(topic.leaders), self._member.id
+        config, count, node = topic.config, len(topic.leaders), self._context.id
         leading = throttled(config.leader_replication_throttled_replicas, node, count)
         following = throttled(config.follower_replication_throttled_replicas, node, count)
         for index in range(count):
@@ -436,13 +436,13 @@ class Catalog:
 
     def config_of(self, name: str) -> TopicConfig:
         """The settings of a topic that are in force."""
-        return self._with(self._image.settings(TOPIC_RESOURCE, name))
+        return self._config_with_overrides(self._image.settings(TOPIC_RESOURCE, name))
 
-    def _with(self, overrides: Mapping[str, str]) -> TopicConfig:
+    def _config_with_overrides(self, overrides: Mapping[str, str]) -> TopicConfig:
         """Return the configuration of a topic with these overrides, from the cache if possible."""
         key = tuple(overrides.items())
-        if key not in self._made:
-            if len(self._made) >= CONFIGS_MAX:
-                self._made.clear()
-            self._made[key] = topic_config(overrides, self._broker.config)
-        return self._made[key]
+        if key not in self._config_cache:
+            if len(self._config_cache) >= CONFIGS_MAX:
+                self._config_cache.clear()
+            self._config_cache[key] = topic_config(overrides, self._broker.config)
+        return self._config_cache[key]

@@ -29,7 +29,7 @@ from odradek.core.maintenance.scrub import Scrub
 from odradek.core.metadata.metadata_log import METADATA_LOG, MetadataLog
 from odradek.core.quorum.identity import Identity
 from odradek.core.quorum.records import Metadata
-from odradek.core.replica.member import NO_BROKER_EPOCH
+from odradek.core.replica.context import NO_BROKER_EPOCH
 from odradek.core.types import NodeId, Now
 
 if TYPE_CHECKING:
@@ -62,8 +62,8 @@ class Life:
         "_catalog",
         "_controller_registration",
         "_identity",
+        "_opening_logs",
         "_rng",
-        "_unopened",
         "clean",
         "cleaner",
         "halted",
@@ -80,7 +80,7 @@ class Life:
         """Whether the last run ended with a clean shutdown."""
         self.logs_intact = True
         """True if no log lost records before this start.  A loss that the cluster already knows does not count."""
-        self._unopened: dict[str, None] = {}
+        self._opening_logs: dict[str, None] = {}
         """The names of the logs that are still being opened."""
         self._catalog: Catalog
         self._broker_registration: BrokerRegistration | None = None
@@ -111,25 +111,26 @@ class Life:
         """Begin to open the data directory, now that the process has started."""
         assert self.stage is Stage.NEW, self.stage
         self.stage = Stage.OPENING
-        self._broker.cleans = event.cleans and self._broker.config.log_cleaner_enable
+        self._broker.compaction_enabled = event.cleans and self._broker.config.log_cleaner_enable
         self._broker.store.begin(now, out, event.boot_id)
 
     def directory_opened(self, fact: log_facts.DirectoryOpened, now: Now, out: Out) -> None:
-        """The journal is replayed.  The metadata log is opened first: it says which logs there must be."""
+        """Open the metadata log, now that the journal is replayed. It comes first because it says which other logs
+        there must be."""
         store = self._broker.store
         assert store.directory is not None
         self.stage = Stage.LOADING
         self.clean = store.directory.clean is not None or not fact.names
         self.logs_intact = store.directory.whole
-        self._unopened[METADATA_LOG] = None
+        self._opening_logs[METADATA_LOG] = None
         store.open(METADATA_LOG, metadata_log_config(), now, out)
 
     def log_opened(self, fact: log_facts.LogOpened, now: Now, out: Out) -> None:
         """Count a log as open, and go to the next stage if it was the last one that this stage waits for."""
-        self._unopened.pop(fact.name, None)
+        self._opening_logs.pop(fact.name, None)
         if self.stage is Stage.LOADING:
             self._load(now, out)
-        elif self.stage is Stage.RECOVERING and not self._unopened:
+        elif self.stage is Stage.RECOVERING and not self._opening_logs:
             self._broker.store.serve(now, out)
 
     def _load(self, now: Now, out: Out) -> None:
@@ -154,9 +155,9 @@ class Life:
         self.stage = Stage.RECOVERING
         store = self._broker.store
         for name, config in self._catalog.expected_logs():
-            self._unopened[name] = None
+            self._opening_logs[name] = None
             store.open(name, config, now, out)
-        if not self._unopened:
+        if not self._opening_logs:
             store.serve(now, out)
 
     def lost(self, why: str, now: Now, out: Out) -> None:
@@ -210,7 +211,7 @@ class Life:
         self._poke_cleaner(now)
 
     def _poke_cleaner(self, now: Now) -> None:
-        if self.cleaner is None and self._broker.cleans and self._catalog.compacts:
+        if self.cleaner is None and self._broker.compaction_enabled and self._catalog.compacts:
             from odradek.core.maintenance.compaction.cleaner import Cleaner  # noqa: PLC0415 (other nodes must not pay for it)
 
             self.cleaner = Cleaner(self._broker)

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.effects import FileSlice
 from odradek.core.log import reader
-from odradek.core.log.epochs import BEHIND_ALL
+from odradek.core.log.epochs import AFTER_ALL_OFFSETS
 from odradek.core.log.reader import Probe, Slice
 from odradek.core.records.batch import Damage, check_all
 from odradek.core.types import MS, NO_EPOCH, FileName, Instant, Now, Offset
@@ -23,14 +23,14 @@ from odradek.core.types import MS, NO_EPOCH, FileName, Instant, Now, Offset
 if TYPE_CHECKING:
     from odradek.core.log.log import Log
 
-STRETCHES_KEPT: Final = 32
+RANGES_KEPT: Final = 32
 """Number of checked ranges remembered for each log."""
 
 BEFORE_ALL: Final = -(2**63)
 
 
 class CheckedRange(NamedTuple):
-    """The bytes from `start` to `stop` of a file were found intact at time `at`.  `next`: the offset after them."""
+    """The bytes from `start` to `stop` of a file were found intact at time `at`. `next` is the offset after them."""
 
     file: FileName
     generation: int
@@ -61,54 +61,58 @@ class Unchecked(NamedTuple):
 class Checked:
     """This class tracks the parts of one log that need no check, because they were written or checked recently."""
 
-    __slots__ = ("due", "newer", "older", "stretches")
+    __slots__ = ("due", "newer", "older", "ranges")
 
     def __init__(self) -> None:
         self.due: Instant = BEFORE_ALL
         """From this time on, the next append must call `wrote`."""
-        self.newer: tuple[Instant, Offset] = (BEFORE_ALL, BEHIND_ALL)
+        self.newer: tuple[Instant, Offset] = (BEFORE_ALL, AFTER_ALL_OFFSETS)
         """(Instant, offset): everything from this offset on was written at this instant or later."""
         self.older = self.newer
         """The value of `newer` before the current one."""
-        self.stretches: list[CheckedRange] = []
+        self.ranges: list[CheckedRange] = []
         """The most recently checked ranges, the newest last."""
 
     def wrote(self, first: Offset, now: Instant, trust_ms: int) -> None:
-        """A batch is appended at `first`.  Two marks are enough to know what was written in the last half of
-        `trust_ms`."""
+        """Record that a batch is appended at offset `first`. Two marks are enough to know what was written in the last
+        half of `trust_ms`."""
         self.older, self.newer = self.newer, (now, first)
         self.due = now + trust_ms * MS // 2
 
-    def written(self, since: Instant) -> Offset:
-        """Everything from this offset on was written at `since` or later."""
+    def written_since(self, since: Instant) -> Offset:
+        """Return the offset from which everything was written at `since` or later."""
         for at, first in (self.older, self.newer):
             if at >= since:
                 return first
-        return BEHIND_ALL
+        return AFTER_ALL_OFFSETS
 
     def add(self, found: Unchecked, now: Instant) -> None:
-        """These bytes are intact.  They extend the range directly before them if that one was checked at `found.since`
-        or later."""
+        """Record that these bytes are intact. They extend the range directly before them if that one was checked at
+        `found.since` or later."""
         start, at = found.at, now
-        for stretch in self.stretches:
-            is_before = stretch.stop == start and stretch.file == found.file and stretch.generation == found.generation
-            if is_before and stretch.at >= found.since:
-                self.stretches.remove(stretch)
-                start, at = stretch.start, stretch.at
-                break
-        self.stretches.append(CheckedRange(found.file, found.generation, start, found.at + found.size, found.next, at))
-        del self.stretches[:-STRETCHES_KEPT]
-
-    def stretch(self, generation: int, part: FileSlice, since: Instant) -> CheckedRange | None:
-        """The checked range in which a slice begins, if it was checked at `since` or later."""
-        for stretch in reversed(self.stretches):
-            is_known = (
-                stretch.start <= part.at < stretch.stop
-                and stretch.file == part.file
-                and stretch.generation == generation
+        for checked_range in self.ranges:
+            is_before = (
+                checked_range.stop == start
+                and checked_range.file == found.file
+                and checked_range.generation == found.generation
             )
-            if is_known and stretch.at >= since:
-                return stretch
+            if is_before and checked_range.at >= found.since:
+                self.ranges.remove(checked_range)
+                start, at = checked_range.start, checked_range.at
+                break
+        self.ranges.append(CheckedRange(found.file, found.generation, start, found.at + found.size, found.next, at))
+        del self.ranges[:-RANGES_KEPT]
+
+    def range_of(self, generation: int, part: FileSlice, since: Instant) -> CheckedRange | None:
+        """The checked range in which a slice begins, if it was checked at `since` or later."""
+        for checked_range in reversed(self.ranges):
+            is_known = (
+                checked_range.start <= part.at < checked_range.stop
+                and checked_range.file == part.file
+                and checked_range.generation == generation
+            )
+            if is_known and checked_range.at >= since:
+                return checked_range
         return None
 
 
@@ -123,14 +127,14 @@ def read(
     if offset < log.start and log.remote is not None and offset >= log.earliest:
         return log.remote.read(log, offset, max_bytes, upto, at_least_one, since)
     result = reader.read(log, offset, max_bytes, upto, at_least_one)
-    written = log.checked.written(since)
+    written = log.checked.written_since(since)
     if isinstance(result, Probe) or not result.size or offset >= written:
         return result
     (part,) = result.slices
     stop = part.at + part.size
     piece: Slice | Probe = result
-    read_bytes_max = log.ledger.limits.recovery_read_bytes
-    known = log.checked.stretch(log.generation, part, since)
+    read_bytes_max = log.directory.limits.recovery_read_bytes
+    known = log.checked.range_of(log.generation, part, since)
     if known is not None:
         if stop <= known.stop or known.next >= written:
             return result
@@ -146,45 +150,45 @@ def read(
     return Unchecked(part.file, part.at, part.size, log.generation, piece.first, piece.next, result.size, since)
 
 
-def learn(log: Log, asked: Unchecked, data: bytes, now: Now, out: Out) -> None:
+def learn(log: Log, unchecked: Unchecked, data: bytes, now: Now, out: Out) -> None:
     """Remember that these bytes are intact, or quarantine the log."""
-    if is_stale(log, asked):
+    if is_stale(log, unchecked):
         return
-    why = damage(log, asked, data)
+    why = damage(log, unchecked, data)
     if why:
-        log.quarantine(f"{asked.file} is damaged, {why}", out)
+        log.quarantine(f"{unchecked.file} is damaged, {why}", out)
         return
-    log.checked.add(asked, now.mono)
+    log.checked.add(unchecked, now.mono)
 
 
-def unreadable(log: Log, asked: Unchecked, why: str, out: Out) -> None:
+def unreadable(log: Log, unchecked: Unchecked, why: str, out: Out) -> None:
     """Quarantine the log after a failed read, unless the range is stale."""
-    if not is_stale(log, asked):
-        log.quarantine(f"reading {asked.file} at byte {asked.at} failed: {why}", out)
+    if not is_stale(log, unchecked):
+        log.quarantine(f"reading {unchecked.file} at byte {unchecked.at} failed: {why}", out)
 
 
-def is_stale(log: Log, asked: Unchecked) -> bool:
+def is_stale(log: Log, unchecked: Unchecked) -> bool:
     """Whether the bytes were truncated, deleted or compacted meanwhile: then they prove nothing about the log."""
-    if log.remote is not None and log.remote.holds(asked.file):
-        return asked.offset < log.earliest
-    if asked.generation != log.generation or asked.offset < log.start:
+    if log.remote is not None and log.remote.holds(unchecked.file):
+        return unchecked.offset < log.earliest
+    if unchecked.generation != log.generation or unchecked.offset < log.start:
         return True
-    segment = log.segment_of(asked.offset)
-    return segment is None or segment.file != asked.file
+    segment = log.segment_of(unchecked.offset)
+    return segment is None or segment.file != unchecked.file
 
 
-def damage(log: Log, asked: Unchecked, data: bytes) -> str:
-    """How `data` differs from what was written; empty if it is intact."""
-    if len(data) < asked.size:
-        return f"the file ends at byte {asked.at + len(data)}"
+def damage(log: Log, unchecked: Unchecked, data: bytes) -> str:
+    """Return how `data` differs from what was written; an empty string if it is intact."""
+    if len(data) < unchecked.size:
+        return f"the file ends at byte {unchecked.at + len(data)}"
     try:
         runs = check_all(data)
     except Damage as found:
-        return f"byte {asked.at + found.at}: {found.why}"
-    if not runs[0].first <= asked.offset < runs[-1].next == asked.next:
-        return f"byte {asked.at}: offsets {runs[0].first} to {runs[-1].next - 1} do not belong there"
+        return f"byte {unchecked.at + found.at}: {found.why}"
+    if not runs[0].first <= unchecked.offset < runs[-1].next == unchecked.next:
+        return f"byte {unchecked.at}: offsets {runs[0].first} to {runs[-1].next - 1} do not belong there"
     for run in runs:
         epoch, ends = log.epochs.around(max(run.first, log.start))
         if epoch not in (run.epoch, NO_EPOCH) or run.next > ends:
-            return f"byte {asked.at}: offset {run.first} has epoch {run.epoch}, expected {epoch}"
+            return f"byte {unchecked.at}: offset {run.first} has epoch {run.epoch}, expected {epoch}"
     return ""

@@ -43,7 +43,7 @@ from odradek.core.log.rounds import (
     FrameWritten,
     MarkerWritten,
     Round,
-    Share,
+    RoundPart,
 )
 from odradek.core.log.segment import Mark
 from odradek.core.log.tokens import Appended, Dropped, Removed, Rolled
@@ -71,23 +71,22 @@ class Committer:
         "checkpoint",
         "closing",
         "closing_frame",
+        "deleted_log_removals",
         "dirty",
         "flushes",
         "fullness",
         "generations",
+        "has_large_append",
         "indexes",
-        "large",
-        "leaving",
+        "journal_overdue",
         "limits",
         "logs",
-        "marks",
-        "overdue",
         "postponed",
         "producers",
         "recorder",
+        "recreated",
         "refusal",
         "removing",
-        "returning",
         "rng",
         "round",
         "rounds",
@@ -95,6 +94,7 @@ class Committer:
         "stalled",
         "unfinished",
         "unscanned",
+        "writes_marker",
     )
 
     def __init__(self, limits: Limits, rng: Random) -> None:
@@ -106,15 +106,15 @@ class Committer:
         """Why appends are refused; empty while they are accepted."""
         self.recorder = Recorder(limits, rng, self.logs)
         self.fullness = Fullness(limits)
-        self.overdue = False
-        """A round would have begun a new journal, but a frame of the old one was in flight."""
+        self.journal_overdue = False
+        """Whether a new journal is due, and had to wait because a frame of the old one was in flight."""
         self.indexes = IndexCache(limits.index_bytes_total)
         self.flushes = FlushTimes()
         self.producers = ProducerBudget(limits.producers_max, self.logs)
         self.dirty: dict[str, Log] = {}
         """Logs under SYNC with written bytes that no sync covers, in the order of their first such byte."""
-        self.large = False
-        """Whether a large append is among these bytes: then the next round may be postponed."""
+        self.has_large_append = False
+        """Whether the dirty logs include a large append. If so, the next round may be postponed."""
         self.postponed: Instant | None = None
         """The time at which the postponed round could have begun; None if no round is postponed."""
         self.round: Round | None = None
@@ -123,9 +123,9 @@ class Committer:
         """Batches that all rounds so far made durable, or are about to."""
         self.removing = 0
         """Number of file removals in flight."""
-        self.leaving: dict[str, int] = {}
+        self.deleted_log_removals: dict[str, int] = {}
         """The removals in flight that belong to deleted logs, by log name."""
-        self.returning: dict[str, Log] = {}
+        self.recreated: dict[str, Log] = {}
         """New logs that take no appends yet, because files of a deleted log of the same name are still to be
         removed."""
         self.stalled: dict[str, Log] = {}
@@ -137,7 +137,7 @@ class Committer:
         """Bytes appended since the journal began, under any durability: recovery would have to scan them."""
         self.closing: str = ""
         """The stage of the clean shutdown: writing, syncing, recording or marking. Empty outside of a shutdown."""
-        self.marks = True
+        self.writes_marker = True
         """While closing: whether to write the clean-shutdown marker."""
         self.closing_frame = 0
         self.unfinished: list[Log] = []
@@ -146,13 +146,13 @@ class Committer:
     # Calls from the logs (see `LogDirectory` in log.py) ------------------------------------------------------------
 
     def flush_later(self, log: Log, now: Now) -> None:
-        """The log has written bytes that must be synced within its `flush_ms`."""
+        """Schedule a sync of the log's written bytes within its `flush_ms`."""
         if log.config.flush_ms < NEVER:
-            self.flushes.ask(log.name, now.mono + log.config.flush_ms * MS)
+            self.flushes.schedule(log.name, now.mono + log.config.flush_ms * MS)
 
     def steady(self, log: Log, now: Now, out: Out) -> None:
         """Handle the end of a rebuild or reset: the log's producer state is complete and can be journaled again."""
-        self.recorder.restate(log, now)
+        self.recorder.describe_again(log, now)
         if self.checkpoint is not None:
             self.checkpoint.steady(log.name, out)
         if self.closing:
@@ -165,24 +165,24 @@ class Committer:
             self.indexes.forget(name, log.segments)
         self.dirty.pop(name, None)
         self.stalled.pop(name, None)
-        self.returning.pop(name, None)
+        self.recreated.pop(name, None)
         self.flushes.forget(name)
         self.recorder.drop(name, files, now)
         if self.checkpoint is not None:
             self.checkpoint.steady(name, out)
 
-    def welcome(self, log: Log, now: Now) -> None:
+    def add_log(self, log: Log, now: Now) -> None:
         """Add a new log.  If its name was used before (a replica was moved away and is back), it takes no appends until
         the old files are removed."""
-        self.recorder.hasten(log, now)
+        self.recorder.expedite_removals(log, now)
         if log.name in self.recorder.dropped:
             log.cutting += 1
-            self.returning[log.name] = log
-            self._return(log.name, now)
+            self.recreated[log.name] = log
+            self._admit_recreated(log.name, now)
 
-    def _return(self, name: str, now: Now) -> None:
-        if name in self.returning and name not in self.leaving and not self.recorder.deferred.has(name):
-            self.recorder.returned(self.returning.pop(name), now)
+    def _admit_recreated(self, name: str, now: Now) -> None:
+        if name in self.recreated and name not in self.deleted_log_removals and not self.recorder.deferred.has(name):
+            self.recorder.log_recreated(self.recreated.pop(name), now)
 
     # Completions ---------------------------------------------------------------------------------------------------
 
@@ -201,19 +201,19 @@ class Committer:
         if config.durability is SYNC:
             self.dirty[token[0]] = log
             if size >= self.limits.large_append_bytes:
-                self.large = True
+                self.has_large_append = True
         elif config.flushes:
-            if log.written - log.flush_asked >= config.flush_messages:
+            if log.written - log.flush_requested >= config.flush_messages:
                 self.flush(log, out)
             else:
                 self.flush_later(log, now)
 
     def file_synced(self, token: FileSynced, now: Now, out: Out) -> None:
-        self._round_part(token.round, now, out)
+        self._round_effect_done(token.round, now, out)
 
     def frame_written(self, token: FrameWritten, now: Now, out: Out) -> None:
         self.recorder.frame_written(token)
-        self._round_part(token.round, now, out)
+        self._round_effect_done(token.round, now, out)
 
     def frame_synced(self, token: FrameSynced, now: Now, out: Out) -> None:
         names = self.recorder.frame_synced(token)
@@ -228,23 +228,23 @@ class Committer:
             for name, start in self.recorder.kept_starts().items():
                 log = self.logs[name]
                 log.kept_start = min(start, log.start)
-                out.tell(StartKept(name))
-            self._bury(now, out)
+                out.emit(StartKept(name))
+            self._run_deferred(now, out)
             if self.checkpoint is not None:
                 self.checkpoint.frame_synced(out)
         self._end_checkpoint(out)
-        self._round_part(token.round, now, out)
+        self._round_effect_done(token.round, now, out)
         self._shorten_recovery(out)
 
     def removed(self, token: Removed, now: Now, out: Out) -> None:
         """A file is removed durably: the journal need no longer record it."""
         self.removing -= 1
         name = token.file.partition("/")[0]
-        if name in self.leaving:
-            self.leaving[name] -= 1
-            if self.leaving[name] == 0:
-                del self.leaving[name]
-                self._return(name, now)
+        if name in self.deleted_log_removals:
+            self.deleted_log_removals[name] -= 1
+            if self.deleted_log_removals[name] == 0:
+                del self.deleted_log_removals[name]
+                self._admit_recreated(name, now)
         self._end_checkpoint(out)
 
     def rolled(self, token: Rolled, now: Now, out: Out) -> None:
@@ -268,8 +268,8 @@ class Committer:
             return
         log.synced(base, mark, out)
         self.recorder.certificates[name] = log
-        self.recorder.lazily(now)
-        if name not in self.recorder.uncut:
+        self.recorder.schedule_frame(now)
+        if name not in self.recorder.pending_cuts:
             log.now_durable(log.end_of_files(), out)
 
     # Rounds --------------------------------------------------------------------------------------------------------
@@ -278,17 +278,17 @@ class Committer:
         """Begin a round if one is due.  Call it once at the end of each step; it is cheap when there is nothing to
         do."""
         if not self.refusal or self.closing:
-            if self.dirty and self.round is None and not (self.large and self._postpones(now)):
+            if self.dirty and self.round is None and not (self.has_large_append and self._postpones(now)):
                 self._begin_round(now, out)
             # Frames that always overlapped would put off an overdue journal for ever.
-            if self.recorder.urgent and not (self.overdue and (self.round is not None or self.recorder.busy)):
+            if self.recorder.urgent and not (self.journal_overdue and (self.round is not None or self.recorder.busy)):
                 self._put_frame([], 0, out)
         if self.closing:
             self._close_further(now, out)
 
     def _postpones(self, now: Now) -> bool:
-        """After a large append, the round waits for the next wake-up, which is due at once.  An idle driver wakes the
-        node without a delay.  A busy one first reads more batches, and these then share the sync."""
+        """Whether the round that follows a large append still waits for the next wake-up, which is due at once. An idle
+        driver wakes the node without a delay. A busy one first reads more batches, and these then share the sync."""
         if self.postponed is None:
             self.postponed = now.mono
         return now.mono - self.postponed < self.limits.round_delay_ms_max * MS
@@ -296,20 +296,20 @@ class Committer:
     def _begin_round(self, now: Now, out: Out) -> None:
         recorder = self.recorder
         if self.checkpoint is None and (
-            recorder.size >= recorder.enough or self.since_checkpoint >= self.limits.checkpoint_bytes_max
+            recorder.size >= recorder.size_max or self.since_checkpoint >= self.limits.checkpoint_bytes_max
         ):
-            if recorder.busy and not self.overdue:
+            if recorder.busy and not self.journal_overdue:
                 out.note("new journal waits for a frame of the old one", level="debug")
-            self.overdue = True
+            self.journal_overdue = True
             if not recorder.busy:
                 self.begin_journal([recorder.file], out)
         self._shorten_recovery(out)
-        shares = self._shares()
+        parts = self._round_parts()
         self.dirty.clear()
-        self.large, self.postponed = False, None
+        self.has_large_append, self.postponed = False, None
         self.rounds += 1
-        self.round = current = Round(self.rounds, shares)
-        for log, _, covered, _ in shares:
+        self.round = current = Round(self.rounds, parts)
+        for log, _, covered, _ in parts:
             for segment, mark, direct in covered:
                 position, held = mark[0], segment.held
                 self.since_checkpoint += position - segment.covered
@@ -324,20 +324,20 @@ class Committer:
                         current.entries.append(made(JournalEntry, (journal.RANGE, log.name, segment.base, at, data)))
                 self.batches += count
                 del held[:count]
-        if current.entries or (recorder.uncut and any(share.log.name in recorder.uncut for share in shares)):
+        if current.entries or (recorder.pending_cuts and any(part.log.name in recorder.pending_cuts for part in parts)):
             self._put_frame(current.entries, current.number, out)
             current.waiting += 2
         if current.waiting == 0:
             self._end_round(current, now, out)
 
-    def _shares(self) -> list[Share]:
+    def _round_parts(self) -> list[RoundPart]:
         """Decide what must become durable for each dirty log, and how. A few files are synced directly; the bytes of
         many files go through the journal."""
         limits = self.limits
         uncovered = [(log, log.uncovered()) for log in self.dirty.values() if not log.quarantined]
         few_files = sum([len(segments) for _, segments in uncovered]) <= limits.direct_sync_files
-        few_files = few_files or self.recorder.size >= 2 * self.recorder.enough
-        shares = []
+        few_files = few_files or self.recorder.size >= 2 * self.recorder.size_max
+        parts = []
         for log, segments in uncovered:
             covered = []
             before = False
@@ -348,10 +348,10 @@ class Committer:
                 # directly are synced too.
                 direct = before = before or few_files or not whole or size > limits.journal_range_bytes_max
                 covered.append(made(Covered, (segment, segment.written, direct)))
-            shares.append(made(Share, (log, log.generation, covered, log.written)))
-        return shares
+            parts.append(made(RoundPart, (log, log.generation, covered, log.written)))
+        return parts
 
-    def _round_part(self, number: int, now: Now, out: Out) -> None:
+    def _round_effect_done(self, number: int, now: Now, out: Out) -> None:
         current = self.round
         if current is None or current.number != number:
             return
@@ -362,7 +362,7 @@ class Committer:
     def _end_round(self, current: Round, now: Now, out: Out) -> None:
         """The whole round is synced: move `durable` of its logs."""
         self.round = None
-        for log, generation, covered, end in current.shares:
+        for log, generation, covered, end in current.parts:
             if log.generation != generation or self.logs.get(log.name) is not log:
                 if self.logs.get(log.name) is log:
                     self.dirty[log.name] = log
@@ -371,10 +371,10 @@ class Committer:
                 if direct:
                     log.synced(segment.base, mark, out)
                     self.recorder.certificates[log.name] = log
-                    self.recorder.lazily(now)
+                    self.recorder.schedule_frame(now)
                 elif mark[0] > segment.covered:
                     segment.covered = mark[0]
-            if log.name in self.recorder.uncut:
+            if log.name in self.recorder.pending_cuts:
                 self.stalled[log.name] = log
             else:
                 log.now_durable(end, out)
@@ -385,7 +385,7 @@ class Committer:
         """Begin a new journal that describes every log.  The old ones are removed when every file is durable by
         itself."""
         self.since_checkpoint = self.unscanned = 0
-        self.overdue = False
+        self.journal_overdue = False
         self.checkpoint = Checkpoint(self.recorder, old)
         self.checkpoint.begin(out)
 
@@ -395,11 +395,13 @@ class Committer:
         if self.checkpoint is not None or self.round is not None or recorder.busy or self.refusal or self.fullness.full:
             return
         described = max(recorder.described_bytes, DESCRIPTION_BYTES * len(self.logs))
-        if self.overdue or self.unscanned >= max(self.limits.recovery_scan_bytes, DESCRIPTION_SHARE * described):
+        if self.journal_overdue or self.unscanned >= max(
+            self.limits.recovery_scan_bytes, DESCRIPTION_SHARE * described
+        ):
             self.begin_journal([recorder.file], out)
 
     def _end_checkpoint(self, out: Out) -> None:
-        if self.checkpoint is not None and self.checkpoint.over(self.removing, out):
+        if self.checkpoint is not None and self.checkpoint.finish_if_ready(self.removing, out):
             self.checkpoint = None
             self.recorder.forget()
 
@@ -409,20 +411,20 @@ class Committer:
             self.checkpoint.frame_put(sequence)
         return sequence
 
-    def _bury(self, now: Now, out: Out) -> None:
+    def _run_deferred(self, now: Now, out: Out) -> None:
         """Perform the removals and truncations that the journal holds durably and that are due.  On a full disk none
         waits for its time: the operator may have deleted these records to make room."""
-        for doomed in self.recorder.deferred.take(now.mono, early=self.fullness.scarce):
-            removed = sum(isinstance(effect, Remove) and type(effect.then) is Removed for effect in doomed.effects)
-            out.effects += doomed.effects
+        for removal in self.recorder.deferred.take(now.mono, early=self.fullness.scarce):
+            removed = sum(isinstance(effect, Remove) and type(effect.then) is Removed for effect in removal.effects)
+            out.effects += removal.effects
             self.removing += removed
-            if removed and doomed.name in self.recorder.dropped:
-                self.leaving[doomed.name] = self.leaving.get(doomed.name, 0) + removed
-            log = self.logs.get(doomed.name)
-            if doomed.cutting and log is not None:
+            if removed and removal.name in self.recorder.dropped:
+                self.deleted_log_removals[removal.name] = self.deleted_log_removals.get(removal.name, 0) + removed
+            log = self.logs.get(removal.name)
+            if removal.cutting and log is not None:
                 log.cutting -= 1
-                out.tell(LogMoved(log.name))
-            self._return(doomed.name, now)
+                out.emit(LogMoved(log.name))
+            self._admit_recreated(removal.name, now)
 
     # Time ----------------------------------------------------------------------------------------------------------
 
@@ -447,26 +449,26 @@ class Committer:
         if self.refusal and not self.closing:
             return
         if self.postponed is not None:
-            self.large, self.postponed = False, None
+            self.has_large_append, self.postponed = False, None
         if self.recorder.lazy_due is not None and self.recorder.lazy_due <= now.mono:
             self._put_frame([], 0, out)
         for name in self.flushes.take(now.mono):
             self.flush(self.logs[name], out)
-        self._bury(now, out)
+        self._run_deferred(now, out)
         self.fullness.wake(now, out)
 
     def flush(self, log: Log, out: Out) -> None:
         """Request a background sync of everything that the log has written."""
-        log.flush_asked = log.written
-        for segment in log.solid():
+        log.flush_requested = log.written
+        for segment in log.gapless_segments():
             if segment.durable.position < segment.written.position:
                 token = FlushedBehind(log.name, log.generation, segment.base, segment.written, False)
                 out.do(Sync(segment.file, token, behind=True))
-        self._hasten_cut(log)
+        self._expedite_cut(log)
 
-    def _hasten_cut(self, log: Log) -> None:
+    def _expedite_cut(self, log: Log) -> None:
         """A flush counts only when the journal holds the log's last truncation, so that frame must not wait."""
-        if log.config.flushes and self.recorder.uncut.get(log.name) == 0:
+        if log.config.flushes and self.recorder.pending_cuts.get(log.name) == 0:
             self.recorder.urgent = True
 
     # Faults --------------------------------------------------------------------------------------------------------
@@ -479,7 +481,7 @@ class Committer:
         self.closing = ""
         self.round = None
         self.dirty.clear()
-        out.tell(DirectoryFailed(why))
+        out.emit(DirectoryFailed(why))
         out.note("data directory failed", why=why)
 
     def append_refused(self, token: Appended, now: Now, out: Out) -> None:
@@ -491,17 +493,19 @@ class Committer:
 
     def reserve_taken(self, out: Out) -> None:
         """The reserve file was written, so the disk has free space again, also for the journal frames that failed."""
-        self.fullness.taken(out)
-        for name in self.recorder.uncut:
+        self.fullness.reserve_written(out)
+        for name in self.recorder.pending_cuts:
             if name in self.logs:
-                self._hasten_cut(self.logs[name])
+                self._expedite_cut(self.logs[name])
 
     def frame_refused(self, token: FrameWritten, now: Now, out: Out) -> None:
         """ENOSPC on the journal: sync the files directly, and repeat the frame's entries in the next frame."""
         out.note(FRAME_REFUSED, at=token.at)
         self.fullness.begin(now, out)
         recorder = self.recorder
-        if recorder.unsay(token, now):  # After that a new journal may begin, before later frames are refused too.
+        if recorder.take_back_frames(
+            token, now
+        ):  # After that a new journal may begin, before later frames are refused too.
             assert token.journal_id == recorder.journal_id, "a new journal begins only when no frame is being written"
             out.do(Truncate(recorder.file, recorder.size, Dropped("", recorder.file)))
         if self.checkpoint is not None:
@@ -509,17 +513,17 @@ class Committer:
         current = self.round
         if current is not None and current.number == token.round:
             self._sync_directly(current, out)
-            self._round_part(token.round, now, out)
+            self._round_effect_done(token.round, now, out)
 
     def _sync_directly(self, current: Round, out: Out) -> None:
-        for i, share in enumerate(current.shares):
+        for i, part in enumerate(current.parts):
             covered = []
-            for item in share.covered:
+            for item in part.covered:
                 if not item.direct:
                     out.do(Sync(item.segment.file, FileSynced(current.number)))
                     current.waiting += 1
                 covered.append(item._replace(direct=True))
-            current.shares[i] = share._replace(covered=covered)
+            current.parts[i] = part._replace(covered=covered)
 
     # Clean shutdown ------------------------------------------------------------------------------------------------
 
@@ -531,30 +535,30 @@ class Committer:
             return
         self.refusal = "the node is stopping"
         self.closing = "writing"
-        self.marks = whole
+        self.writes_marker = whole
         self.unfinished = list(self.logs.values())
         self._close_further(now, out)
 
     def _close_further(self, now: Now, out: Out) -> None:
         if self.closing == "writing":
-            if self.round is not None or self._held_up(_is_writing):
+            if self.round is not None or self._is_delayed(_is_writing):
                 return
             self.closing = "syncing"
             self.dirty.clear()
             self._flush_all(out)
         if self.closing == "syncing":
-            if self._held_up(_is_unsynced):
+            if self._is_delayed(_is_unsynced):
                 return
             self.closing = "recording"
             # The next run must know at least the log starts that this one knows, even if the marker is lost.
             self.closing_frame = self._put_frame([], 0, out)
         if self.closing == "recording":
             set_aside = any(log.quarantined for log in self.logs.values())
-            if self.recorder.settled < self.closing_frame or (set_aside and not self.recorder.told):
+            if self.recorder.settled < self.closing_frame or (set_aside and not self.recorder.all_durable):
                 return
             self.closing = "marking"
             # A marker must not name compacted files that the journal lacks, because the disk was full.
-            if set_aside or not self.marks or self.recorder.swapping:
+            if set_aside or not self.writes_marker or self.recorder.swapping:
                 self.marked(out)
                 return
             states = [(name, state.encode(state.of(log))) for name, log in self.logs.items()]
@@ -568,7 +572,7 @@ class Committer:
             if segment is not None and len(segment.index) > INDEX_STORED_ENTRIES:
                 log.store_index(segment, out)
 
-    def _held_up(self, waits: Callable[[Log], bool]) -> bool:
+    def _is_delayed(self, waits: Callable[[Log], bool]) -> bool:
         """Whether a log still delays the shutdown.  A log that no longer does is not checked again: nothing is appended
         to it."""
         unfinished = self.unfinished
@@ -577,10 +581,10 @@ class Committer:
         return bool(unfinished)
 
     def marked(self, out: Out) -> None:
-        """The marker is durable, or none is written: when a log is quarantined or records may be lost, the next run
-        must recover from the journal as after a crash."""
+        """End the shutdown, now that the marker is durable or is not to be written. None is written when a log is
+        quarantined or records may be lost, because the next run must then recover from the journal as after a crash."""
         self.closing = ""
-        out.tell(DirectoryClosed())
+        out.emit(DirectoryClosed())
 
 
 def _is_writing(log: Log) -> bool:

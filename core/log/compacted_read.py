@@ -30,14 +30,14 @@ SLICE_BYTES_MIN: Final = 8192
 """If the ranges to send are smaller on average, they are copied: that costs less than a system call for each."""
 
 
-class Sifted(NamedTuple):
+class SelectedBatches(NamedTuple):
     """The batches that were selected for a consumer. The first four fields are those of `reader.Slice`."""
 
     slices: Chunks
     size: int
     first: Offset
     next: Offset
-    hollow: bool = False
+    without_records: bool = False
     """Whether the result is one batch without a record for the consumer, which only moves its position."""
 
 
@@ -48,46 +48,46 @@ class CompactedRead:
     `read` again.
     """
 
-    __slots__ = ("_asked", "_budget", "_found", "_source", "log", "offset")
+    __slots__ = ("_budget", "_found", "_pending_read", "_source", "log", "offset")
 
     def __init__(self, log: Log, offset: Offset) -> None:
         self.log = log
         self.offset = offset
         self._budget = 0
-        self._asked: Unchecked | None = None
-        self._found: Sifted | None = None
+        self._pending_read: Unchecked | None = None
+        self._found: SelectedBatches | None = None
         self._source: Unchecked | None = None
 
     def read(
-        self, max_bytes: int, upto: Offset, at_least_one: bool, since: Instant, patient: bool
-    ) -> Sifted | Probe | Unchecked:
-        """As `checked.read`.  The result is hollow if no record follows below `upto`, or if the caller is not `patient`
-        any more."""
-        log, nothing = self.log, Sifted((), 0, self.offset, self.offset)
-        sifted = self._found
+        self, max_bytes: int, upto: Offset, at_least_one: bool, since: Instant, keep_searching: bool
+    ) -> SelectedBatches | Probe | Unchecked:
+        """Read as `checked.read` does, but leave out batches without a record for the consumer. The result is
+        `without_records` if no record follows below `upto`, or if `keep_searching` is False."""
+        log, nothing = self.log, SelectedBatches((), 0, self.offset, self.offset)
+        selected = self._found
         if self._source is not None and (log.quarantined or checked.is_stale(log, self._source)):
-            sifted = None
-        if sifted is not None and sifted.next > upto:
-            sifted = None
-        if sifted is not None and not (sifted.hollow and patient and sifted.next < upto):
-            return sifted if sifted.size <= max_bytes or at_least_one else nothing
+            selected = None
+        if selected is not None and selected.next > upto:
+            selected = None
+        if selected is not None and not (selected.without_records and keep_searching and selected.next < upto):
+            return selected if selected.size <= max_bytes or at_least_one else nothing
         self._budget = max_bytes
-        read_bytes_max = log.ledger.limits.recovery_read_bytes
-        if sifted is None:
+        read_bytes_max = log.directory.limits.recovery_read_bytes
+        if selected is None:
             piece = reader.read(log, self.offset, min(read_bytes_max, max_bytes), upto, at_least_one)
         else:
-            piece = reader.read(log, sifted.next, read_bytes_max, upto, True)
+            piece = reader.read(log, selected.next, read_bytes_max, upto, True)
         if isinstance(piece, Probe):
             return piece
         if not piece.size:
             return nothing
         wanted = min(piece.size, max_bytes)
-        self._asked = Unchecked(*piece.slices[0], log.generation, piece.first, piece.next, wanted, since)
-        return self._asked
+        self._pending_read = Unchecked(*piece.slices[0], log.generation, piece.first, piece.next, wanted, since)
+        return self._pending_read
 
     def begins_inside(self, probe: Probe | Unchecked, data: bytes) -> bool:
         """Whether the consumer's offset is inside the first batch, and records are missing there."""
-        if probe is not self._asked or len(data) < HEADER_BYTES:
+        if probe is not self._pending_read or len(data) < HEADER_BYTES:
             return False
         header = parse(data)
         return header.base_offset < self.offset and header.count > 0 and thin.is_thinned(header)
@@ -95,7 +95,7 @@ class CompactedRead:
     def learn(self, probe: Probe | Unchecked, data: bytes, reaches: bool = True) -> None:
         """Choose among the batches that the log has just checked.  `reaches` is the result of `reaching`, if the
         consumer `begins_inside`."""
-        pending = self._asked
+        pending = self._pending_read
         if pending is None or probe is not pending or self.log.quarantined or checked.is_stale(self.log, pending):
             return
         view = memoryview(data)
@@ -115,12 +115,14 @@ class CompactedRead:
                 ranges.append([at, at + header.size])
         self._source = pending
         if not ranges:
-            self._found = Sifted((data[at:],), len(data) - at, self.offset, after, hollow=True)
+            self._found = SelectedBatches((data[at:],), len(data) - at, self.offset, after, without_records=True)
         elif len(ranges) > 1 and size < SLICE_BYTES_MIN * len(ranges):
-            self._found = Sifted((b"".join([view[start:stop] for start, stop in ranges]),), size, self.offset, after)
+            self._found = SelectedBatches(
+                (b"".join([view[start:stop] for start, stop in ranges]),), size, self.offset, after
+            )
         else:
             slices = tuple([FileSlice(pending.file, pending.at + start, stop - start) for start, stop in ranges])
-            self._found = Sifted(slices, size, self.offset, after)
+            self._found = SelectedBatches(slices, size, self.offset, after)
 
 
 def reaching(batch: bytes, offset: Offset) -> Sliced[bool]:

@@ -60,7 +60,8 @@ class LogConfig:
     segment_jitter_ms: int = 0
     index_interval_bytes: int = 4096
     segment_index_bytes: int = 10 << 20
-    """Eight bytes for each entry, as Kafka counts them: a segment whose index is full is rolled."""
+    """The size at which a segment's index is full, and the segment is rolled. An entry counts as eight bytes, as in
+    Kafka."""
 
     retention_ms: int = 7 * 24 * 3_600_000
     retention_bytes: int = -1
@@ -77,7 +78,7 @@ class LogConfig:
     applies."""
 
     compaction: CompactionConfig | None = None
-    """Set if `cleanup.policy` contains `compact`."""
+    """The settings of compaction; None unless `cleanup.policy` contains `compact`."""
 
     file_delete_delay_ms: int = 60_000
     """The file of a removed segment stays this long, for readers that hold a slice of it."""
@@ -89,7 +90,8 @@ class LogConfig:
     """`message.timestamp.type` is LogAppendTime: the broker's time replaces the client's."""
 
     system: bool = False
-    """The metadata log, `__consumer_offsets` or `__transaction_state`: may use the reserve when the disk is full."""
+    """Whether this is the metadata log, `__consumer_offsets` or `__transaction_state`. These may use the reserve when
+    the disk is full."""
 
     @flushes.default
     def _flushes(self) -> bool:

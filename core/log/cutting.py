@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 
 def truncate(log: Log, to: Offset, now: Now, out: Out) -> None:
-    """See `Log.truncate`."""
+    """Remove everything from offset `to` on. `Log.truncate` has the contract."""
     if to >= log.end:
         log.epochs.cut_end(log.end if to > log.end else to)
         return
@@ -42,40 +42,40 @@ def truncate(log: Log, to: Offset, now: Now, out: Out) -> None:
     cut = reader.boundary_of(log, log.segments[kept], to) if kept >= 0 else None
     assert kept < 0 or cut is not None, ("locate the offset first", to)
 
-    log.generation = next(log.ledger.generations)
+    log.generation = next(log.directory.generations)
     effects: list[Effect] = []
     removed = log.segments[kept + 1 :]
-    proven = any(segment.covered > 0 for segment in removed)
+    was_durable = any(segment.covered > 0 for segment in removed)
     _drop_segments(log, removed, effects)
     del log.segments[kept + 1 :], log.bases[kept + 1 :]
     log.active = log.segments[-1] if log.segments else None
     if removed and log.active is not None:
         _reopen(log, log.active, effects)
     if log.active is not None and cut is not None:
-        proven = proven or cut[0] < log.active.covered
+        was_durable = was_durable or cut[0] < log.active.covered
         _cut_segment(log, log.active, cut[0], cut[1], effects)
         to = cut[1]
     log.windows.clear()
     if to < log.start:
         # The journal must record the new start with the truncation.  Otherwise, after a crash, the records appended
         # next would lie before the log start.
-        proven = True
+        was_durable = True
         log.start = to
         log.kept_start = min(log.kept_start, to)
-        log.ledger.recorder.started(log)
+        log.directory.recorder.started(log)
     _ends_at(log, to)
-    log.ledger.recorder.hasten(log, now)
-    _emit(log, effects, proven, now, out)
-    _take_producers_back(log, to, now, out)
+    log.directory.recorder.expedite_removals(log, now)
+    _emit(log, effects, was_durable, now, out)
+    _roll_back_producers(log, to, now, out)
 
 
 def reset(log: Log, start: Offset, now: Now, out: Out) -> None:
-    """See `Log.reset`."""
-    log.generation = next(log.ledger.generations)
+    """Empty the log, and let it begin at `start`. `Log.reset` has the contract."""
+    log.generation = next(log.directory.generations)
     log.lagging = False
     log.quarantined = ""
     log.rebuild = None
-    log.ledger.recorder.fresh(log)
+    log.directory.recorder.log_reset(log)
     effects: list[Effect] = []
     skips = start > log.end
     _drop_segments(log, log.segments, effects)
@@ -88,34 +88,34 @@ def reset(log: Log, start: Offset, now: Now, out: Out) -> None:
     log.epochs.cut_all()
     log.producers.clear(start)
     log.producers.partial = log.config.tiered
-    log.start = log.end = log.written = log.durable = log.committed = log.flush_asked = start
+    log.start = log.end = log.written = log.durable = log.committed = log.flush_requested = start
     log.kept_start = min(log.kept_start, start)
     log.covered_base = log.certified_base = start
-    log.asked = Mark(0, start, 0, 0)
-    log.ledger.recorder.started(log)
-    log.ledger.recorder.hasten(log, now)
+    log.pending_end = Mark(0, start, 0, 0)
+    log.directory.recorder.started(log)
+    log.directory.recorder.expedite_removals(log, now)
     # Only the journal records where an empty log ends: nothing may rely on it before that is durable.
     if effects or skips:
         _emit(log, effects, True, now, out)
-    log.ledger.steady(log, now, out)
+    log.directory.steady(log, now, out)
 
 
-def _take_producers_back(log: Log, to: Offset, now: Now, out: Out) -> None:
+def _roll_back_producers(log: Log, to: Offset, now: Now, out: Out) -> None:
     if log.rebuild is None and log.producers.undo(to):
         return
     log.producers.clear(to)
     log.rebuild = Rebuild(log)
-    log.rebuild.go_on(now, out)
+    log.rebuild.read_next(now, out)
 
 
-def _emit(log: Log, effects: list[Effect], proven: bool, now: Now, out: Out) -> None:
+def _emit(log: Log, effects: list[Effect], was_durable: bool, now: Now, out: Out) -> None:
     """Truncate the files: at once if none of the removed bytes was ever proven durable, else when the journal records
     it."""
-    if proven:
+    if was_durable:
         log.cutting += 1
-        log.ledger.recorder.defer(log, effects, now)
+        log.directory.recorder.defer(log, effects, now)
     else:
-        log.ledger.removing += sum(type(effect) is Remove for effect in effects)
+        log.directory.removing += sum(type(effect) is Remove for effect in effects)
         out.effects.extend(effects)
 
 
@@ -125,11 +125,11 @@ def _ends_at(log: Log, to: Offset) -> None:
     log.lagging = any(segment.written.position < segment.size for segment in log.segments[:-1])
     log.covered_base = min(log.covered_base, log.bases[-1] if log.bases else to)
     log.certified_base = min(log.certified_base, log.covered_base)
-    log.asked = log.active.written if log.active is not None else Mark(0, to, 0, 0)
+    log.pending_end = log.active.written if log.active is not None else Mark(0, to, 0, 0)
     log.written = min(log.written, to)
     log.durable = min(log.durable, to)
     log.committed = min(log.committed, to)
-    log.flush_asked = min(log.flush_asked, to)
+    log.flush_requested = min(log.flush_requested, to)
     log.epochs.cut_end(to)
 
 
@@ -148,7 +148,7 @@ def _cut_segment(log: Log, segment: Segment, position: int, to: Offset, effects:
     while segment.held and segment.held[-1][1] > position:
         segment.held.pop()
     # Always: the journal's description of the log may include appends that were never written.
-    log.ledger.recorder.cut(log, segment.base, position)
+    log.directory.recorder.cut(log, segment.base, position)
     segment.covered = min(segment.covered, position)
     bare = Mark(position, to, position, 0)
     if segment.written.position > position:
@@ -164,17 +164,17 @@ def _cut_segment(log: Log, segment: Segment, position: int, to: Offset, effects:
 
 def _reopen(log: Log, segment: Segment, effects: list[Effect]) -> None:
     """New batches will follow those in the index file: remove the file, and keep the index in memory."""
-    log.ledger.indexes.forget(log.name, [segment])
+    log.directory.indexes.forget(log.name, [segment])
     if segment.index_stored:
         _remove(segment.index_file, effects)
         segment.index_stored = False
 
 
 def _drop_segments(log: Log, segments: list[Segment], effects: list[Effect]) -> None:
-    log.ledger.indexes.forget(log.name, segments)
+    log.directory.indexes.forget(log.name, segments)
     for segment in segments:
         log.size -= segment.size
-        log.ledger.recorder.gone(log, segment.base)
+        log.directory.recorder.gone(log, segment.base)
         _remove(segment.file, effects)
         if segment.index_stored:
             _remove(segment.index_file, effects)

@@ -14,7 +14,7 @@ from odradek.core.effects import Effect
 from odradek.core.types import Instant
 
 
-class Doomed(NamedTuple):
+class DeferredRemoval(NamedTuple):
     """One deferred item: `effects` on the files of log `name`, which must not be performed before `due`."""
 
     due: Instant
@@ -29,73 +29,73 @@ class DeferredRemovals:
     """This class is the queue of deferred items of one data directory. Every method except `withdraw` costs O(1) or
     O(log n) for each item that it touches."""
 
-    __slots__ = ("_counts", "_frames", "_number", "_ready", "_untold", "deadline")
+    __slots__ = ("_counts", "_frames", "_number", "_ready", "_unrecorded", "deadline")
 
     def __init__(self) -> None:
         self._number = 0
         self._counts: dict[str, int] = {}
         """The number of waiting items of each log that has any."""
-        self._untold: list[Doomed] = []
+        self._unrecorded: list[DeferredRemoval] = []
         """Items that no frame records yet."""
-        self._frames: dict[int, list[Doomed]] = {}
+        self._frames: dict[int, list[DeferredRemoval]] = {}
         """Items whose frame is not synced yet, by its sequence."""
-        self._ready: list[Doomed] = []
+        self._ready: list[DeferredRemoval] = []
         """A heap of the items that the journal holds durably."""
         self.deadline: Instant | None = None
         """When `take` returns something next.  Items that the journal does not hold yet have no time: they wait for its
         sync."""
 
     def __len__(self) -> int:
-        return len(self._untold) + len(self._ready) + sum(len(items) for items in self._frames.values())
+        return len(self._unrecorded) + len(self._ready) + sum(len(items) for items in self._frames.values())
 
     def add(self, due: Instant, name: str, effects: tuple[Effect, ...], cutting: bool = False) -> None:
         """Add an item, which the next frame will record."""
         self._number += 1
         self._counts[name] = self._counts.get(name, 0) + 1
-        self._untold.append(Doomed(due, self._number, name, effects, cutting))
+        self._unrecorded.append(DeferredRemoval(due, self._number, name, effects, cutting))
 
     def has(self, name: str) -> bool:
         """Whether an item of this log is waiting."""
         return name in self._counts
 
-    def withdraw(self, name: str) -> list[Doomed]:
+    def withdraw(self, name: str) -> list[DeferredRemoval]:
         """Take out all items of this log, in the order in which they were added.
 
         O(1) if there are none, else O(all waiting items).
         """
         if self._counts.pop(name, 0) == 0:
             return []
-        waiting = [self._untold, self._ready, *self._frames.values()]
-        withdrawn = [doomed for items in waiting for doomed in items if doomed.name == name]
+        waiting = [self._unrecorded, self._ready, *self._frames.values()]
+        withdrawn = [removal for items in waiting for removal in items if removal.name == name]
         for items in waiting:
-            items[:] = [doomed for doomed in items if doomed.name != name]
+            items[:] = [removal for removal in items if removal.name != name]
         heapify(self._ready)
         self._reordered()
-        return sorted(withdrawn, key=lambda doomed: doomed.number)
+        return sorted(withdrawn, key=lambda removal: removal.number)
 
-    def told(self, sequence: int) -> None:
-        """Frame `sequence` was written, and records everything added so far."""
-        if self._untold:
-            self._frames[sequence] = self._untold
-            self._untold = []
+    def frame_written(self, sequence: int) -> None:
+        """Assign all items added so far to the frame `sequence`, which records them."""
+        if self._unrecorded:
+            self._frames[sequence] = self._unrecorded
+            self._unrecorded = []
 
-    def untold(self, sequence: int) -> None:
+    def frame_failed(self, sequence: int) -> None:
         """The write of frame `sequence` failed, so the next frame must record its items."""
-        self._untold = self._frames.pop(sequence, []) + self._untold
+        self._unrecorded = self._frames.pop(sequence, []) + self._unrecorded
 
     def synced(self, sequence: int) -> None:
-        """Every frame up to `sequence` is durable."""
+        """Release the items of every frame up to `sequence`, which is now durable."""
         if not self._frames:
             return
         for known in [known for known in self._frames if known <= sequence]:
-            for doomed in self._frames.pop(known):
-                heappush(self._ready, doomed)
+            for removal in self._frames.pop(known):
+                heappush(self._ready, removal)
                 self._reordered()
 
     def _reordered(self) -> None:
         self.deadline = self._ready[0].due if self._ready else None
 
-    def take(self, now: Instant, early: bool = False) -> list[Doomed]:
+    def take(self, now: Instant, early: bool = False) -> list[DeferredRemoval]:
         """Take out the items that are due, in order; with `early` also those whose time has not come."""
         due = []
         while self._ready and (early or self._ready[0].due <= now):

@@ -8,7 +8,7 @@ from typing import Final
 
 from odradek.core.types import NO_EPOCH, NO_OFFSET, Offset
 
-BEHIND_ALL: Final[Offset] = 2**63 - 1
+AFTER_ALL_OFFSETS: Final[Offset] = 2**63 - 1
 """Larger than the offset of any record."""
 
 
@@ -49,7 +49,7 @@ class Epochs:
     def around(self, offset: Offset) -> tuple[int, Offset]:
         """(The epoch of the record at `offset`, or -1 as in `at`; the offset where the next epoch begins)."""
         i = bisect_right(self.starts, offset)
-        ends = self.starts[i] if i < len(self.starts) else BEHIND_ALL
+        ends = self.starts[i] if i < len(self.starts) else AFTER_ALL_OFFSETS
         return (self.epochs[i - 1] if i > 0 else NO_EPOCH), ends
 
     def end_offset_for(self, epoch: int, log_end: Offset) -> tuple[int, Offset]:

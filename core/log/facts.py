@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 
 class LogMoved(NamedTuple):
-    """`written` or `durable` of this log moved."""
+    """The offset `written` or `durable` of this log has moved."""
 
     name: str
 
@@ -30,7 +30,7 @@ class AppendsUndone(NamedTuple):
 
 
 class SpaceChanged(NamedTuple):
-    """`full`: the disk is full, and ordinary logs take no appends.  Otherwise there is room again."""
+    """The disk has become `full`, so that ordinary logs take no appends, or it has free space again."""
 
     full: bool
 
@@ -56,7 +56,7 @@ class LogOpened(NamedTuple):
 
 
 class DirectoryReady(NamedTuple):
-    """Appends may begin."""
+    """The data directory is recovered, and appends may begin."""
 
 
 class DirectoryFailed(NamedTuple):

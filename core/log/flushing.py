@@ -21,7 +21,7 @@ class FlushTimes:
         self.deadline: Instant | None = None
         """The earliest flush time; None if no log is waiting."""
 
-    def ask(self, name: str, at: Instant) -> None:
+    def schedule(self, name: str, at: Instant) -> None:
         """Schedule a flush of log `name` at time `at`, unless an earlier flush is scheduled."""
         before = self.by_name.get(name)
         if before is None or at < before:

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 
 def append(log: Log, buffer: memoryview, now: Now, out: Out) -> AppendInfo:
-    """See `Log.append_as_follower`."""
+    """Append the leader's batches unchanged. `Log.append_as_follower` has the contract."""
     if not is_ready(log):
         raise log.refusal()
     headers = _checked(log, buffer)
@@ -46,8 +46,10 @@ def append(log: Log, buffer: memoryview, now: Now, out: Out) -> AppendInfo:
 
 def is_ready(log: Log) -> bool:
     """Whether the log can take whole batches now."""
-    ledger = log.ledger
-    return log.steady and not (log.quarantined or ledger.refusal or (ledger.fullness.full and not log.config.system))
+    directory = log.directory
+    return log.steady and not (
+        log.quarantined or directory.refusal or (directory.fullness.full and not log.config.system)
+    )
 
 
 def _checked(log: Log, buffer: memoryview) -> list[Header]:
@@ -94,7 +96,7 @@ def stage(log: Log, header: Header, batch: memoryview, now: Now, out: Out) -> No
         log.cleaned = log.cleaned._replace(thinned_end=log.end)
     log.size += size
     if now.mono >= log.checked.due:
-        log.checked.wrote(first, now.mono, log.ledger.limits.fetch_trust_ms)
+        log.checked.wrote(first, now.mono, log.directory.limits.fetch_trust_ms)
     if header.producer_id >= 0:
         log.producers.replay(header, log.written, log.committed, batch)
     if log.config.durability is SYNC:

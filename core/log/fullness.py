@@ -31,23 +31,23 @@ FULL: Final = (
     "the disk is full: records are refused until there is room, and can still be read; free some space, or lower the"
     " retention of topics"
 )
-ROOM: Final = "the disk has room again: records are accepted"
+SPACE_AVAILABLE: Final = "the disk has room again: records are accepted"
 
 
 class Fullness:
     """This class tracks whether the disk is full, and manages the reserve file of `limits.disk_reserve_bytes`. While
     the disk is full, it tries to write the reserve every `full_retry_ms`."""
 
-    __slots__ = ("_limits", "_tried", "full", "held", "retry_due", "scarce")
+    __slots__ = ("_last_attempt_at", "_limits", "full", "has_reserve", "retry_due", "scarce")
 
     def __init__(self, limits: Limits) -> None:
         self._limits = limits
         self.full = False
-        self.held = False
+        self.has_reserve = False
         """Whether the reserve file is complete."""
         self.retry_due: Instant | None = None
         """When to try writing the reserve again; or, if the disk is no longer full, when to report that."""
-        self._tried: Instant = 0
+        self._last_attempt_at: Instant = 0
         self.scarce = False
         """True from the first ENOSPC until free space is reported to the operator."""
 
@@ -69,11 +69,11 @@ class Fullness:
             return
         self._begin(out)
         out.do(Remove(RESERVE, Dropped("", RESERVE)))
-        self.held = False
+        self.has_reserve = False
 
     def _begin(self, out: Out) -> None:
         self.full = True
-        out.tell(SpaceChanged(True))
+        out.emit(SpaceChanged(True))
         if not self.scarce:
             self.scarce = True
             out.note(FULL, level="error")
@@ -83,14 +83,14 @@ class Fullness:
             return
         self.retry_due = None
         if self.full:
-            self._tried = now.mono
-            self.take(out)
+            self._last_attempt_at = now.mono
+            self.write_reserve(out)
         else:
             self.scarce = False
-            out.note(ROOM, level="warning")
+            out.note(SPACE_AVAILABLE, level="warning")
 
-    def take(self, out: Out) -> None:
-        """Fill the reserve file; on a full disk with headroom, which `taken` gives back."""
+    def write_reserve(self, out: Out) -> None:
+        """Write the reserve file. On a full disk it is written with headroom, which `reserve_written` frees again."""
         size = self._limits.disk_reserve_bytes
         block = bytes(min(size, MIB))
         chunks: list[Buffer] = [block] * (size // len(block)) if block else []
@@ -99,13 +99,13 @@ class Fullness:
         out.do(Truncate(RESERVE, 0, Dropped("", RESERVE)))
         out.do(Append(RESERVE, tuple(chunks), ReserveTaken()))
 
-    def taken(self, out: Out) -> None:
-        self.held = True
+    def reserve_written(self, out: Out) -> None:
+        self.has_reserve = True
         if self.full:
             out.do(Truncate(RESERVE, self._reserve_file_bytes, Dropped("", RESERVE)))
             self.full = False
-            self.retry_due = self._tried + CALM_RETRIES * self._limits.full_retry_ms * MS
-            out.tell(SpaceChanged(False))
+            self.retry_due = self._last_attempt_at + CALM_RETRIES * self._limits.full_retry_ms * MS
+            out.emit(SpaceChanged(False))
 
     def refused(self, now: Now, out: Out) -> None:
         """Handle ENOSPC on the reserve file: remove what was written of it, and try again later."""

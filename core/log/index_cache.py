@@ -4,7 +4,7 @@ Finding an offset takes several reads, and other readers may evict an index or a
 that readers cannot undo each other's progress for ever, the cache also keeps the result of each recent read for the
 offset that it was made for: a `Landmark`.
 
-Invariant: `size` is the sum of the listed indexes. It is at most `most` bytes, unless a single index is larger than
+Invariant: `size` is the sum of the listed indexes. It is at most `size_max` bytes, unless a single index is larger than
 that. An index without a file is never dropped.
 """
 
@@ -36,35 +36,36 @@ class IndexCache:
     """This cache evicts indexes by the clock algorithm. Readers set `Segment.index_used`, and an index with that flag
     is spared once."""
 
-    __slots__ = ("_held", "landmarks", "landmarks_max", "most", "size")
+    __slots__ = ("_entries", "landmarks", "landmarks_max", "size", "size_max")
 
-    def __init__(self, most: int) -> None:
-        self.most = most
+    def __init__(self, size_max: int) -> None:
+        self.size_max = size_max
         """The bound on `size`, in bytes."""
         self.size = 0
-        self._held: dict[tuple[str, Offset], tuple[Segment, int]] = {}
+        self._entries: dict[tuple[str, Offset], tuple[Segment, int]] = {}
         """(Segment, bytes of its index when it was added), in the order of the clock's hand."""
         self.landmarks: dict[LandmarkKey, Landmark] = {}
-        """The oldest first.  Those of truncated or deleted segments match no key any more."""
+        """The results of recent reads, the oldest first. Those of truncated or deleted segments match no key any
+        more."""
         self.landmarks_max = LANDMARKS_MAX
 
     def __len__(self) -> int:
-        return len(self._held)
+        return len(self._entries)
 
     def __contains__(self, key: tuple[str, Offset]) -> bool:
-        return key in self._held
+        return key in self._entries
 
-    def take(self, name: str, segment: Segment) -> None:
+    def add(self, name: str, segment: Segment) -> None:
         """Add the index of a closed segment, which is in memory and on disk."""
-        if (name, segment.base) in self._held:
+        if (name, segment.base) in self._entries:
             return
         size = len(segment.index) * ENTRY_BYTES
         segment.index_used = False
         # Make room before the new index is listed.  It must stay itself: otherwise its reader would have to load it
         # without end.
-        while self.size + size > self.most and self._held:
-            self._turn()
-        self._held[name, segment.base] = (segment, size)
+        while self.size + size > self.size_max and self._entries:
+            self._advance_hand()
+        self._entries[name, segment.base] = (segment, size)
         self.size += size
 
     def remember(self, key: LandmarkKey, landmark: Landmark) -> None:
@@ -75,18 +76,18 @@ class IndexCache:
             del self.landmarks[next(iter(self.landmarks))]
 
     def forget(self, name: str, segments: list[Segment]) -> None:
-        """These segments, or their indexes, no longer exist."""
+        """Remove these segments from the cache, because they or their indexes no longer exist."""
         for segment in segments:
-            entry = self._held.pop((name, segment.base), None)
+            entry = self._entries.pop((name, segment.base), None)
             if entry is not None:
                 self.size -= entry[1]
 
-    def _turn(self) -> None:
-        key = next(iter(self._held))
-        segment, size = self._held.pop(key)
+    def _advance_hand(self) -> None:
+        key = next(iter(self._entries))
+        segment, size = self._entries.pop(key)
         if segment.index_used:
             segment.index_used = False
-            self._held[key] = (segment, size)
+            self._entries[key] = (segment, size)
             return
         self.size -= size
         if segment.index_stored:

@@ -42,7 +42,7 @@ class Inventory:
         return self._sizes[file]
 
     def get(self, file: FileName, missing: int = 0) -> int:
-        """The size, `missing` when there is no such file."""
+        """Return the size of a file, or `missing` if there is no such file."""
         return self._sizes.get(file, missing)
 
     def put(self, file: FileName, size: int) -> None:
@@ -64,7 +64,7 @@ class Inventory:
         return True
 
     def forget(self, name: str) -> None:
-        """The log and all its files are removed."""
+        """Remove a log and all its files from the inventory."""
         for file in self._by_log.pop(name, {}):
             del self._sizes[file]
 

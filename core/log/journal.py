@@ -33,7 +33,7 @@ _SEALED: Final = struct.Struct(">qqI")
 _ENTRY: Final = struct.Struct(">BHqqI")
 _CERTIFICATE: Final = struct.Struct(">qqIi")
 _MAGIC: Final = b"OJF1"
-_VOUCHES: Final = 1 << 62
+_NAMES_DURABLE_FRAME: Final = 1 << 62
 _DISTANCES: Final = 1 << 16
 
 RANGE: Final = 1
@@ -84,7 +84,7 @@ class Parsed(NamedTuple):
     """The file position after the last whole frame."""
     torn: bool
     """Whether the last frame is not whole."""
-    rotten: bool
+    has_gap: bool
     """Whether whole frames follow a frame that is not whole."""
     damaged: bool = False
     """A frame is not whole although a later one says that it was durable: no crash explains that."""
@@ -117,7 +117,7 @@ def frame(salt: int, number: int, entries: list[JournalEntry], durable: int = 0)
     """Pack entries; their data is referenced, not copied.  `durable` is the number of the last frame of this journal
     that is known to be durable, or 0."""
     distance = number - durable if durable and number - durable < _DISTANCES else 0
-    sequence = _VOUCHES + number * _DISTANCES + distance
+    sequence = _NAMES_DURABLE_FRAME + number * _DISTANCES + distance
     payload: list[Buffer] = []
     length = 0
     for kind, name, base, position, data in entries:
@@ -157,16 +157,16 @@ def parse(data: Buffer, salt: int, take: Callable[[list[JournalEntry]], None] | 
         (take or entries.extend)(list(_entries(payload)))
         at += _FRAME.size + len(payload)
         torn = False
-    rotten = before_gap is not None
-    garbled = rotten or (torn and not _is_beginning(view[at:], salt))
-    return Parsed(entries, at, torn, rotten, damaged, garbled, headless)
+    has_gap = before_gap is not None
+    garbled = has_gap or (torn and not _is_beginning(view[at:], salt))
+    return Parsed(entries, at, torn, has_gap, damaged, garbled, headless)
 
 
 def _numbers(sequence: int) -> tuple[int, int]:
     """The number of a frame, and that of the frame which it names as durable; 0 for one that is not known."""
-    if sequence < _VOUCHES:
+    if sequence < _NAMES_DURABLE_FRAME:
         return 0, 0
-    number, distance = divmod(sequence - _VOUCHES, _DISTANCES)
+    number, distance = divmod(sequence - _NAMES_DURABLE_FRAME, _DISTANCES)
     return number, number - distance if distance else 0
 
 

@@ -73,7 +73,6 @@ class Log:
 
     __slots__ = (
         "active",
-        "asked",
         "bases",
         "certified_base",
         "checked",
@@ -83,19 +82,20 @@ class Log:
         "config",
         "covered_base",
         "cutting",
+        "directory",
         "durable",
         "end",
         "epochs",
         "extent",
-        "flush_asked",
+        "flush_requested",
         "generation",
         "jitter_ms",
         "kept_start",
         "lagging",
-        "ledger",
         "mirrored",
         "name",
         "next_retention",
+        "pending_end",
         "producers",
         "quarantined",
         "rebuild",
@@ -112,14 +112,14 @@ class Log:
         "written",
     )
 
-    def __init__(self, name: str, config: LogConfig, ledger: LogDirectory, now: Now, start: Offset = 0) -> None:
-        limits = ledger.limits
+    def __init__(self, name: str, config: LogConfig, directory: LogDirectory, now: Now, start: Offset = 0) -> None:
+        limits = directory.limits
         self.name = name
         self.config = config
-        self.ledger = ledger
-        self.generation = next(ledger.generations)
-        """Changes with every truncation, and two logs of one name never share a value: a completion that carries an
-        older generation is ignored."""
+        self.directory = directory
+        self.generation = next(directory.generations)
+        """A number that changes with every truncation. Two logs of one name never share a value, and a completion that
+        carries an older generation is ignored."""
         self.start: Offset = start
         """The local start: no record before it is on this disk.  Unless the log is tiered, it is the log start."""
         self.tier: Tier | None = None
@@ -128,27 +128,27 @@ class Log:
         self.kept_start: Offset = start
         """The smallest log start that a power cut could restore; `StartKept` is emitted when it moves."""
         self.end: Offset = start
-        """The next offset."""
+        """The log end offset, which the next record gets."""
         self.written: Offset = start
         """Records before this offset survive a kill of the process."""
         self.durable: Offset = start
         """Records before this offset survive a power cut."""
         self.committed: Offset = start
         """The log is not expected to be truncated below this offset.  Its replica sets it from the high watermark."""
-        self.flush_asked: Offset = start
+        self.flush_requested: Offset = start
         """A sync was requested for everything written before this offset, unless the log was truncated since."""
         self.extent: tuple[Offset, Offset] = (0, 0)
         """While the log is quarantined: its start and its end before the damage, as far as they are known."""
         self.quarantined = ""
         """Why the log can be neither read nor written; empty while it is intact."""
         self.mirrored: tuple[ErrorCode, str] | None = None
-        """While the log is a copy that only its mirror appends to: the error for `append`."""
+        """The error for `append` while the log is a copy that only its mirror appends to; otherwise None."""
         self.checked = Checked()
         self.cleaned = UNCLEANED
         self.cleaning = False
         """A pass of compaction is in flight; retention waits for it."""
         self.epochs = Epochs()
-        self.producers = Producers(limits.producer_undos, budget=ledger.producers)
+        self.producers = Producers(limits.producer_undos, budget=directory.producers)
         self.covered_base: Offset = start
         """Every segment before the one at this base is durable in its own file."""
         self.certified_base: Offset = start
@@ -160,7 +160,7 @@ class Log:
         self.segments: list[Segment] = []
         self.bases: list[Offset] = []
         self.active: Segment | None = None
-        self.asked = Mark(0, start, 0, 0)
+        self.pending_end = Mark(0, start, 0, 0)
         """Where the active segment ends when every append is complete."""
         self.staged: list[memoryview] = []
         """The batches for the next `Append`, and the CRC of the last.  Empty between two steps."""
@@ -173,7 +173,7 @@ class Log:
         self.next_retention: Instant = now.mono + config.retention_check_ms * MS
         self.recent_batches = limits.recent_batches
         self.traffic = Traffic()
-        """Counts what is appended."""
+        """The counters to which appends are added."""
         self.windows: list[tuple[Offset, Window]] = []
         """(Segment base, batch boundaries) of the ranges that readers probed last, the newest last."""
 
@@ -199,13 +199,17 @@ class Log:
             return self.remote.aborted(file, first, upto)
         return self.producers.txns.aborted(first, upto)
 
-    def stable(self, high: Offset) -> Offset:
+    def last_stable_offset(self, high_watermark: Offset) -> Offset:
         """The last stable offset under this high watermark: the outcome of every transaction before it is known."""
-        return self.start if self.rebuild is not None else max(self.start, self.producers.txns.stable(high))
+        return (
+            self.start
+            if self.rebuild is not None
+            else max(self.start, self.producers.txns.last_stable_offset(high_watermark))
+        )
 
     @property
     def steady(self) -> bool:
-        """Whether no truncation is in progress, and a power cut could undo none.  `LogMoved` is told when it becomes
+        """Whether no truncation is in progress, and a power cut could undo none. `LogMoved` is emitted when it becomes
         true again.
 
         While it is false, a follower's appends are refused.  A leader's appends are refused while the truncation waits
@@ -217,7 +221,7 @@ class Log:
     def closed(self) -> bool:
         """Whether the directory accepts no changes: it is being closed, or it has failed.  The clean-shutdown marker
         may already describe the log, so the log must not change any more."""
-        return bool(self.ledger.refusal)
+        return bool(self.directory.refusal)
 
     @property
     def deadline(self) -> Instant:
@@ -242,14 +246,14 @@ class Log:
     def stage(self, buffer: memoryview, header: Header, epoch: int, now: Now, out: Out) -> Offset | Duplicate:
         """As `append`, but returns the base offset, and more batches can join the same `Append`.  Call `write_staged`
         after the last, before any other use of the log."""
-        ledger = self.ledger
+        directory = self.directory
         config = self.config
         if (
             self.quarantined
-            or ledger.refusal
+            or directory.refusal
             or self.cutting
             or self.rebuild is not None
-            or (ledger.fullness.full and not config.system)
+            or (directory.fullness.full and not config.system)
         ):
             raise self.refusal()
         if self.mirrored is not None:
@@ -283,13 +287,13 @@ class Log:
         self.end = end
         self.size += size
         if now.mono >= self.checked.due:
-            self.checked.wrote(first, now.mono, ledger.limits.fetch_trust_ms)
+            self.checked.wrote(first, now.mono, directory.limits.fetch_trust_ms)
         if producer is not None:
             self.producers.put(header[9], producer, first, self.written, self.committed)
         elif header[9] >= 0:
             self.producers.replay(parse(buffer), self.written, self.committed, buffer)
         if config.durability is SYNC:
-            kept = buffer if size <= ledger.limits.journal_range_bytes_max else b""
+            kept = buffer if size <= directory.limits.journal_range_bytes_max else b""
             segment.held.append((segment.size - size, segment.size, kept))
         self.staged.append(buffer)
         self.staged_crc = header[4]
@@ -302,7 +306,7 @@ class Log:
             return
         assert segment is not None
         self.staged = []
-        self.asked = mark = made(Mark, (segment.size, self.end, segment.size - len(batches[-1]), self.staged_crc))
+        self.pending_end = mark = made(Mark, (segment.size, self.end, segment.size - len(batches[-1]), self.staged_crc))
         token = made(Appended, (self.name, self.generation, segment.base, mark))
         out.effects.append(made(Append, (segment.file, tuple(batches), token, True)))
 
@@ -310,7 +314,7 @@ class Log:
         """The error for an append that the log cannot take now."""
         why = (
             self.quarantined
-            or self.ledger.refusal
+            or self.directory.refusal
             or ("the disk is full" if self.steady else "a truncation is in progress")
         )
         return Refused(ErrorCode.KAFKA_STORAGE_ERROR, why)
@@ -358,15 +362,16 @@ class Log:
         except Refused:
             if self.producers.partial:
                 hold_back(self, header.producer_id)
-            self.producers.judged(header, None)
+            self.producers.record_verdict(header, None)
             raise
         if duplicate is not None:
-            self.producers.judged(header, duplicate)
+            self.producers.record_verdict(header, duplicate)
             return duplicate
         return producer_rules.after(header, last, before)
 
     def must_roll(self, segment: Segment, header: Header, size: int, now: Now) -> bool:
-        """Kafka's rules (`LogSegment.shouldRoll`): size, age by the messages' timestamps, index full, offset span."""
+        """Whether this batch needs a new segment, by Kafka's rules (`LogSegment.shouldRoll`): size, age by the records'
+        timestamps, a full index, and the span of offsets."""
         config = self.config
         if segment.size + size > config.segment_bytes:
             return segment.size > 0
@@ -399,7 +404,7 @@ class Log:
             if self.config.durability is not SYNC:
                 # This sync completes after the appends asked for before.  If one of them is refused, the generation
                 # changes and the token is ignored.
-                mark = self.asked
+                mark = self.pending_end
                 out.do(Sync(closed.file, Rolled(self.name, self.generation, closed.base, mark), behind=True))
             elif 0 < closed.size == closed.durable.position and not closed.index_stored:
                 # No later sync will store the index.
@@ -408,9 +413,9 @@ class Log:
         self.segments.append(segment)
         self.bases.append(segment.base)
         self.active = segment
-        self.asked = segment.written
+        self.pending_end = segment.written
         jitter = self.config.segment_jitter_ms
-        self.jitter_ms = self.ledger.rng.randrange(min(jitter, self.config.segment_ms) + 1) if jitter > 0 else 0
+        self.jitter_ms = self.directory.rng.randrange(min(jitter, self.config.segment_ms) + 1) if jitter > 0 else 0
         return segment
 
     # Completions -------------------------------------------------------------------------------------------------
@@ -430,9 +435,9 @@ class Log:
         traffic.bytes_in += mark[0] - before[0]
         segment.written = mark
         if self.lagging:
-            solid = self.solid()
-            self.written = solid[-1].written.end
-            self.lagging = solid[-1] is not self.active
+            gapless = self.gapless_segments()
+            self.written = gapless[-1].written.end
+            self.lagging = gapless[-1] is not self.active
         else:
             self.written = mark[1]
         out.facts.append(made(LogMoved, (self.name,)))
@@ -443,7 +448,7 @@ class Log:
         segment = self.segment_at(base)
         if segment is not None and segment.stale:
             segment.stale = False
-            out.tell(LogMoved(self.name))
+            out.emit(LogMoved(self.name))
 
     def synced(self, base: Offset, mark: Mark, out: Out) -> None:
         """The file of the segment at `base` is durable up to `mark`."""
@@ -464,7 +469,7 @@ class Log:
             out.facts.append(made(LogMoved, (self.name,)))
 
     def refused(self, token: Appended, now: Now, out: Out) -> None:
-        """ENOSPC: undo this append and all later ones."""
+        """Undo an append that failed with ENOSPC, and all later ones."""
         if token.generation != self.generation:
             return
         to = self.written
@@ -474,7 +479,7 @@ class Log:
             # The driver refuses further appends to this file until it is truncated, so truncate it even if no byte has
             # to go.
             out.do(Truncate(segment.file, segment.size, Dropped(self.name, segment.file)))
-        out.tell(AppendsUndone(self.name, to))
+        out.emit(AppendsUndone(self.name, to))
         out.note("appends undone, the disk is full", log=self.name, to=to)
 
     def uncovered(self) -> list[Segment]:
@@ -482,19 +487,19 @@ class Log:
         active = self.active
         if active is not None and active.base == self.covered_base:
             return [active] if active.covered < active.written[0] else []
-        return [segment for segment in self.solid() if segment.covered < segment.written.position]
+        return [segment for segment in self.gapless_segments() if segment.covered < segment.written.position]
 
-    def solid(self) -> list[Segment]:
-        """The segments of `_young`, up to and including the first one with an incomplete append.
+    def gapless_segments(self) -> list[Segment]:
+        """Return the segments of `_unsynced_segments`, up to and including the first one with an incomplete append.
 
         Appends to different files may complete in any order.  Bytes after a gap must not be proven durable before the
         gap is filled.
         """
-        young = self._young()
-        for i, segment in enumerate(young):
+        unsynced_segments = self._unsynced_segments()
+        for i, segment in enumerate(unsynced_segments):
             if segment.written.position < segment.size:
-                return young[: i + 1]
-        return young
+                return unsynced_segments[: i + 1]
+        return unsynced_segments
 
     def uncertified(self) -> list[Segment]:
         """The segments for the next certificates: from where the last certificates ended, up to and including the first
@@ -511,27 +516,27 @@ class Log:
             self.certified_base = next(unsynced, segments[-1]).base
         return [segment for segment in segments if segment.durable.position > 0]
 
-    def certify_anew(self) -> None:
+    def restart_certification(self) -> None:
         """A new journal begins: the segments that are not durable in their own files yet are certified again when they
         are."""
-        self._young()
+        self._unsynced_segments()
         self.certified_base = self.covered_base
 
     @property
     def unsynced(self) -> bool:
         """Whether some written bytes are not durable in their own file."""
-        return any(segment.durable.position < segment.written.position for segment in self._young())
+        return any(segment.durable.position < segment.written.position for segment in self._unsynced_segments())
 
     def end_of_files(self) -> Offset:
         """The end offset up to which the log's files are durable without the journal."""
         end = self.start
-        for segment in self._young():
+        for segment in self._unsynced_segments():
             end = segment.durable.end
             if segment.durable.position < segment.size:
                 break
         return end
 
-    def _young(self) -> list[Segment]:
+    def _unsynced_segments(self) -> list[Segment]:
         """The segments from the first one that is not durable in its own file.  The active segment is always
         included."""
         i = bisect_left(self.bases, self.covered_base)
@@ -553,14 +558,15 @@ class Log:
             return
         self.quarantined = why
         self.extent = (self.start, self.written)
-        self.ledger.recorder.quarantined(self)
-        out.tell(LogQuarantined(self.name, why))
+        self.directory.recorder.quarantined(self)
+        out.emit(LogQuarantined(self.name, why))
         out.note(LOG_QUARANTINED, log=self.name, why=why)
 
     # Reading -----------------------------------------------------------------------------------------------------
 
     def read(self, offset: Offset, max_bytes: int, upto: Offset, at_least_one: bool = True) -> Slice | Probe:
-        """See `reader.read`.  For bytes that are sent from the file without a look at them, use `checked.read`."""
+        """Return whole batches from `offset` on, as `reader.read` describes. For bytes that are sent from the file
+        without a look at them, use `checked.read`."""
         return reader.read(self, offset, max_bytes, upto, at_least_one)
 
     def learn(self, probe: Probe | Unchecked, data: bytes, now: Now, out: Out) -> None:
@@ -573,7 +579,8 @@ class Log:
             reader.learn(self, probe, data, out)
 
     def unreadable(self, probe: Probe | Unchecked, why: str, now: Now, out: Out) -> None:
-        """The `Read` of a probe failed."""
+        """Handle the failed `Read` of a probe: an index is rebuilt, and an unreadable local segment quarantines the
+        log."""
         if self.remote is not None and probe.file.startswith(CACHE):
             self.remote.learn(probe, b"", now, out)
         elif isinstance(probe, Unchecked):
@@ -638,7 +645,7 @@ class Log:
     # Retention ---------------------------------------------------------------------------------------------------
 
     def advance_start(self, offset: Offset, high_watermark: Offset, now: Now, out: Out) -> None:
-        """DeleteRecords: records before `offset` are no longer served.
+        """Move the log start to `offset` for DeleteRecords, so that earlier records are no longer served.
 
         Refuses with OFFSET_OUT_OF_RANGE above the high watermark, and with KAFKA_STORAGE_ERROR while the directory is
         closed or has failed.  Segments wholly before `offset` are removed.  An offset at or below the current start

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 class FoundRecord(NamedTuple):
-    """The first record that matches."""
+    """The result of a time lookup: the first record whose timestamp is the target or later."""
 
     offset: Offset
     timestamp: WallMs
@@ -40,7 +40,8 @@ class CandidateBatch(NamedTuple):
     offsets: range
 
     def search(self) -> Sliced[FoundRecord | None]:
-        """The first such record.  Raises `Refused` if the records cannot be read."""
+        """Find the first record within `offsets` whose timestamp is `target` or later. Raises `Refused` if the records
+        cannot be read."""
         target, offsets = self.target, self.offsets
         found = yield from searching(self.batch, lambda offset, time: time >= target and offset in offsets)
         return None if found is None else FoundRecord(*found, self.header.leader_epoch)
@@ -56,19 +57,19 @@ class TimeLookup:
     """
 
     __slots__ = (
-        "_answer",
         "_at",
         "_base",
-        "_best",
+        "_batch_bytes",
         "_candidate",
         "_done",
         "_file",
         "_generation",
         "_log",
-        "_seek_best",
+        "_max_timestamp",
+        "_result",
+        "_seeks_max_timestamp",
         "_step",
-        "_trust",
-        "_want",
+        "_trusts_segment_times",
         "target",
         "upto",
     )
@@ -78,7 +79,7 @@ class TimeLookup:
         self.target = target
         self.upto = min(upto, log.written)
         self._done = False
-        self._answer: FoundRecord | None = None
+        self._result: FoundRecord | None = None
         self._candidate: CandidateBatch | None = None
         self._generation = log.generation
         """The generation that the log had when the candidate batch was read."""
@@ -86,15 +87,15 @@ class TimeLookup:
         """Base of the segment that is being searched; -1 before the first."""
         self._file = ""
         self._at = 0
-        self._want = 0
+        self._batch_bytes = 0
         """Bytes that the current batch needs, if it did not fit into a probe."""
         self._step = log.config.index_interval_bytes
         """The size of a read in bytes. It doubles with each probe, up to a limit."""
-        self._seek_best = target is None
+        self._seeks_max_timestamp = target is None
         """Whether the lookup is still searching for the value of the largest timestamp."""
-        self._best: WallMs = NO_TIMESTAMP
+        self._max_timestamp: WallMs = NO_TIMESTAMP
         """The largest timestamp found so far."""
-        self._trust = True
+        self._trusts_segment_times = True
         """Whether to trust the largest timestamps of segments; after a truncation they may be too large."""
 
     def next(self) -> Probe | CandidateBatch | FoundRecord | None:
@@ -110,7 +111,7 @@ class TimeLookup:
             unindexed = self._next_segment()
             if unindexed is not None:
                 return reader.index_probe(self._log, unindexed)
-        return self._answer
+        return self._result
 
     def learn(self, probe: Probe, data: bytes, now: Now, out: Out) -> None:
         """Search the bytes of a probe."""
@@ -131,34 +132,34 @@ class TimeLookup:
         while at + HEADER_BYTES <= len(data):
             header = parse(data, at)
             if header.length < LENGTH_MIN or header.magic != MAGIC:
-                self._rotten(probe.file, out)
+                self._quarantine(probe.file, out)
                 return
             if header.base_offset >= self.upto:
                 self._at = 1 << 62
                 return
-            if self._seek_best:
-                self._best = max(self._best, header.max_timestamp if header.count else NO_TIMESTAMP)
+            if self._seeks_max_timestamp:
+                self._max_timestamp = max(self._max_timestamp, header.max_timestamp if header.count else NO_TIMESTAMP)
             elif self.target is not None and header.max_timestamp >= self.target:
                 if at + header.size > len(data):
-                    self._want = header.size
+                    self._batch_bytes = header.size
                 elif check_crc(data, at):
                     batch, offsets = memoryview(data)[at : at + header.size], range(self._log.start, self.upto)
                     self._candidate = CandidateBatch(batch, header, self.target, offsets)
                     self._generation = probe.generation
                 else:
-                    self._rotten(probe.file, out)
+                    self._quarantine(probe.file, out)
                 return
             at += header.size
             self._at += header.size
-            self._want = 0
+            self._batch_bytes = 0
         if at == 0:
-            self._rotten(probe.file, out)
+            self._quarantine(probe.file, out)
 
     def searched(self, found: FoundRecord | None) -> None:
         """Take the result of the candidate's search; None also if its records cannot be read."""
         candidate, self._candidate = self._candidate, None
         assert candidate is not None
-        self._want, self._step = 0, self._log.config.index_interval_bytes
+        self._batch_bytes, self._step = 0, self._log.config.index_interval_bytes
         if self._generation != self._log.generation or (found is not None and found.offset < self._log.start):
             self._base = -1  # The log changed during the search.
         elif found is not None:
@@ -174,8 +175,8 @@ class TimeLookup:
     def _probe(self, segment: Segment) -> Probe:
         log = self._log
         # Twice as much each time: without an index the whole segment must be searched.
-        self._step = min(2 * self._step, log.ledger.limits.recovery_read_bytes)
-        size = max(self._step, self._want, HEADER_BYTES)
+        self._step = min(2 * self._step, log.directory.limits.recovery_read_bytes)
+        size = max(self._step, self._batch_bytes, HEADER_BYTES)
         size = min(size, segment.written.position - self._at)
         return Probe(segment.file, self._at, size, segment.base, log.generation, -1, -1, None, False)
 
@@ -184,19 +185,23 @@ class TimeLookup:
 
         Returns a segment whose index must be read first, or None.
         """
-        self._want = 0
+        self._batch_bytes = 0
         self._step = self._log.config.index_interval_bytes
         for segment in self._log.segments:
             if segment.base <= self._base or segment.next <= self._log.start:
                 continue
             if segment.base >= self.upto:
                 break
-            if self._seek_best:
-                if self._trust and segment.next <= self.upto:
-                    self._best = max(self._best, segment.max_time)
+            if self._seeks_max_timestamp:
+                if self._trusts_segment_times and segment.next <= self.upto:
+                    self._max_timestamp = max(self._max_timestamp, segment.max_time)
                     continue
-                entry = segment.index.floor(max(self.upto - 1, segment.base)) if self._trust else segment.index.entry(0)
-                self._best = max(self._best, entry.time)
+                entry = (
+                    segment.index.floor(max(self.upto - 1, segment.base))
+                    if self._trusts_segment_times
+                    else segment.index.entry(0)
+                )
+                self._max_timestamp = max(self._max_timestamp, entry.time)
             else:
                 assert self.target is not None
                 if segment.max_time < self.target:
@@ -210,28 +215,28 @@ class TimeLookup:
         return None
 
     def _exhausted(self) -> None:
-        if self._seek_best:
-            if self._best == NO_TIMESTAMP:
+        if self._seeks_max_timestamp:
+            if self._max_timestamp == NO_TIMESTAMP:
                 self._end(None)
                 return
-            self._seek_best = False
-            self.target = self._best
+            self._seeks_max_timestamp = False
+            self.target = self._max_timestamp
             self._base = -1
-        elif self._trust and self.target == self._best and self._best != NO_TIMESTAMP:
-            self._trust = False
-            self._seek_best = True
-            self._best = NO_TIMESTAMP
+        elif self._trusts_segment_times and self.target == self._max_timestamp and self._max_timestamp != NO_TIMESTAMP:
+            self._trusts_segment_times = False
+            self._seeks_max_timestamp = True
+            self._max_timestamp = NO_TIMESTAMP
             self._base = -1
         else:
             self._end(None)
 
-    def _rotten(self, file: str, out: Out) -> None:
+    def _quarantine(self, file: str, out: Out) -> None:
         self._log.quarantine(f"{file} is damaged after byte {self._at}", out)
         self._end(None)
 
-    def _end(self, answer: FoundRecord | None) -> None:
+    def _end(self, result: FoundRecord | None) -> None:
         self._done = True
-        self._answer = answer
+        self._result = result
 
 
 class RecordSearch(Protocol):

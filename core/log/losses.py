@@ -52,18 +52,18 @@ class LossList:
 
     def encode(self) -> bytes:
         """The content of the file."""
-        rows = [loss._asdict() for loss in self.by_number.values()]
+        entries = [loss._asdict() for loss in self.by_number.values()]
         counts = {"last_number": self.last_number, "unlisted": self.unlisted}
-        return json.dumps({"losses": rows, "reported_epochs": self.reported_epochs, **counts}).encode()
+        return json.dumps({"losses": entries, "reported_epochs": self.reported_epochs, **counts}).encode()
 
 
 def decode(data: bytes) -> LossList | None:
-    """The content of the file; None if it is damaged."""
+    """Decode the content of `LOSSES_FILE`; None if it is damaged."""
     losses = LossList()
     try:
         found = json.loads(bytes(data))
-        for row in found["losses"]:
-            losses.by_number[int(row["number"])] = Loss._make(row[field] for field in Loss._fields)
+        for entry in found["losses"]:
+            losses.by_number[int(entry["number"])] = Loss._make(entry[field] for field in Loss._fields)
         losses.last_number = int(found["last_number"])
         losses.unlisted = int(found["unlisted"])
         losses.reported_epochs = {name: int(epoch) for name, epoch in found["reported_epochs"].items()}

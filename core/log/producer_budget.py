@@ -20,15 +20,15 @@ SLACK: Final = 100
 class ProducerBudget:
     """The budget counts the producers of all logs from time to time, and evicts idle ones above `limit`."""
 
-    __slots__ = ("_logs", "fresh", "limit", "spare")
+    __slots__ = ("_logs", "added", "limit", "spare")
 
     def __init__(self, limit: int, logs: dict[str, Log]) -> None:
         self._logs = logs
         self.limit = limit
-        self.fresh = 0
+        self.added = 0
         """The number of producers added since the last count. Removed producers are noticed by the next count."""
         self.spare = limit
-        """`enforce` must be called when `fresh` is larger than this."""
+        """The number of producers that may be added before `enforce` must be called."""
 
     def enforce(self, out: Out) -> None:
         """Count the producers. If there are too many, the logs with the most forget their least recently used ones."""
@@ -43,7 +43,7 @@ class ProducerBudget:
                     total -= gone
                     text = "idle producers forgotten before they expired, there are too many"
                     out.note(text, level="warning", log=name, forgotten=gone, known=count - gone, bound=self.limit)
-        self.fresh = 0
+        self.added = 0
         self.spare = max(slack, self.limit - total)
 
 

@@ -16,7 +16,7 @@ from crc32c import crc32c
 
 from odradek.core.types import NO_OFFSET, Offset, WallMs, made
 
-AWAKE_MAX: Final = 16
+UNPACKED_MAX: Final = 16
 """Number of producers of a partition kept as objects; further ones only while they have an open transaction."""
 
 _HEAD: Final = struct.Struct(">4sqi")
@@ -28,7 +28,7 @@ _TIMESTAMP: Final = struct.Struct(">q")
 _TIMESTAMP_AT: Final = 10
 
 
-class Seen(NamedTuple):
+class BatchMetadata(NamedTuple):
     """One batch of a producer, with the fields by which a retry is recognised."""
 
     first_sequence: int
@@ -42,7 +42,7 @@ class Producer(NamedTuple):
     """The state of one producer id.  `batches` are in order, the newest last."""
 
     epoch: int
-    batches: tuple[Seen, ...]
+    batches: tuple[BatchMetadata, ...]
     timestamp: WallMs
     coordinator_epoch: int = -1
     txn_first: Offset = NO_OFFSET
@@ -53,13 +53,13 @@ class ProducerTable(Mapping[int, Producer]):
     """The table maps producer ids to states. It is ordered by last use, the least recently used first; producers with
     an open transaction are exempt from that order."""
 
-    __slots__ = ("_asleep", "_awake", "_awake_max", "appendix")
+    __slots__ = ("_objects", "_packed_states", "_unpacked_max", "appendix")
 
-    def __init__(self, awake_max: int = AWAKE_MAX) -> None:
-        self._awake_max = awake_max
-        self._awake: dict[int, Producer] = {}
+    def __init__(self, unpacked_max: int = UNPACKED_MAX) -> None:
+        self._unpacked_max = unpacked_max
+        self._objects: dict[int, Producer] = {}
         """The producers that are held as objects: the recently used ones, and all with an open transaction."""
-        self._asleep: dict[int, bytes] = {}
+        self._packed_states: dict[int, bytes] = {}
         """All other producers, packed as in a snapshot."""
         self.appendix = b""
         """What followed the producers in the snapshot that this table was decoded from."""
@@ -71,83 +71,87 @@ class ProducerTable(Mapping[int, Producer]):
         return state
 
     def __contains__(self, producer_id: object) -> bool:
-        return producer_id in self._awake or producer_id in self._asleep
+        return producer_id in self._objects or producer_id in self._packed_states
 
     def __iter__(self) -> Iterator[int]:
-        yield from self._asleep
-        yield from self._awake
+        yield from self._packed_states
+        yield from self._objects
 
     def __len__(self) -> int:
-        return len(self._awake) + len(self._asleep)
+        return len(self._objects) + len(self._packed_states)
 
     def find(self, producer_id: int) -> Producer | None:
         """The producer's state, None for one that is not known."""
-        state = self._awake.get(producer_id)
-        if state is None and (packed := self._asleep.get(producer_id)) is not None:
+        state = self._objects.get(producer_id)
+        if state is None and (packed := self._packed_states.get(producer_id)) is not None:
             return _unpacked(packed)
         return state
 
     def put(self, producer_id: int, state: Producer) -> bool:
         """Store the state of the producer that was used last.  Returns whether it is new."""
-        awake = self._awake
-        new = awake.pop(producer_id, None) is None and self._asleep.pop(producer_id, None) is None
-        awake[producer_id] = state
-        if len(awake) > self._awake_max:
+        unpacked = self._objects
+        new = unpacked.pop(producer_id, None) is None and self._packed_states.pop(producer_id, None) is None
+        unpacked[producer_id] = state
+        if len(unpacked) > self._unpacked_max:
             self._pack_oldest()
         return new
 
-    def rest(self) -> None:
+    def pack_all(self) -> None:
         """Pack all producers.  A producer that is used again is unpacked then."""
-        for _ in range(len(self._awake)):
+        for _ in range(len(self._objects)):
             self._pack_oldest()
 
     def _pack_oldest(self) -> None:
         """Pack the object unused for longest.  If it has an open transaction, it stays an object and counts as the
         newest."""
-        awake = self._awake
-        oldest = next(iter(awake))
-        state = awake.pop(oldest)
+        unpacked = self._objects
+        oldest = next(iter(unpacked))
+        state = unpacked.pop(oldest)
         if state.txn_first == NO_OFFSET:
-            self._asleep[oldest] = _packed(oldest, state)
+            self._packed_states[oldest] = _packed(oldest, state)
         else:
-            awake[oldest] = state
+            unpacked[oldest] = state
 
     def drop(self, producer_id: int) -> None:
         """Forget a producer, if it is known."""
-        if self._awake.pop(producer_id, None) is None:
-            self._asleep.pop(producer_id, None)
+        if self._objects.pop(producer_id, None) is None:
+            self._packed_states.pop(producer_id, None)
 
     def copy(self) -> "ProducerTable":
         """Another table with the same producers."""
-        other = ProducerTable(self._awake_max)
-        other._awake = dict(self._awake)
-        other._asleep = dict(self._asleep)
+        other = ProducerTable(self._unpacked_max)
+        other._objects = dict(self._objects)
+        other._packed_states = dict(self._packed_states)
         return other
 
     def in_transactions(self) -> dict[int, Producer]:
         """The producers with an open transaction."""
-        return {producer_id: state for producer_id, state in self._awake.items() if state.txn_first != NO_OFFSET}
+        return {producer_id: state for producer_id, state in self._objects.items() if state.txn_first != NO_OFFSET}
 
     def older_than(self, timestamp: WallMs) -> list[int]:
         """Producers whose newest record is older than `timestamp`, and that have no open transaction."""
         read = _TIMESTAMP.unpack_from
-        expired = [one for one, packed in self._asleep.items() if read(packed, _TIMESTAMP_AT)[0] < timestamp]
-        for one, state in self._awake.items():
+        expired = [
+            producer_id
+            for producer_id, packed in self._packed_states.items()
+            if read(packed, _TIMESTAMP_AT)[0] < timestamp
+        ]
+        for one, state in self._objects.items():
             if state.timestamp < timestamp and state.txn_first == NO_OFFSET:
                 expired.append(one)
         return expired
 
     def oldest(self, count: int) -> list[int]:
         """Return up to `count` of the least recently used producers that have no open transaction."""
-        idle = (producer_id for producer_id, state in self._awake.items() if state.txn_first == NO_OFFSET)
-        return list(islice(chain(self._asleep, idle), count))
+        idle = (producer_id for producer_id, state in self._objects.items() if state.txn_first == NO_OFFSET)
+        return list(islice(chain(self._packed_states, idle), count))
 
     def encode(self, offset: Offset, appendix: bytes = b"") -> bytes:
         """A snapshot of the state at log end `offset`, in order of last use, with a CRC-32C over everything before
         it."""
         head = _HEAD.pack(_MAGIC, offset, len(self))
-        awake = [_packed(producer_id, state) for producer_id, state in self._awake.items()]
-        body = b"".join((head, *self._asleep.values(), *awake, appendix))
+        unpacked = [_packed(producer_id, state) for producer_id, state in self._objects.items()]
+        body = b"".join((head, *self._packed_states.values(), *unpacked, appendix))
         return body + _CRC.pack(crc32c(body))
 
 
@@ -173,9 +177,9 @@ def decode(snapshot: bytes) -> tuple[Offset, ProducerTable] | None:
         producer_id, _, _, _, txn_first, batches = _ENTRY.unpack_from(snapshot, at)
         end = at + _ENTRY.size + batches * _SEEN.size
         if txn_first == NO_OFFSET:
-            table._asleep[producer_id] = snapshot[at:end]
+            table._packed_states[producer_id] = snapshot[at:end]
         else:
-            table._awake[producer_id] = _unpacked(snapshot[at:end])
+            table._objects[producer_id] = _unpacked(snapshot[at:end])
         at = end
     table.appendix = snapshot[at : -_CRC.size]
     return offset, table
@@ -190,5 +194,5 @@ def _packed(producer_id: int, state: Producer) -> bytes:
 @lru_cache(maxsize=1)  # An append looks its producer up twice: to check the batch, and to be able to undo it.
 def _unpacked(packed: bytes) -> Producer:
     _, epoch, timestamp, coordinator_epoch, txn_first, _ = _ENTRY.unpack_from(packed)
-    batches = tuple([made(Seen, seen) for seen in _SEEN.iter_unpack(packed[_ENTRY.size :])])
+    batches = tuple([made(BatchMetadata, seen) for seen in _SEEN.iter_unpack(packed[_ENTRY.size :])])
     return made(Producer, (epoch, batches, timestamp, coordinator_epoch, txn_first))

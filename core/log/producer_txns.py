@@ -51,7 +51,8 @@ _ABORTED: Final = struct.Struct(">qqqq")
 
 
 class TxnMarker(NamedTuple):
-    """The end of a transaction.  `bumped`: the epoch is above that of the transaction's records (KIP-890)."""
+    """A marker ends a transaction. `bumped` means that its epoch is above that of the transaction's records
+    (KIP-890)."""
 
     producer_id: int
     epoch: int
@@ -121,13 +122,13 @@ class PartitionTxns:
         self._aborted = bytearray()
         """The aborted transactions in marker order. Each takes 32 bytes until its marker is deleted."""
 
-    def stable(self, high: Offset) -> Offset:
+    def last_stable_offset(self, high_watermark: Offset) -> Offset:
         """The last stable offset under this high watermark."""
         if not self.open and not self.ended:
-            return high
-        stable = min(high, next(iter(self.open.values()))) if self.open else high
+            return high_watermark
+        stable = min(high_watermark, next(iter(self.open.values()))) if self.open else high_watermark
         for first, marker in reversed(self.ended):
-            if marker < high:
+            if marker < high_watermark:
                 break
             stable = min(stable, first)
         return stable
@@ -154,12 +155,13 @@ class PartitionTxns:
             self._aborted += _ABORTED.pack(producer_id, first, marker, next(iter(self.open.values()), marker + 1))
 
     def cut_end(self, to: Offset) -> None:
-        """The markers from `to` on were removed.  The caller sets `open`."""
+        """Forget the markers from offset `to` on, which were truncated. The caller sets `open`."""
         del self.ended[bisect_left(self.ended, to, key=_marker_of) :]
         del self._aborted[self._position(to) :]
 
     def forget_aborted(self, before: Offset) -> None:
-        """No record is left of the aborted transactions whose markers are below this offset."""
+        """Forget the aborted transactions whose markers are below this offset, because none of their records is
+        left."""
         del self._aborted[: self._position(before)]
 
     def encode(self, end: Offset) -> bytes:

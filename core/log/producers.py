@@ -12,12 +12,12 @@ from typing import Final, NamedTuple
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.producer_budget import ProducerBudget
-from odradek.core.log.producer_table import AWAKE_MAX, Producer, ProducerTable, Seen
+from odradek.core.log.producer_table import UNPACKED_MAX, BatchMetadata, Producer, ProducerTable
 from odradek.core.log.producer_txns import ALL_PRODUCERS, PartitionTxns, TxnMarker, read_marker
 from odradek.core.records.batch import CONTROL_BIT, SEQUENCES, TRANSACTIONAL_BIT, Header
 from odradek.core.types import NO_EPOCH, NO_OFFSET, Buffer, Offset, WallMs, made
 
-__all__ = ["Producer", "Producers", "Seen"]
+__all__ = ["BatchMetadata", "Producer", "Producers"]
 
 BATCHES_KEPT: Final = 5
 """Batches remembered for each producer: a client has at most five requests in flight (KAFKA-5494)."""
@@ -96,7 +96,7 @@ def after(header: Header, last_offset: Offset, producer: Producer | None) -> Pro
     used."""
     _, _, _, _, _, attributes, delta, _, timestamp, _, epoch, first, _ = header
     known_epoch, batches, _, coordinator_epoch, txn_first = producer if producer is not None else _UNKNOWN
-    seen = made(Seen, (first, (first + delta) % SEQUENCES, last_offset, delta, timestamp))
+    seen = made(BatchMetadata, (first, (first + delta) % SEQUENCES, last_offset, delta, timestamp))
     kept = batches[1 - BATCHES_KEPT :] if known_epoch == epoch else ()
     if attributes & TRANSACTIONAL_BIT:
         if txn_first == NO_OFFSET:
@@ -130,12 +130,12 @@ class Producers:
     """This class holds the state of all producers of one partition. A producer is forgotten when it expires, or when
     the directory's `budget` requires it. Without a budget, producers are not counted."""
 
-    __slots__ = ("_undo", "awake_max", "budget", "floor", "partial", "table", "txns", "undo_limit", "verdicts")
+    __slots__ = ("_undo", "budget", "floor", "partial", "table", "txns", "undo_limit", "unpacked_max", "verdicts")
 
-    def __init__(self, undo_limit: int, awake_max: int = AWAKE_MAX, budget: ProducerBudget | None = None) -> None:
-        self.table = ProducerTable(awake_max)
+    def __init__(self, undo_limit: int, unpacked_max: int = UNPACKED_MAX, budget: ProducerBudget | None = None) -> None:
+        self.table = ProducerTable(unpacked_max)
         self.txns = PartitionTxns()
-        self.awake_max = awake_max
+        self.unpacked_max = unpacked_max
         self.budget = budget
         self.undo_limit = undo_limit
         self.partial = False
@@ -146,7 +146,7 @@ class Producers:
         self.verdicts: list[Verdict] | None = None
         """A list that collects the verdicts, or None.  The simulator puts it here, and empties it."""
 
-    def judged(self, header: Header, duplicate: Duplicate | None) -> None:
+    def record_verdict(self, header: Header, duplicate: Duplicate | None) -> None:
         """Record that a client's batch was rejected or was a duplicate, if the simulator collects verdicts."""
         if self.verdicts is not None:
             self.verdicts.append(Verdict(header, duplicate))
@@ -161,7 +161,7 @@ class Producers:
 
     @by_id.setter
     def by_id(self, known: dict[int, Producer]) -> None:
-        self.table = ProducerTable(self.awake_max)
+        self.table = ProducerTable(self.unpacked_max)
         for producer_id, state in known.items():
             self.table.put(producer_id, state)
         self._find_open()
@@ -182,7 +182,7 @@ class Producers:
         self._find_open()
         self.clear_undo(floor)
         if self.budget is not None:
-            self.budget.fresh += len(table)
+            self.budget.added += len(table)
 
     def snapshot(self, end: Offset) -> bytes:
         """Encode the state at log end `end`, which `undo` must be able to reach. The result is empty if there is no
@@ -201,7 +201,7 @@ class Producers:
         undo = self._undo
         undo.append(made(_Undo, (end_before, producer_id, table.find(producer_id))))
         if table.put(producer_id, state) and self.budget is not None:
-            self.budget.fresh += 1
+            self.budget.added += 1
         if state.txn_first != NO_OFFSET:
             self.txns.open[producer_id] = state.txn_first
         while undo and (oldest := undo[0][0]) < written:
@@ -239,7 +239,7 @@ class Producers:
         has ended since."""
         uploaded, known = uploaded._replace(txn_first=NO_OFFSET), self.table.find(producer_id)
         if self.table.put(producer_id, _continued(uploaded, known)) and self.budget is not None:
-            self.budget.fresh += 1
+            self.budget.added += 1
         for at, undo in enumerate(self._undo if known is not None else ()):
             if undo.producer_id == producer_id:
                 self._undo[at] = undo._replace(before=_continued(uploaded, undo.before))
@@ -249,7 +249,7 @@ class Producers:
         the log then."""
         if to < self.floor:
             return False
-        _take_back(self.table, self._changed_since(to))
+        _restore(self.table, self._changed_since(to))
         while self._undo and self._undo[-1].end_before >= to:
             self._undo.pop()
         self.txns.cut_end(to)
@@ -263,7 +263,7 @@ class Producers:
         if not changed:
             return self.table
         then = self.table.copy()
-        _take_back(then, changed)
+        _restore(then, changed)
         return then
 
     def _changed_since(self, end: Offset) -> dict[int, Producer | None]:
@@ -284,7 +284,7 @@ class Producers:
     def expire(self, before: WallMs) -> int:
         """Forget the producers whose last record is older than `before` and that have no open transaction.  Returns how
         many.  Call it regularly: it also packs the others."""
-        self.table.rest()
+        self.table.pack_all()
         return self._forget(self.table.older_than(before))
 
     def forget_oldest(self, count: int) -> int:
@@ -326,7 +326,7 @@ def _continued(earlier: Producer, later: Producer | None) -> Producer:
     return later._replace(batches=(*older, *later.batches)[-BATCHES_KEPT:])
 
 
-def _take_back(table: ProducerTable, changed: dict[int, Producer | None]) -> None:
+def _restore(table: ProducerTable, changed: dict[int, Producer | None]) -> None:
     for producer_id, before in reversed(changed.items()):
         if before is None:
             table.drop(producer_id)

@@ -89,7 +89,7 @@ def read(log: Log, offset: Offset, max_bytes: int, upto: Offset, at_least_one: b
     if end <= start:
         batch = _batch_at(log, segment, start, offset)
         if batch is None:
-            size = max(HEADER_BYTES, min(max_bytes, log.ledger.limits.recovery_read_bytes))
+            size = max(HEADER_BYTES, min(max_bytes, log.directory.limits.recovery_read_bytes))
             return _probe(log, segment, start, min(size, stop.position - start), upto)
         end, after = batch
         if after > upto or (end > cap and not at_least_one):
@@ -126,7 +126,7 @@ def boundary_of(log: Log, segment: Segment, offset: Offset) -> tuple[int, Offset
 
 
 def _landmark(log: Log, segment: Segment, offset: Offset) -> Landmark | None:
-    return log.ledger.indexes.landmarks.get((log.generation, segment.file, max(offset, segment.base)))
+    return log.directory.indexes.landmarks.get((log.generation, segment.file, max(offset, segment.base)))
 
 
 def _locate(log: Log, segment: Segment, offset: Offset) -> int | Probe:
@@ -146,7 +146,7 @@ def _locate(log: Log, segment: Segment, offset: Offset) -> int | Probe:
     stop = segment.index.after(entry.position)
     if stop is None:
         stop = segment.written.position
-    most = log.ledger.limits.recovery_read_bytes
+    most = log.directory.limits.recovery_read_bytes
     landmark = _landmark(log, segment, offset)
     if landmark is not None and landmark.next is not None:
         return landmark.position
@@ -273,7 +273,7 @@ def learn(log: Log, probe: Probe, data: bytes, out: Out) -> None:
 
 
 def _remember(log: Log, segment: Segment, offset: Offset, landmark: Landmark) -> None:
-    log.ledger.indexes.remember((log.generation, segment.file, offset), landmark)
+    log.directory.indexes.remember((log.generation, segment.file, offset), landmark)
 
 
 def _learn_index(segment: Segment, data: bytes, out: Out, log: Log) -> None:
@@ -285,11 +285,11 @@ def _learn_index(segment: Segment, data: bytes, out: Out, log: Log) -> None:
         return
     segment.index.take(decoded[1])
     if segment is not log.active:
-        log.ledger.indexes.take(log.name, segment)
+        log.directory.indexes.add(log.name, segment)
 
 
 def unreadable(log: Log, probe: Probe, why: str, out: Out) -> None:
-    """A read failed: an index is rebuilt; a log that cannot be read is quarantined."""
+    """Handle a failed read: an index is rebuilt, and a log that cannot be read is quarantined."""
     segment = probed(log, probe)
     if segment is None:
         return

@@ -33,18 +33,18 @@ class Rebuild:
     def __init__(self, log: Log) -> None:
         self.log = log
         self.generation = log.generation
-        self.producers = Producers(log.ledger.limits.producer_undos, budget=log.ledger.producers)
+        self.producers = Producers(log.directory.limits.producer_undos, budget=log.directory.producers)
         self._base: Offset = log.bases[0] if log.bases else log.end
         self._at = 0
 
-    def go_on(self, now: Now, out: Out) -> None:
+    def read_next(self, now: Now, out: Out) -> None:
         """Request the next read, or finish if all segments have been read."""
         log = self.log
         segment = self._segment()
         if segment is None:
             self._end(now, out)
             return
-        size = min(max(log.ledger.limits.recovery_read_bytes, MARKER_BYTES_MAX), segment.size - self._at)
+        size = min(max(log.directory.limits.recovery_read_bytes, MARKER_BYTES_MAX), segment.size - self._at)
         out.do(Read(segment.file, self._at, size, ProducersRead(log.name, self.generation, segment.base, self._at)))
 
     def _segment(self) -> Segment | None:
@@ -65,14 +65,14 @@ class Rebuild:
             return
         log = self.log
         segment = log.segment_at(token.base)
-        if segment is not None and not self._take(segment, data):
+        if segment is not None and not self._replay(segment, data):
             log.rebuild = None
             log.quarantine(f"no batch at byte {self._at} of {segment.file}", out)
-            log.ledger.steady(log, now, out)
+            log.directory.steady(log, now, out)
             return
-        self.go_on(now, out)
+        self.read_next(now, out)
 
-    def _take(self, segment: Segment, data: bytes) -> bool:
+    def _replay(self, segment: Segment, data: bytes) -> bool:
         """Replay the batch headers in `data`. Returns False if a header is invalid, or if no batch could be taken."""
         at = 0
         while at + HEADER_BYTES <= len(data):
@@ -94,11 +94,11 @@ class Rebuild:
             return
         log = self.log
         if log.segment_at(token.base) is None:
-            self.go_on(now, out)
+            self.read_next(now, out)
             return
         log.rebuild = None
         log.quarantine(f"reading segment {token.base} at byte {token.at} failed: {why}", out)
-        log.ledger.steady(log, now, out)
+        log.directory.steady(log, now, out)
 
     def _end(self, now: Now, out: Out) -> None:
         log = self.log
@@ -108,6 +108,6 @@ class Rebuild:
         producers.partial = log.config.tiered
         log.producers = producers
         log.rebuild = None
-        log.ledger.steady(log, now, out)
-        out.tell(LogMoved(log.name))
+        log.directory.steady(log, now, out)
+        out.emit(LogMoved(log.name))
         out.note("producer state read again after a truncation", log=log.name, producers=len(producers))

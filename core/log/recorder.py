@@ -36,28 +36,28 @@ class Recorder:
         "_derived",
         "_first",
         "_pending",
-        "_shortened",
+        "_refused_frames",
         "_starts",
-        "_unsaid",
+        "_to_describe",
         "certificates",
         "deferred",
         "described_bytes",
         "dropped",
-        "enough",
         "file",
+        "in_flight",
         "journal_id",
         "lazy_due",
         "limits",
         "logs",
+        "pending_cuts",
         "rng",
-        "said",
         "salt",
         "sequence",
         "settled",
         "size",
+        "size_max",
         "starts",
         "synced",
-        "uncut",
         "urgent",
     )
 
@@ -71,7 +71,7 @@ class Recorder:
         self.size = 0
         self.described_bytes = 0
         """Bytes of the descriptions of logs with which this journal began."""
-        self.enough = limits.journal_bytes_max
+        self.size_max = limits.journal_bytes_max
         """The size in bytes at which a new journal begins."""
         self.sequence = 0
         """Number of the last frame; the numbers continue over all journals of this run."""
@@ -87,10 +87,10 @@ class Recorder:
         self.dropped: dict[str, int] = {}
         """Names of deleted logs, each with the number of the latest journal in which the deletion may be the last entry
         for it."""
-        self.uncut: dict[str, int] = {}
+        self.pending_cuts: dict[str, int] = {}
         """Logs with a truncation that the journal does not hold durably yet: sequence of its frame, 0 while it is
         pending."""
-        self.said: dict[int, list[JournalEntry]] = {}
+        self.in_flight: dict[int, list[JournalEntry]] = {}
         """The entries to repeat if a frame is refused, for the frames whose append is not complete, by sequence."""
         self._derived: dict[int, list[JournalEntry]] = {}
         """The descriptions and certificates that `put` added to these frames.  They are made anew, not repeated."""
@@ -102,11 +102,11 @@ class Recorder:
         """The time by which the next frame must be written; None if there is no such deadline."""
         self._pending: list[JournalEntry] = []
         """Entries for the next frame."""
-        self._shortened: dict[str, None] = {}
+        self._to_describe: dict[str, None] = {}
         """Logs that the next frame describes again."""
         self._starts: dict[str, Offset] = {}
         """Log starts for the next frame."""
-        self._unsaid: list[int] = []
+        self._refused_frames: list[int] = []
         """Sequences of refused frames whose sync is not complete: that sync proves nothing."""
 
     # Entries -------------------------------------------------------------------------------------------------------
@@ -114,24 +114,24 @@ class Recorder:
     def cut(self, log: Log, base: Offset, position: int) -> None:
         """A segment was truncated: replay must not restore the bytes after `position`."""
         self._pending.append(JournalEntry(journal.CUT, log.name, base, position, b""))
-        self.uncut[log.name] = 0
+        self.pending_cuts[log.name] = 0
 
     def gone(self, log: Log, base: Offset) -> None:
         """A segment was removed by a truncation.  On a full disk each append may begin and lose the same one."""
         entry = JournalEntry(journal.GONE, log.name, base, 0, b"")
         earlier = (pending for pending in reversed(self._pending) if pending.name == log.name)
-        if self.uncut.get(log.name) != 0 or next(earlier, None) != entry:
+        if self.pending_cuts.get(log.name) != 0 or next(earlier, None) != entry:
             self._pending.append(entry)
-        self.uncut[log.name] = 0
+        self.pending_cuts[log.name] = 0
 
-    def fresh(self, log: Log) -> None:
+    def log_reset(self, log: Log) -> None:
         """The log is reset: all earlier entries about it are void."""
         self._pending.append(JournalEntry(journal.DROP, log.name, 0, 0, b""))
-        self.uncut[log.name] = 0
+        self.pending_cuts[log.name] = 0
 
     def quarantined(self, log: Log) -> None:
         """Record the quarantine at once: the next run must not take the remaining bytes for the whole log."""
-        self._pending.append(held(log))
+        self._pending.append(quarantine_entry(log))
         self.urgent = True
 
     def started(self, log: Log) -> None:
@@ -141,18 +141,18 @@ class Recorder:
         self._starts[log.name] = log.start
         self.urgent = True
 
-    def restate(self, log: Log, now: Now) -> None:
+    def describe_again(self, log: Log, now: Now) -> None:
         """Describe the log again in the next frame, because the producer state in the journal is out of date."""
-        self._shortened[log.name] = None
-        self.lazily(now)
+        self._to_describe[log.name] = None
+        self.schedule_frame(now)
 
-    def doom(self, log: Log, segments: list[Segment], now: Now) -> None:
+    def schedule_removal(self, log: Log, segments: list[Segment], now: Now) -> None:
         """Retention dropped these segments: their files are removed after `file_delete_delay_ms`, or on a full disk."""
         due = now.mono + log.config.file_delete_delay_ms * MS
         for segment in segments:
             self._pending.append(JournalEntry(journal.GONE, log.name, segment.base, 0, b""))
             self.deferred.add(due, log.name, removals((segment.file, segment.index_file)))
-        self.restate(log, now)
+        self.describe_again(log, now)
 
     def swapped(self, log: Log, new: state.LogState, old: list[Segment], now: Now) -> None:
         """Compaction replaced the `old` segments.  Their files are removed without a delay: every pass copies the whole
@@ -160,13 +160,15 @@ class Recorder:
         self._pending.append(JournalEntry(journal.SWAP, log.name, 0, 0, state.encode(new)))
         for segment in old:
             self.deferred.add(now.mono, log.name, removals((segment.file, segment.index_file)))
-        self.restate(log, now)
+        self.describe_again(log, now)
         self.urgent = True
 
     @property
     def swapping(self) -> bool:
         """Whether a swap is in no written frame yet."""
-        return any(entry.kind == journal.SWAP for entries in (self._pending, *self.said.values()) for entry in entries)
+        return any(
+            entry.kind == journal.SWAP for entries in (self._pending, *self.in_flight.values()) for entry in entries
+        )
 
     def defer(self, log: Log, effects: list[Effect], now: Now) -> None:
         """Hold back a truncation below what was proven durable until the journal records it.  Otherwise a crash in
@@ -174,45 +176,45 @@ class Recorder:
         self.deferred.add(now.mono, log.name, tuple(effects), cutting=True)
         self.urgent = True
 
-    def hasten(self, log: Log, now: Now) -> None:
+    def expedite_removals(self, log: Log, now: Now) -> None:
         """Perform the waiting removals of this log now, because it may use the same file names again.  It takes no
         appends until they are done: a late removal would hit the new file."""
         late = self.deferred.withdraw(log.name)
         if late:
-            log.cutting += 1 - sum(doomed.cutting for doomed in late)
-            self.defer(log, [effect for doomed in late for effect in doomed.effects], now)
+            log.cutting += 1 - sum(removal.cutting for removal in late)
+            self.defer(log, [effect for removal in late for effect in removal.effects], now)
 
     def drop(self, name: str, files: tuple[FileName, ...], now: Now) -> None:
         """Remove a whole log.  Older entries about it may still be written: the DROP after them makes them void."""
         self.certificates.pop(name, None)
-        self.uncut.pop(name, None)
-        self._shortened.pop(name, None)
+        self.pending_cuts.pop(name, None)
+        self._to_describe.pop(name, None)
         for starts in (self._starts, *self.starts.values()):
             starts.pop(name, None)
         self._pending.append(JournalEntry(journal.DROP, name, 0, 0, b""))
         self.dropped[name] = self.journal_id + 1  # The latest possible: a new journal may begin before the next frame.
-        late = tuple(effect for doomed in self.deferred.withdraw(name) for effect in doomed.effects)
+        late = tuple(effect for removal in self.deferred.withdraw(name) for effect in removal.effects)
         self.deferred.add(now.mono, name, late + removals(files))
-        self.lazily(now)
+        self.schedule_frame(now)
 
-    def returned(self, log: Log, now: Now) -> None:
+    def log_recreated(self, log: Log, now: Now) -> None:
         """A new log has the name of a deleted one, whose files are all removed.  It takes no appends until a frame
         records it: otherwise the next run would take its files for the old ones, and remove them."""
         del self.dropped[log.name]
-        self.uncut[log.name] = 0
+        self.pending_cuts[log.name] = 0
         self.defer(log, [], now)
 
     def forget(self) -> None:
         """Forget the deleted logs that only earlier journals named, because those journals are now removed."""
         self.dropped = {name: number for name, number in self.dropped.items() if number >= self.journal_id}
 
-    def lazily(self, now: Now) -> None:
-        """A frame must be written within `certificate_ms`."""
+    def schedule_frame(self, now: Now) -> None:
+        """Make sure that a frame is written within `certificate_ms`."""
         if self.lazy_due is None:
             self.lazy_due = now.mono + self.limits.certificate_ms * MS
 
     @property
-    def told(self) -> bool:
+    def all_durable(self) -> bool:
         """Whether all entries so far are in durable frames."""
         return not self._pending and self.synced == self.sequence
 
@@ -234,9 +236,9 @@ class Recorder:
         self._first = self.sequence + 1
 
     def allow_growth(self) -> None:
-        """So far the journal holds descriptions of logs.  It may grow by the same size again: otherwise a journal that
-        begins with many producers would be replaced at once."""
-        self.enough = max(self.limits.journal_bytes_max, 2 * self.size)
+        """Let the journal, which so far holds descriptions of logs, grow by the same size again. Otherwise a journal
+        that begins with many producers would be replaced at once."""
+        self.size_max = max(self.limits.journal_bytes_max, 2 * self.size)
 
     def put(self, entries: list[JournalEntry], round_number: int, out: Out) -> int:
         """Write one frame and sync it: pending entries first, then certificates, then `entries`.  Returns its
@@ -246,14 +248,14 @@ class Recorder:
         self.sequence += 1
         sequence = self.sequence
         pending, self._pending = self._pending, []
-        self._derived[sequence] = derived = self._restated() + self._certified()
-        self.said[sequence] = pending + [entry for entry in entries if entry.kind != journal.RANGE]
-        for name, waiting in self.uncut.items():
+        self._derived[sequence] = derived = self._new_descriptions() + self._certified()
+        self.in_flight[sequence] = pending + [entry for entry in entries if entry.kind != journal.RANGE]
+        for name, waiting in self.pending_cuts.items():
             if waiting == 0:
-                self.uncut[name] = sequence
+                self.pending_cuts[name] = sequence
         if self._starts:
             self.starts[sequence], self._starts = self._starts, {}
-        self.deferred.told(sequence)
+        self.deferred.frame_written(sequence)
         durable = self.synced if self.synced >= self._first else 0
         packed = journal.frame(self.salt, sequence, pending + derived + entries, durable)
         written = made(FrameWritten, (self.journal_id, self.size, sequence, round_number))
@@ -263,13 +265,13 @@ class Recorder:
         self.size += packed.size
         return sequence
 
-    def _restated(self) -> list[JournalEntry]:
+    def _new_descriptions(self) -> list[JournalEntry]:
         """New descriptions of logs whose older ones are void after a truncation, or out of date after retention.  They
         include the producers whose records are no longer in the files."""
-        if not self._shortened and not self.uncut:
+        if not self._to_describe and not self.pending_cuts:
             return []
-        names = dict.fromkeys([*self._shortened, *(name for name, at in self.uncut.items() if at == 0)])
-        self._shortened.clear()
+        names = dict.fromkeys([*self._to_describe, *(name for name, at in self.pending_cuts.items() if at == 0)])
+        self._to_describe.clear()
         logs = [self.logs[name] for name in names if name in self.logs]
         # A log that is still reading its producer state is described later.  Until then its older descriptions are
         # valid.
@@ -285,22 +287,24 @@ class Recorder:
         return entries
 
     def frame_written(self, token: FrameWritten) -> None:
-        del self.said[token.sequence], self._derived[token.sequence]
+        del self.in_flight[token.sequence], self._derived[token.sequence]
 
     def frame_synced(self, token: FrameSynced) -> list[str] | None:
         """The sync of a frame is complete.  Returns the logs whose truncations are durable in the journal now, or None
         if no further frame became durable."""
         self.settled = max(self.settled, token.sequence)
-        if token.sequence in self._unsaid:
-            self._unsaid.remove(token.sequence)
+        if token.sequence in self._refused_frames:
+            self._refused_frames.remove(token.sequence)
             return None
         if token.sequence <= self.synced:
             return None
         self.synced = token.sequence
         self.deferred.synced(token.sequence)
-        names = [name for name, at in self.uncut.items() if 0 < at <= token.sequence] if self.uncut else []
+        names = (
+            [name for name, at in self.pending_cuts.items() if 0 < at <= token.sequence] if self.pending_cuts else []
+        )
         for name in names:
-            del self.uncut[name]
+            del self.pending_cuts[name]
         return names
 
     def kept_starts(self) -> dict[str, Offset]:
@@ -310,26 +314,29 @@ class Recorder:
             durable_starts |= self.starts.pop(sequence)
         return durable_starts
 
-    def unsay(self, token: FrameWritten, now: Now) -> bool:
-        """A frame was refused, and so are all later ones in flight.  The next frame is the one that would have been
-        written if these had not been tried, without their ranges: so it does not grow while the disk stays full.
-        Returns True for the first refusal only: then the file must be truncated to `size`."""
-        if token.sequence not in self.said:
+    def take_back_frames(self, token: FrameWritten, now: Now) -> bool:
+        """Take back a refused frame, and all later ones in flight, which are refused too.
+
+        The next frame is the one that would have been written if these had not been tried, without their ranges: so it
+        does not grow while the disk stays full.  Returns True for the first refusal only: then the file must be
+        truncated to `size`.
+        """
+        if token.sequence not in self.in_flight:
             return False
-        lost = [sequence for sequence in self.said if sequence >= token.sequence]
+        lost = [sequence for sequence in self.in_flight if sequence >= token.sequence]
         self.size = token.at
-        repeated = [entry for sequence in lost for entry in self.said.pop(sequence)]
+        repeated = [entry for sequence in lost for entry in self.in_flight.pop(sequence)]
         self._pending = without_repeats(repeated + self._pending)
         starts: dict[str, Offset] = {}
         for sequence in lost:
             starts |= self.starts.pop(sequence, {})
             self._derive_again(self._derived.pop(sequence))
         self._starts = starts | self._starts
-        self._unsaid += lost
-        self.uncut = {name: 0 if at in lost else at for name, at in self.uncut.items()}
+        self._refused_frames += lost
+        self.pending_cuts = {name: 0 if at in lost else at for name, at in self.pending_cuts.items()}
         for sequence in reversed(lost):
-            self.deferred.untold(sequence)
-        self.lazily(now)
+            self.deferred.frame_failed(sequence)
+        self.schedule_frame(now)
         return True
 
     def _derive_again(self, refused: list[JournalEntry]) -> None:
@@ -341,7 +348,7 @@ class Recorder:
                 log.certified_base = min(log.certified_base, entry.base)
                 self.certificates[log.name] = log
             else:
-                self._shortened[log.name] = None
+                self._to_describe[log.name] = None
 
 
 def without_repeats(entries: list[JournalEntry]) -> list[JournalEntry]:
@@ -358,10 +365,14 @@ def without_repeats(entries: list[JournalEntry]) -> list[JournalEntry]:
 
 def described(log: Log) -> JournalEntry:
     """The entry that describes the log as it is now."""
-    return held(log) if log.quarantined else JournalEntry(journal.STATE, log.name, 0, 0, state.encode(state.of(log)))
+    return (
+        quarantine_entry(log)
+        if log.quarantined
+        else JournalEntry(journal.STATE, log.name, 0, 0, state.encode(state.of(log)))
+    )
 
 
-def held(log: Log) -> JournalEntry:
+def quarantine_entry(log: Log) -> JournalEntry:
     """The entry of a quarantined log.  A repair needs its start and its end, and no other entry about it is kept."""
     start, end = log.extent
     return JournalEntry(journal.QUARANTINED, log.name, start, end, log.quarantined.encode())

@@ -53,7 +53,7 @@ LogOpening = Generator[list[Effect], Values, Log]
 class Directory:
     """This class holds the files that recovery found on the disk, and what the last run recorded about them."""
 
-    __slots__ = ("clean", "damaged", "files", "journal_id", "journals", "lost", "pictures", "rotten", "whole")
+    __slots__ = ("clean", "damaged", "files", "has_gaps", "journal_id", "journals", "lost", "pictures", "whole")
 
     def __init__(self, files: Inventory) -> None:
         self.files = files
@@ -65,17 +65,17 @@ class Directory:
         self.pictures = Pictures()
         self.journals: list[FileName] = []
         self.journal_id = 0
-        self.rotten = False
-        """Frames of a journal are missing."""
+        self.has_gaps = False
+        """Whether frames of a journal are missing."""
         self.damaged: FileName = ""
         """A journal that lacks a frame which was durable."""
         self.lost: dict[str, str] = {}
         """Logs whose journaled bytes cannot be put back, and why."""
 
     @property
-    def remembers(self) -> bool:
+    def knows_log_starts(self) -> bool:
         """Whether the journals or the marker record where each log starts."""
-        return self.clean is not None or (bool(self.journals) and not self.rotten)
+        return self.clean is not None or (bool(self.journals) and not self.has_gaps)
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -177,15 +177,15 @@ def _read_journal(
     after_gap = number > 1 and number - 1 not in map(_journal_id, directory.journals)
     directory.pictures.next_journal(after_gap)
     parsed = journal.parse(data, int(match[2], 16), directory.pictures.fold)
-    directory.rotten |= parsed.rotten
+    directory.has_gaps |= parsed.has_gap
     # No power cut has happened since the newest journal began if the directory is whole.
     garbled = parsed.garbled and directory.whole and file == directory.journals[-1]
     # The journal before the newest was removed only when the first frame of the newest was durable.
     beheaded = parsed.headless and after_gap and file == directory.journals[-1]
     if parsed.damaged or garbled or beheaded:
-        directory.rotten, directory.damaged = True, file
+        directory.has_gaps, directory.damaged = True, file
         out.note(JOURNAL_DAMAGED, level="error", file=file)
-    elif parsed.rotten:
+    elif parsed.has_gap:
         out.note("torn frame of the commit journal skipped", level="warning", file=file)
     elif parsed.torn:
         out.note(TORN_FRAME, file=file, at=parsed.end)
@@ -248,17 +248,17 @@ def _finish_removals(directory: Directory) -> Generator[list[Effect], Values, No
 
 
 def open_log(
-    directory: Directory, name: str, config: LogConfig, ledger: LogDirectory, now: Now, out: Out
+    directory: Directory, name: str, config: LogConfig, log_directory: LogDirectory, now: Now, out: Out
 ) -> LogOpening:
     """Open one log.  It is quarantined if durable bytes are missing or damaged."""
     files = directory.files
     if not any(map(revision_of, files.of(name))):
-        return (yield from _open_files(directory, name, config, ledger, now, out))
+        return (yield from _open_files(directory, name, config, log_directory, now, out))
     picture = directory.pictures.logs[name] = _picture(directory, name)
-    spare = {file: files[file] for file in leftovers(files, name, picture, directory.remembers)}
+    spare = {file: files[file] for file in leftovers(files, name, picture, directory.knows_log_starts)}
     for file in spare:
         files.drop(file)
-    log = yield from _open_files(directory, name, config, ledger, now, out)
+    log = yield from _open_files(directory, name, config, log_directory, now, out)
     if log.quarantined:  # Nothing is removed: the journal may be what is damaged.
         for file, size in spare.items():
             files.put(file, size)
@@ -282,22 +282,22 @@ def _picture(directory: Directory, name: str) -> LogPicture:
 
 
 def _open_files(
-    directory: Directory, name: str, config: LogConfig, ledger: LogDirectory, now: Now, out: Out
+    directory: Directory, name: str, config: LogConfig, log_directory: LogDirectory, now: Now, out: Out
 ) -> LogOpening:
     bases = directory.files.bases(name)
     stopped = directory.clean.get(name) if directory.clean is not None else None
-    if stopped is not None and _as_it_was(directory, name, bases, stopped):
-        log = _restored(name, config, ledger, now, stopped, stopped.start)
+    if stopped is not None and _matches_shutdown_state(directory, name, bases, stopped):
+        log = _restored(name, config, log_directory, now, stopped, stopped.start)
         log.producers.floor = log.end
         for segment in log.segments:
             segment.index_stored = segment.index_file in directory.files
         return log
     picture = _picture(directory, name)
     if picture.quarantined:
-        log = Log(name, config, ledger, now)
+        log = Log(name, config, log_directory, now)
         log.quarantine(picture.quarantined, out)
     else:
-        log = yield from Scanner(directory, name, config, ledger, now, picture, out).run(bases)
+        log = yield from Scanner(directory, name, config, log_directory, now, picture, out).run(bases)
     if log.quarantined:  # The scan ended at the damage.
         _list_files(directory, log, now)
         log.extent = max(log.start, picture.start), max(log.written, picture.extent[1])
@@ -317,7 +317,7 @@ def _list_files(directory: Directory, log: Log, now: Now) -> None:
     log.size = sum(segment.size for segment in log.segments)
 
 
-def _as_it_was(directory: Directory, name: str, bases: list[Offset], stopped: LogState) -> bool:
+def _matches_shutdown_state(directory: Directory, name: str, bases: list[Offset], stopped: LogState) -> bool:
     """Whether the files have the names and sizes that they had at the clean shutdown."""
     if bases != [summary.base for summary, _ in stopped.segments]:
         return False
@@ -328,9 +328,11 @@ def _as_it_was(directory: Directory, name: str, bases: list[Offset], stopped: Lo
     )
 
 
-def _restored(name: str, config: LogConfig, ledger: LogDirectory, now: Now, known: LogState, start: Offset) -> Log:
+def _restored(
+    name: str, config: LogConfig, log_directory: LogDirectory, now: Now, known: LogState, start: Offset
+) -> Log:
     """The log as a state describes it, with all bytes durable."""
-    log = Log(name, config, ledger, now, start)
+    log = Log(name, config, log_directory, now, start)
     log.cleaned, revisions = known.cleaned, dict(known.revisions)
     for summary, mark in known.segments:
         segment = Segment(name, summary.base, summary.created, revisions.get(summary.base, 0))
@@ -350,21 +352,21 @@ def _restored(name: str, config: LogConfig, ledger: LogDirectory, now: Now, know
         log.producers.load(snapshot[1], known.end)
         log.producers.txns.forget_aborted(known.cleaned.end)  # The snapshot may be older than the last swap.
     if log.active is not None:
-        log.asked = log.active.written
+        log.pending_end = log.active.written
     return log
 
 
 class Scanner:
     """A scanner reads the part of one log that no usable state describes, and checks the CRC of each batch."""
 
-    __slots__ = ("config", "directory", "durable_end", "ledger", "log", "name", "now", "out", "picture")
+    __slots__ = ("config", "directory", "durable_end", "log", "log_directory", "name", "now", "out", "picture")
 
     def __init__(
         self,
         directory: Directory,
         name: str,
         config: LogConfig,
-        ledger: LogDirectory,
+        log_directory: LogDirectory,
         now: Now,
         picture: LogPicture,
         out: Out,
@@ -372,7 +374,7 @@ class Scanner:
         self.directory = directory
         self.name = name
         self.config = config
-        self.ledger = ledger
+        self.log_directory = log_directory
         self.now = now
         self.picture = picture
         self.out = out
@@ -382,19 +384,19 @@ class Scanner:
         """Recover the log."""
         known = self._newest_usable_state()
         start = self.picture.start
-        if bases and not self.directory.remembers:
+        if bases and not self.directory.knows_log_starts:
             start = max(start, bases[0])
         if known is not None:
             here = tuple(pair for pair in known.segments if pair[0].base in bases)
             self.log = log = _restored(
-                self.name, self.config, self.ledger, self.now, known._replace(segments=here), start
+                self.name, self.config, self.log_directory, self.now, known._replace(segments=here), start
             )
             # Not the log start, which may be larger: a batch that DeleteRecords cut in two begins before it.
             log.end = log.written = known.end
             for segment in log.segments:
-                self._distrust(segment)
+                self._mark_unsynced(segment)
         else:
-            self.log = log = Log(self.name, self.config, self.ledger, self.now, start)
+            self.log = log = Log(self.name, self.config, self.log_directory, self.now, start)
             # The first segment may begin before the log start: the segment that holds the start is kept whole.
             log.end = log.written = min(bases[0], start) if bases else start
         self.durable_end = log.end
@@ -424,9 +426,9 @@ class Scanner:
     def _file(self, base: Offset) -> FileName:
         return log_file(self.name, base, self._revision(base))
 
-    def _distrust(self, segment: Segment) -> None:
-        """The bytes that the state counts are proven durable, but perhaps only by the journal: then the file must still
-        be synced."""
+    def _mark_unsynced(self, segment: Segment) -> None:
+        """Lower a segment's durable mark to what was synced in its own file. The bytes that the state counts are proven
+        durable, but perhaps only by the journal: then the file must still be synced."""
         size = segment.size
         known = self.picture.files[segment.base]
         if known.synced.position < size:
@@ -455,7 +457,8 @@ class Scanner:
         return ""
 
     def _unproven(self) -> str:
-        """After a power cut, the lost frame may have been the only copy of acknowledged records of any log."""
+        """Return why the log must be quarantined if the journal is damaged, or an empty string. After a power cut, the
+        lost frame may have been the only copy of acknowledged records of any log."""
         if not self.directory.damaged or self.directory.whole:
             return ""
         return f"{self.directory.damaged} is damaged, so records may be missing: see `odradek log repair`"
@@ -535,7 +538,7 @@ class Scanner:
 
     def _batches(self, segment: Segment, size: int) -> Generator[list[Effect], Values, str]:
         """Take every whole batch.  Returns why it stopped before the file's end, or an empty string."""
-        chunk = self.ledger.limits.recovery_read_bytes
+        chunk = self.log_directory.limits.recovery_read_bytes
         want = chunk
         while segment.size < size:
             [data] = yield [Read(segment.file, segment.size, min(want, size - segment.size), None)]
@@ -564,14 +567,14 @@ class Scanner:
                 return at, header.size, ""
             if not check_crc(data[at : at + header.size]):
                 return at, 0, "the CRC of a batch is wrong"
-            why = self._out_of_place(header)
+            why = self._why_misplaced(header)
             if why:
                 return at, 0, why
             self._accept(segment, header, data[at:])
             at += header.size
         return at, HEADER_BYTES, ""
 
-    def _out_of_place(self, header: Header) -> str:
+    def _why_misplaced(self, header: Header) -> str:
         """Why the batch cannot follow the last one, or an empty string.  Offsets have no gap: an append is
         missing there, or the base offset is damaged, which the CRC does not cover."""
         end = self.log.end
@@ -642,7 +645,7 @@ class Scanner:
             log.bases.pop()
         log.size = sum(segment.size for segment in log.segments)
         log.active = log.segments[-1] if log.segments else None
-        log.asked = log.active.written if log.active is not None else Mark(0, log.end, 0, 0)
+        log.pending_end = log.active.written if log.active is not None else Mark(0, log.end, 0, 0)
         log.end = log.written = max(log.end, log.start)
         log.durable = min(max(self.durable_end, log.start), log.end)
         log.covered_base = log.bases[0] if log.bases else log.end

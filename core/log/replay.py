@@ -99,7 +99,7 @@ class LogPicture:
         return picture
 
     def begin(self, found: LogState) -> None:
-        """Take a recorded state: the log had exactly these segments."""
+        """Apply a recorded state, in which the log had exactly these segments."""
         revisions = dict(found.revisions)
         if revisions != self.revisions:
             # The frame with the swap is lost to damage: the earlier entries describe other files.

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 def advance_start(log: Log, offset: Offset, high_watermark: Offset, now: Now, out: Out) -> None:
-    """See `Log.advance_start`."""
+    """Move the log start to `offset` for DeleteRecords. `Log.advance_start` has the contract."""
     if offset > high_watermark or offset < 0:
         raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE, f"offset {offset} is not in 0..{high_watermark}")
     if offset <= log.start:
@@ -40,7 +40,7 @@ def advance_start(log: Log, offset: Offset, high_watermark: Offset, now: Now, ou
 
 
 def retain(log: Log, now: Now, high_watermark: Offset, out: Out) -> None:
-    """See `Log.retain`."""
+    """Remove the segments that retention no longer keeps. `Log.retain` has the contract."""
     if log.cleaning:
         log.next_retention = now.mono  # The pass would lose its inputs.  Its end calls this again.
         return
@@ -51,7 +51,7 @@ def retain(log: Log, now: Now, high_watermark: Offset, out: Out) -> None:
     log.producers.expire(now.wall - config.producer_expiration_ms)
     if not log.segments:
         return
-    start, stable = log.start, log.stable(high_watermark)
+    start, stable = log.start, log.last_stable_offset(high_watermark)
     if config.tiered or log.tier is not None:
         _close_segment_with_future_time(log, now, out)
         start = max(start, _local_start(log, now, stable))
@@ -119,9 +119,9 @@ def _start_at(log: Log, offset: Offset, now: Now, out: Out) -> None:
     log.size -= sum(segment.size for segment in gone)
     log.windows = [pair for pair in log.windows if not log.bases or pair[0] >= log.bases[0]]
 
-    log.ledger.recorder.started(log)
+    log.directory.recorder.started(log)
     if gone:
-        log.ledger.indexes.forget(log.name, gone)
-        log.ledger.recorder.doom(log, gone, now)
+        log.directory.indexes.forget(log.name, gone)
+        log.directory.recorder.schedule_removal(log, gone, now)
         size = sum(segment.size for segment in gone)
         out.note(SEGMENTS_DELETED, log=log.name, count=len(gone), first_offset=gone[0].base, start=offset, bytes=size)

@@ -14,16 +14,16 @@ from odradek.core.log.segment import log_file
 from odradek.core.types import FileName, Offset
 
 
-def leftovers(files: Inventory, name: str, picture: LogPicture, remembers: bool) -> list[FileName]:
-    """The files of this log that are no part of it.
+def leftovers(files: Inventory, name: str, picture: LogPicture, knows_log_starts: bool) -> list[FileName]:
+    """Return the files of this log that are no part of it.
 
-    `remembers` is False if journals are damaged or missing.  Then `picture` is given the newest revision of each
+    `knows_log_starts` is False if journals are damaged or missing.  Then `picture` is given the newest revision of each
     segment that it does not know: a compacted file is visible only when it is complete.  A file that begins inside a
     known segment is the input or the output of a pass, and does not count.
     """
     log_files = [(file, base_of(file), revision_of(file)) for file in files.of(name)]
     revisions = picture.revisions
-    if not remembers:
+    if not knows_log_starts:
         bases = sorted(picture.files)
         for file, base, revision in log_files:
             unknown = base not in picture.gone and not _inside(base, bases, picture)

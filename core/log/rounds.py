@@ -68,9 +68,9 @@ class Covered(NamedTuple):
     direct: bool
 
 
-class Share(NamedTuple):
-    """A share is the part of a round that belongs to one log. When the round ends, the log is durable up to `end`,
-    unless its `generation` has changed."""
+class RoundPart(NamedTuple):
+    """This is the part of a round that belongs to one log. When the round ends, the log is durable up to `end`, unless
+    its `generation` has changed."""
 
     log: Log
     generation: int
@@ -81,11 +81,11 @@ class Share(NamedTuple):
 class Round:
     """A round is one group commit in flight."""
 
-    __slots__ = ("entries", "number", "shares", "waiting")
+    __slots__ = ("entries", "number", "parts", "waiting")
 
-    def __init__(self, number: int, shares: list[Share]) -> None:
+    def __init__(self, number: int, parts: list[RoundPart]) -> None:
         self.number = number
-        self.shares = shares
+        self.parts = parts
         self.waiting = 0
         """The number of writes and syncs that must still complete."""
         self.entries: list[JournalEntry] = []

@@ -26,7 +26,8 @@ class Mark(NamedTuple):
 
 
 def log_file(directory: str, base: Offset, revision: int = 0) -> FileName:
-    """Each pass of compaction writes files of a new `revision`; 0 is a file as it was appended."""
+    """Return the name of a segment file. Each pass of compaction writes files of a new `revision`; 0 is a file as it
+    was appended."""
     return f"{directory}/{base:020}.{revision}.log" if revision else f"{directory}/{base:020}.log"
 
 
@@ -94,7 +95,7 @@ class Segment:
         """Bytes since the last index entry."""
         self.index = Index(base)
         self.index_loaded = True
-        """False: the index file may have entries that `index` lacks."""
+        """Whether `index` has all entries of the index file."""
         self.index_stored = False
         """An index file exists."""
         self.index_used = False
@@ -138,7 +139,9 @@ class Segment:
         self.written = self.durable = mark
         self.covered = mark.position
 
-    def add(self, end: Offset, size: int, time: WallMs, base_offset: Offset, interval: int, most: int) -> None:
+    def add(
+        self, end: Offset, size: int, time: WallMs, base_offset: Offset, interval: int, recent_batches: int
+    ) -> None:
         """Account for one batch of `size` bytes after the last one: boundaries, times and the sparse index."""
         at = self.size
         since = self.since_entry
@@ -151,6 +154,6 @@ class Segment:
             self.max_time_offset = end - 1
         if at == 0:
             self.first_time = time
-        self.recent.add(end, size, most)
+        self.recent.add(end, size, recent_batches)
         self.size = at + size
         self.next = end

@@ -41,11 +41,11 @@ from odradek.core.types import FileName, Instant, Now, TopicPartition
 
 
 class BootStep(NamedTuple):
-    """Token of an effect of the boot script. `place` is the index of the effect in the list that step `step`
+    """Token of an effect of the boot script. `position` is the index of the effect in the list that step `step`
     yielded."""
 
     step: int
-    place: int
+    position: int
 
 
 TOKENS: Final = frozenset(
@@ -88,16 +88,16 @@ class Store:
     """A store is the storage of one data directory. To boot it, call `begin`, then `open` for each wanted log, then
     `serve`.
 
-    `others` returns whether a file of the directory belongs to another part of the node.
+    `belongs_elsewhere` returns whether a file of the directory belongs to another part of the node.
     """
 
     __slots__ = (
+        "_belongs_elsewhere",
         "_ending",
         "_jobs",
         "_missing",
-        "_others",
-        "_said",
         "_script",
+        "_script_out",
         "_step",
         "_values",
         "_vouches",
@@ -108,9 +108,11 @@ class Store:
         "logs",
     )
 
-    def __init__(self, limits: Limits, rng: Random, others: Callable[[FileName], bool] = lambda file: False) -> None:
+    def __init__(
+        self, limits: Limits, rng: Random, belongs_elsewhere: Callable[[FileName], bool] = lambda file: False
+    ) -> None:
         self.limits = limits
-        self._others = others
+        self._belongs_elsewhere = belongs_elsewhere
         self.committer = Committer(limits, rng)
         self.logs: dict[str, Log] = self.committer.logs
         """Open logs by name."""
@@ -126,7 +128,7 @@ class Store:
         self._values: Values = []
         self._missing = 0
         """The number of effects of the current boot step that are not complete yet."""
-        self._said = Out()
+        self._script_out = Out()
         """The notes and facts of the boot script. The script runs over many steps, so it has an `Out` of its own, whose
         contents are passed on in each step."""
 
@@ -170,9 +172,9 @@ class Store:
     def _opened(self, directory: Directory, now: Now, out: Out) -> None:
         self.directory = directory
         for file in directory.foreign():
-            if not self._others(file):
+            if not self._belongs_elsewhere(file):
                 out.note("foreign file left alone", file=file)
-        out.tell(DirectoryOpened(directory.names))
+        out.emit(DirectoryOpened(directory.names))
 
     def _log_opened(self, log: Log, now: Now, out: Out) -> None:
         self.logs[log.name] = log
@@ -184,7 +186,7 @@ class Store:
             directory.clean.pop(log.name, None)
         for file in files_of(log):
             directory.files.drop(file)
-        out.tell(LogOpened(log.name))
+        out.emit(LogOpened(log.name))
 
     def _serve(self, _: None, now: Now, out: Out) -> None:
         directory = self.directory
@@ -201,11 +203,11 @@ class Store:
         committer.recorder.dropped = dict.fromkeys(directory.pictures.dropped, directory.journal_id if old else NEVER)
         committer.begin_journal(old, out)
         if directory.files.get(RESERVE) < self.limits.disk_reserve_bytes:
-            committer.fullness.take(out)
+            committer.fullness.write_reserve(out)
         else:
-            committer.fullness.held = True
+            committer.fullness.has_reserve = True
         directory.pictures, directory.clean = Pictures(), None
-        out.tell(DirectoryReady())
+        out.emit(DirectoryReady())
 
     def _may_forget(self, directory: Directory) -> bool:
         """Whether the old journals can be removed.  They stay while a log that they describe is not open, because they
@@ -226,7 +228,7 @@ class Store:
     def _next_job(self, now: Now, out: Out) -> None:
         while self._script is None and self._jobs:
             make, self._ending = self._jobs.popleft()
-            self._script = make(now, self._said)
+            self._script = make(now, self._script_out)
             self._advance(None, now, out)
 
     def _advance(self, values: Values | None, now: Now, out: Out) -> None:
@@ -256,15 +258,15 @@ class Store:
             out.do(effect._replace(then=BootStep(self._step, index)))
 
     def _pass_on(self, out: Out) -> None:
-        out.effects += self._said.effects
-        out.facts += self._said.facts
-        self._said.effects.clear()
-        self._said.facts.clear()
+        out.effects += self._script_out.effects
+        out.facts += self._script_out.facts
+        self._script_out.effects.clear()
+        self._script_out.facts.clear()
 
     def _boot_value(self, token: BootStep, value: Any, now: Now, out: Out) -> None:
         if token.step != self._step or self._script is None:
             return
-        self._values[token.place] = value
+        self._values[token.position] = value
         self._missing -= 1
         if self._missing == 0:
             self._advance(self._values, now, out)
@@ -276,7 +278,7 @@ class Store:
         """Create a new, empty log.  It has no file until its first append."""
         assert name not in self.logs, name
         log = self.logs[name] = Log(name, config, self.committer, now)
-        self.committer.welcome(log, now)
+        self.committer.add_log(log, now)
         return log
 
     def delete(self, name: str, now: Now, out: Out) -> None:
@@ -312,7 +314,7 @@ class Store:
         committer = self.committer
         if committer.dirty or committer.closing or committer.recorder.urgent:
             committer.settle(now, out)
-        if committer.producers.fresh > committer.producers.spare:
+        if committer.producers.added > committer.producers.spare:
             committer.producers.enforce(out)
 
     def vouch(self, out: Out) -> None:
@@ -402,7 +404,7 @@ class Store:
         """An index that is stored on the disk can be dropped from memory."""
         segment = self._segment_of(token)
         if segment is not None and segment is not self.logs[token.name].active:
-            self.committer.indexes.take(token.name, segment)
+            self.committer.indexes.add(token.name, segment)
 
     def _not_stored(self, token: Stored, out: Out) -> None:
         """There is no room for the index file: the index is rebuilt when it is needed."""

@@ -39,9 +39,9 @@ def replace(
     log.size += sum(segment.size for segment in new) - sum(segment.size for segment in old)
     log.windows = [pair for pair in log.windows if pair[0] >= end]
     log.cleaned = Cleaned(clean_end, max(log.cleaned.thinned_end, clean_end), horizon)
-    log.ledger.indexes.forget(log.name, old)
+    log.directory.indexes.forget(log.name, old)
     # Not up to `end`: after `clean_end` the aborted records are still there (KAFKA-13727).
     log.producers.txns.forget_aborted(clean_end)
 
     revisions = tuple((segment.base, revision) for segment in new)
-    log.ledger.recorder.swapped(log, LogState(first, end, copies, (), b"", revisions, log.cleaned), old, now)
+    log.directory.recorder.swapped(log, LogState(first, end, copies, (), b"", revisions, log.cleaned), old, now)

@@ -80,20 +80,22 @@ class Awaited(Exception):
 class RemoteRecords(Protocol):
     """This is the interface through which a tiered log reads the records before its local start."""
 
-    def read(self, log: Log, offset: Offset, most: int, upto: Offset, must: bool, since: Instant) -> Slice | Unchecked:
-        """Read as `checked.read` does; `most` is its `max_bytes`, and `must` its `at_least_one`. The slice is empty
-        while the records are being downloaded. The listeners of the replica are notified when they have arrived."""
+    def read(
+        self, log: Log, offset: Offset, max_bytes: int, upto: Offset, at_least_one: bool, since: Instant
+    ) -> Slice | Unchecked:
+        """Read as `checked.read` does. The slice is empty while the records are being downloaded. The listeners of the
+        replica are notified when they have arrived."""
 
     def is_awaited(self, log: Log, offset: Offset) -> bool:
         """Whether the records at this offset are being downloaded."""
 
-    def covering(self, log: Log, first: Offset, after: Offset, most: int, must: bool) -> Slice:
+    def covering(self, log: Log, first: Offset, after: Offset, max_bytes: int, at_least_one: bool) -> Slice:
         """The batches that hold these offsets, as far as they fit and are in one chunk.  Raises `Awaited`."""
 
     def holds(self, file: FileName) -> bool:
         """Whether this is a file of the cache, and not known to be damaged."""
 
-    def learn(self, asked: Probe | Unchecked, data: bytes, now: Now, out: Out) -> None:
+    def learn(self, probe: Probe | Unchecked, data: bytes, now: Now, out: Out) -> None:
         """Check whole batches that were read from a file of the cache; there are none if it cannot be read."""
 
     def confirmed_until(self, log: Log, wanted: Offset, now: Now) -> Offset:

@@ -28,16 +28,16 @@ class Window:
         self.close = at
         """The file position after the last batch."""
 
-    def add(self, end: Offset, size: int, most: int) -> None:
-        """Add a batch of `size` bytes at `close`.  At most twice `most` batches are remembered, the newest."""
+    def add(self, end: Offset, size: int, batches_kept: int) -> None:
+        """Add a batch of `size` bytes at `close`. At most twice `batches_kept` batches are remembered, the newest."""
         ends = self.ends
         ends.append(end)
         self.positions.append(self.close)
         self.close += size
-        if len(ends) >= 2 * most:
-            self.base = ends[-most - 1]
-            del ends[:-most]
-            del self.positions[:-most]
+        if len(ends) >= 2 * batches_kept:
+            self.base = ends[-batches_kept - 1]
+            del ends[:-batches_kept]
+            del self.positions[:-batches_kept]
 
     def find(self, offset: Offset) -> int | None:
         """Position of the first batch that ends after `offset`; None if `offset` is outside of the window."""

@@ -36,9 +36,9 @@ class Retention:
 
     def expire(self, now: Now, out: Out) -> None:
         """Apply retention to every replica's log, spread over several turns if necessary."""
-        turns = self._broker.turns
-        sweep = Sweep(turns, self._broker.replicas.by_partition, self._visit, lambda now, out: self._schedule(now))
-        turns.run(self, sweep, now, out)
+        scheduler = self._broker.scheduler
+        sweep = Sweep(scheduler, self._broker.replicas.by_partition, self._visit, lambda now, out: self._schedule(now))
+        scheduler.run(self, sweep, now, out)
 
     def _visit(self, partition: TopicPartition, now: Now, out: Out) -> int:
         replica, effects = self._broker.replicas.by_partition.get(partition), len(out.effects)
@@ -61,9 +61,9 @@ class ProducerExpiry:
 
     def expire(self, now: Now, out: Out) -> None:
         """Expire the idle producers of every replica, spread over several turns if necessary."""
-        turns = self._broker.turns
-        sweep = Sweep(turns, self._broker.replicas.by_partition, self._visit, lambda now, out: self.schedule(now))
-        turns.run(self, sweep, now, out)
+        scheduler = self._broker.scheduler
+        sweep = Sweep(scheduler, self._broker.replicas.by_partition, self._visit, lambda now, out: self.schedule(now))
+        scheduler.run(self, sweep, now, out)
 
     def _visit(self, partition: TopicPartition, now: Now, out: Out) -> int:
         replica = self._broker.replicas.by_partition.get(partition)
@@ -77,6 +77,6 @@ def retain(replica: Leader | Follower, now: Now, out: Out) -> None:
     """Apply retention to one log, and notify its readers if the log start offset has moved."""
     if replica.failure is None:
         start = replica.log.start
-        replica.log.retain(now, replica.high, out)
+        replica.log.retain(now, replica.high_watermark, out)
         if replica.log.start != start:
             replica.poke(out)

@@ -62,15 +62,15 @@ class Scrub:
     """This machine checks the logs in the order of their names, with one read for each expiry of its timer."""
 
     __slots__ = (
-        "_asked",
         "_broker",
         "_end",
         "_interval_ms",
-        "_left",
         "_log",
+        "_pending_read",
         "_reading",
+        "_remaining_logs",
         "_save_at",
-        "_total",
+        "_total_bytes",
         "bytes",
         "state",
     )
@@ -82,21 +82,23 @@ class Scrub:
         self.bytes = 0
         """Bytes of batches that this process has read."""
         self._interval_ms = 0
-        self._left: deque[str] = deque()
+        self._remaining_logs: deque[str] = deque()
         """The names of the logs that this pass has not reached yet."""
-        self._total = 0
+        self._total_bytes = 0
         """Bytes of all logs when the pass began."""
         self._log: Log | None = None
         """The log that is being checked."""
         self._end: Offset = 0
-        """The end of that log when the pass reached it. The pass stops there, so that producers cannot hold it up."""
-        self._asked: Probe | Unchecked | None = None
+        """The end offset of the current log when the pass reached it. The pass stops there, so that producers cannot
+        hold it up."""
+        self._pending_read: Probe | Unchecked | None = None
         """The latest range of a log that the scrub has begun to read."""
         self._reading = False
         self._save_at: Instant = 0
 
     def configure(self, now: Now) -> None:
-        """The node serves, or its settings may have changed.  Nothing is read at once: a start has other work."""
+        """Schedule the scrub when the node begins to serve, or when its settings may have changed. Nothing is read at
+        once, because a start has other work."""
         interval_ms = self._broker.config.log_scrub_interval_ms
         if interval_ms > 0:
             interval_ms = max(interval_ms, INTERVAL_MS_MIN)
@@ -111,7 +113,7 @@ class Scrub:
         return max(SAVE_MS_MIN, self._interval_ms // SAVES_PER_PERIOD)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Take one step."""
+        """Take the next step of the scrub: read the state file, check a range, or begin or finish a pass."""
         state = self.state
         if self._interval_ms <= 0 or self._reading or not self._broker.ready:
             return
@@ -119,8 +121,8 @@ class Scrub:
             self._read(SCRUB_FILE, 0, KIB, out)
         elif self._log is not None:
             self._check(self._log, state, now, out)
-        elif self._left:
-            self._enter(self._left.popleft(), state, now)
+        elif self._remaining_logs:
+            self._enter(self._remaining_logs.popleft(), state, now)
         elif state.name:
             self._finish(state, now, out)
         elif state.began and 0 <= now.wall - state.began < self._interval_ms:
@@ -134,8 +136,8 @@ class Scrub:
         """Begin a pass, or continue that of an earlier process."""
         replicas = self._broker.replicas.by_log
         self.state = state
-        self._left = deque(sorted(name for name in replicas if name >= state.name))
-        self._total = sum(replica.log.size for replica in replicas.values())
+        self._remaining_logs = deque(sorted(name for name in replicas if name >= state.name))
+        self._total_bytes = sum(replica.log.size for replica in replicas.values())
         self._pause(0, now)
 
     def _enter(self, name: str, state: ScrubState, now: Now) -> None:
@@ -159,16 +161,16 @@ class Scrub:
             self._log = None
             self._pause(0, now)
             return
-        self._asked = to_read
+        self._pending_read = to_read
         self._read(to_read.file, to_read.at, to_read.size, out)
 
     def _finish(self, state: ScrubState, now: Now, out: Out) -> None:
         self.state = ScrubState(state.began, now.wall)
         self._save(self.state, now, out)
         took_ms = now.wall - state.began
-        out.note(FINISHED, bytes=self._total, took_ms=took_ms)
-        if self._total * 1000 > self._interval_ms * self._broker.config.log_scrub_io_max_bytes_per_second:
-            out.note(LATE, level="warning", bytes=self._total, took_ms=took_ms)
+        out.note(FINISHED, bytes=self._total_bytes, took_ms=took_ms)
+        if self._total_bytes * 1000 > self._interval_ms * self._broker.config.log_scrub_io_max_bytes_per_second:
+            out.note(LATE, level="warning", bytes=self._total_bytes, took_ms=took_ms)
         self._pause(0, now)
 
     def _is_served(self, log: Log) -> bool:
@@ -176,7 +178,7 @@ class Scrub:
 
     def _pause(self, size: int, now: Now) -> None:
         """Wait as long as `size` bytes may take.  A pass aims at half the period, because logs grow meanwhile."""
-        wanted = max(BYTES_PER_S_MIN, 2 * self._total * 1000 // max(1, self._interval_ms))
+        wanted = max(BYTES_PER_S_MIN, 2 * self._total_bytes * 1000 // max(1, self._interval_ms))
         per_s = min(wanted, self._broker.config.log_scrub_io_max_bytes_per_second)
         self._broker.timers.set(self, now.mono + max(size, STEP_BYTES_MIN) * 1000 * MS // per_s + 1)
 
@@ -194,7 +196,7 @@ class Scrub:
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
         """Load the state file, or check the bytes of a log, and schedule the next step (see `FileReader`)."""
         self._reading = False
-        log, pending = self._log, self._asked
+        log, pending = self._log, self._pending_read
         if self.state is None:
             self.state = decode(data)
             if self.state.name:
@@ -208,12 +210,12 @@ class Scrub:
         self._pause(0 if isinstance(pending, Probe) and not pending.is_index else len(data), now)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """The bytes cannot be read (see `FileReader`)."""
+        """Report a failed read to its log, or begin anew if it was the state file (see `FileReader`)."""
         self._reading = False
         if self.state is None:
             self.state = ScrubState()
-        elif self._log is not None and self._asked is not None and self._is_served(self._log):
-            self._log.unreadable(self._asked, why, now, out)
+        elif self._log is not None and self._pending_read is not None and self._is_served(self._log):
+            self._log.unreadable(self._pending_read, why, now, out)
         self._pause(0, now)
 
 

@@ -116,7 +116,7 @@ class Backing:
             out.do(Read(probe.file, probe.at, probe.size, self._broker.expect_read(self)))
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
-        """The bytes were read (see `FileReader`)."""
+        """Pass the bytes of a look-up to the log, and let Raft try again (see `FileReader`)."""
         probe, self._probe = self._probe, None
         assert probe is not None
         assert self.moved is not None

@@ -28,14 +28,14 @@ if TYPE_CHECKING:
     from odradek.core.metadata.metadata_log import MetadataLog
     from odradek.core.metadata.waiting import DecisionWaiter
 
-MORE_MS: Final = 100
-"""Pause between two batches of leader elections, when one batch is not enough."""
+ELECTION_PAUSE_MS: Final = 100
+"""The pause between two batches of leader elections, when one batch is not enough."""
 
 REFETCH_DIVISOR: Final = 2
 """A node whose connection closed must fetch again within the heartbeat interval divided by this."""
 
 
-class MetadataSpread(NamedTuple):
+class PropagationWait(NamedTuple):
     """This is a wait for committed metadata to reach all live brokers."""
 
     upto: Offset
@@ -45,29 +45,29 @@ class MetadataSpread(NamedTuple):
     waiter: DecisionWaiter
 
 
-class ControllerDuties:
+class ControllerTasks:
     """This machine runs the background tasks of one term. It is created when this node becomes the active
     controller."""
 
     __slots__ = (
         "_balance_at",
-        "_begun_at",
         "_broker",
         "_conns",
         "_fenced_below",
-        "_heard_on",
+        "_fetch_deadlines",
+        "_heartbeat_conns",
         "_leaving",
         "_liveness",
         "_metadata",
-        "_missing",
-        "_spreads",
+        "_propagation_waits",
+        "_term_start_offset",
     )
 
     def __init__(self, broker: MetadataServices, metadata: MetadataLog, now: Now) -> None:
         config = broker.config
         self._broker = broker
         self._metadata = metadata
-        self._spreads: deque[MetadataSpread] = deque()
+        self._propagation_waits: deque[PropagationWait] = deque()
         """The waits for metadata to reach all live brokers, in order."""
         self._balance_at: Instant = now.mono + config.leader_imbalance_check_interval_seconds * 1000 * MS
         """The time of the next check for leaders that are not the preferred replicas."""
@@ -77,37 +77,37 @@ class ControllerDuties:
         leaders."""
         self._conns: dict[ConnId, NodeId] = {}
         """The node that fetches metadata on each connection."""
-        self._heard_on: dict[NodeId, ConnId] = {}
+        self._heartbeat_conns: dict[NodeId, ConnId] = {}
         """The newest connection on which each broker registered or sent a heartbeat."""
-        self._begun_at = metadata.log.end
+        self._term_start_offset = metadata.log.end
         """The end of the metadata log when this term began."""
         self._fenced_below: dict[NodeId, Offset] = {}
         """For each broker whose session expired in this term: the end of the records that last fenced it."""
-        self._missing: dict[NodeId, Instant] = {}
+        self._fetch_deadlines: dict[NodeId, Instant] = {}
         """For each node whose connection has closed or was not opened yet: the time by which it must fetch again. A
         killed process misses this time, and its kernel closes its connections at once."""
         for node in metadata.image.live_brokers():
             if node != config.node_id:
                 self._miss(node, config.broker_heartbeat_interval_ms, now)
-        self.watch(now)
+        self.start_sessions(now)
 
-    def _rest(self) -> None:
+    def _schedule(self) -> None:
         """Set the timer to the next time at which something is due."""
-        dues = [self._balance_at, *(spread.due for spread in self._spreads), *self._missing.values()]
+        dues = [self._balance_at, *(wait.due for wait in self._propagation_waits), *self._fetch_deadlines.values()]
         session = self._liveness.deadline
         self._broker.timers.set(self, min(dues) if session is None else min(session, *dues))
 
     def expire(self, now: Now, out: Out) -> None:
         """End the waits that have timed out, fence brokers, and balance leaders, as far as each is due."""
-        self._expire_spreads(now, out)
+        self._expire_propagation_waits(now, out)
         try:
             self._fence(now, out)
             if self._balance_at <= now.mono:
                 self._balance(now, out)
         except Refused as refused:
             out.note("the controller cannot write", level="warning", why=str(refused))
-            self.watch(now)
-        self._rest()
+            self.start_sessions(now)
+        self._schedule()
 
     def close(self, now: Now, out: Out) -> None:
         """End the term, because this node is no longer the active controller.
@@ -115,14 +115,14 @@ class ControllerDuties:
         The decisions that still wait to reach all brokers are committed, so their waiters are notified of success.
         """
         self._broker.timers.cancel(self)
-        self._missing.clear()
-        spreads, self._spreads = self._spreads, deque()
-        for spread in spreads:
-            spread.waiter.committed(now, out)
+        self._fetch_deadlines.clear()
+        waits, self._propagation_waits = self._propagation_waits, deque()
+        for wait in waits:
+            wait.waiter.committed(now, out)
 
     # Which brokers are alive -------------------------------------------------------------------------------------
 
-    def watch(self, now: Now) -> None:
+    def start_sessions(self, now: Now) -> None:
         """Give a session to every other broker that is not fenced: at the beginning of the term, and after a decision
         was lost that may have fenced one."""
         for registration in self._metadata.image.brokers.values():
@@ -131,33 +131,33 @@ class ControllerDuties:
                 and not registration.fenced
                 and not self.alive(registration.node_id)
             ):
-                self._liveness.heard(registration.node_id, registration.epoch, now.mono)
-        self._rest()
+                self._liveness.renew(registration.node_id, registration.epoch, now.mono)
+        self._schedule()
 
     def alive(self, node: NodeId) -> bool:
         """Whether a broker has a session."""
         return self._liveness.alive(node)
 
-    def heard(self, node: NodeId, broker_epoch: int, conn: ConnId, now: Now) -> None:
+    def renew_session(self, node: NodeId, broker_epoch: int, conn: ConnId, now: Now) -> None:
         """A broker registered or sent a heartbeat: restart its session."""
         if node != self._broker.config.node_id:
-            self._liveness.heard(node, broker_epoch, now.mono)
-            self._heard_on[node] = max(conn, self._heard_on.get(node, conn))
-            self._rest()
+            self._liveness.renew(node, broker_epoch, now.mono)
+            self._heartbeat_conns[node] = max(conn, self._heartbeat_conns.get(node, conn))
+            self._schedule()
 
     def knows_its_fencing(self, node: NodeId, applied: Offset) -> bool:
         """Whether the metadata below `applied` has every record that fenced this broker, in this term or before."""
-        return applied >= min(self._fenced_below.get(node, self._begun_at), self._metadata.log.end)
+        return applied >= min(self._fenced_below.get(node, self._term_start_offset), self._metadata.log.end)
 
     def is_overtaken(self, node: NodeId, conn: ConnId) -> bool:
         """Whether the registered process of a broker may still run, and has used a newer connection than `conn`.
         Connections are numbered in the order in which they were accepted."""
-        newest = self._heard_on.get(node, conn)
+        newest = self._heartbeat_conns.get(node, conn)
         return conn < newest and (self.alive(node) or newest in self._broker.sessions)
 
     def forget(self, node: NodeId) -> None:
         """Forget the connection of a broker that was unregistered."""
-        self._heard_on.pop(node, None)
+        self._heartbeat_conns.pop(node, None)
 
     def closed(self, conn: ConnId, now: Now) -> None:
         """Handle a closed connection. If it was a node's last one for metadata fetches, the node must fetch again
@@ -169,21 +169,21 @@ class ControllerDuties:
     def _miss(self, node: NodeId, ms: int, now: Now) -> None:
         """Expect a fetch from the node within `ms`, and probe its address. If that refuses connections, the wait
         ends."""
-        self._missing[node] = now.mono + ms * MS
+        self._fetch_deadlines[node] = now.mono + ms * MS
         self._broker.timers.set(ProcessProbe(self._broker, node, self._gone), now.mono)
-        self._rest()
+        self._schedule()
 
     def _gone(self, node: NodeId, now: Now, out: Out) -> None:
-        if node in self._missing:
-            self._missing[node] = now.mono
-            self._rest()
+        if node in self._fetch_deadlines:
+            self._fetch_deadlines[node] = now.mono
+            self._schedule()
 
     def _fence(self, now: Now, out: Out) -> None:
         """Fence brokers whose sessions have expired: they lose the leadership of their partitions."""
         metadata = self._metadata
         assert metadata.controller is not None
-        for node in [node for node, due in self._missing.items() if due <= now.mono]:
-            del self._missing[node]
+        for node in [node for node, due in self._fetch_deadlines.items() if due <= now.mono]:
+            del self._fetch_deadlines[node]
             out.note(NODE_GONE, level="warning", node=node)
             self._liveness.end(node, now.mono)
         for node, epoch in self._liveness.overdue(now.mono):
@@ -203,25 +203,25 @@ class ControllerDuties:
             out.note("leaders elected", partitions=len(decision.records))
             metadata.propose(decision.records, None, now, out)
         if decision.reply:
-            self._balance_at = now.mono + MORE_MS * MS
+            self._balance_at = now.mono + ELECTION_PAUSE_MS * MS
 
     # Which metadata the brokers know -----------------------------------------------------------------------------
 
-    def spread(self, upto: Offset, within_ms: int, waiter: DecisionWaiter, now: Now, out: Out) -> None:
+    def await_propagation(self, upto: Offset, within_ms: int, waiter: DecisionWaiter, now: Now, out: Out) -> None:
         """Notify `waiter` when every live broker knows all metadata below `upto`, or after `within_ms`."""
-        if self._known(upto):
+        if self._all_know(upto):
             waiter.committed(now, out)
         else:
-            self._spreads.append(MetadataSpread(upto, now.mono + within_ms * MS, waiter))
-            self._rest()
+            self._propagation_waits.append(PropagationWait(upto, now.mono + within_ms * MS, waiter))
+            self._schedule()
 
-    def leaves(self, node: NodeId, broker_epoch: int, upto: Offset) -> None:
+    def begin_shutdown(self, node: NodeId, broker_epoch: int, upto: Offset) -> None:
         """A broker shuts down; the metadata below `upto` names the new leaders of its partitions.  Later calls for the
         same broker epoch are ignored."""
         if self._leaving.get(node, (-1, 0))[0] != broker_epoch:
             self._leaving[node] = (broker_epoch, upto)
 
-    def followed(self, node: NodeId, broker_epoch: int) -> bool:
+    def handover_known(self, node: NodeId, broker_epoch: int) -> bool:
         """Return whether all live brokers know the new leaders of the partitions of a broker that shuts down.
 
         The controller's next decision depends on this, so a broker counts as live even before its unfencing is
@@ -230,9 +230,9 @@ class ControllerDuties:
         controller = self._metadata.controller
         assert controller is not None
         epoch, upto = self._leaving.get(node, (-1, 0))
-        return epoch == broker_epoch and self._known(upto, *controller.image.live_brokers())
+        return epoch == broker_epoch and self._all_know(upto, *controller.image.live_brokers())
 
-    def _known(self, upto: Offset, *more: NodeId) -> bool:
+    def _all_know(self, upto: Offset, *more: NodeId) -> bool:
         """Return whether all live brokers, and the nodes in `more`, know the metadata below `upto`.
 
         Each metadata fetch reports the high watermark that its node knows.
@@ -244,21 +244,21 @@ class ControllerDuties:
             return False
         high_watermarks: dict[int, Offset] = {self._broker.config.node_id: self._metadata.applied}
         for key, position in role.positions.items():
-            high_watermarks[key.id] = max(position.high, high_watermarks.get(key.id, 0))
+            high_watermarks[key.id] = max(position.high_watermark, high_watermarks.get(key.id, 0))
         return all(high_watermarks.get(node, 0) >= upto for node in (*self._metadata.image.live_brokers(), *more))
 
     def fetched(self, conn: ConnId, node: NodeId, now: Now, out: Out) -> None:
         """A node fetched metadata: it is alive, and its fetch says how much it knows."""
         self._conns[conn] = node
-        self._missing.pop(node, None)
-        while self._spreads and self._known(self._spreads[0].upto):
-            self._spreads.popleft().waiter.committed(now, out)
+        self._fetch_deadlines.pop(node, None)
+        while self._propagation_waits and self._all_know(self._propagation_waits[0].upto):
+            self._propagation_waits.popleft().waiter.committed(now, out)
 
-    def _expire_spreads(self, now: Now, out: Out) -> None:
+    def _expire_propagation_waits(self, now: Now, out: Out) -> None:
         """Notify waiters whose time is over: their metadata is committed, and the remaining brokers will learn it."""
-        late = [spread for spread in self._spreads if spread.due <= now.mono]
+        late = [wait for wait in self._propagation_waits if wait.due <= now.mono]
         if late:
-            self._spreads = deque(spread for spread in self._spreads if spread.due > now.mono)
+            self._propagation_waits = deque(wait for wait in self._propagation_waits if wait.due > now.mono)
             out.note("not every broker knows the metadata yet", waiting=len(late))
             for spread in late:
                 spread.waiter.committed(now, out)

@@ -16,7 +16,7 @@ from odradek.core.metadata.ports import MetadataServices
 from odradek.core.raft.voters import Endpoint
 from odradek.core.types import MS, Instant, Now
 
-PATIENCE_MS: Final = 5_000
+WARN_AFTER_MS: Final = 5_000
 """How long the quorum may be without a leader before the warning. Elections take much less time."""
 
 ENDPOINTS_MAX: Final = 100
@@ -30,7 +30,7 @@ FOREIGN: Final = (
     "a controller belongs to another cluster and rejects this node: if its address is right, format one of the two data"
     " directories again, with the cluster id of the other (odradek format -t)"
 )
-OURS: Final = "a controller belongs to this cluster now"
+NO_LONGER_FOREIGN: Final = "a controller belongs to this cluster now"
 
 
 class LeaderlessWarning:
@@ -39,14 +39,14 @@ class LeaderlessWarning:
     `led()` returns whether this node leads the quorum, or receives responses from its leader.
     """
 
-    __slots__ = ("_broker", "_foreign", "_led", "_silent", "_since", "_stopping", "_told")
+    __slots__ = ("_broker", "_foreign", "_led", "_silent", "_since", "_stopping", "_warned")
 
     def __init__(self, broker: MetadataServices, led: Callable[[], bool]) -> None:
         self._broker = broker
         self._led = led
         self._since: Instant | None = None
         """When it was first noticed that no leader is known."""
-        self._told = False
+        self._warned = False
         """Whether the current lack of a leader has been logged."""
         self._stopping = False
         self._silent: dict[str, None] = {}
@@ -54,41 +54,41 @@ class LeaderlessWarning:
         self._foreign: dict[str, None] = {}
         """The addresses whose last response was INCONSISTENT_CLUSTER_ID."""
 
-    def answered(self, endpoint: Endpoint, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, endpoint: Endpoint, body: Any, now: Now, out: Out) -> None:
         """Record a response from the node at `endpoint`. Raft has already processed the response."""
         address = f"{endpoint.host}:{endpoint.port}"
         self._silent.pop(address, None)
         if body.error_code != ErrorCode.INCONSISTENT_CLUSTER_ID:
             if address in self._foreign:
                 del self._foreign[address]
-                out.note(OURS, level="warning", controller=address)
+                out.note(NO_LONGER_FOREIGN, level="warning", controller=address)
         elif address not in self._foreign and len(self._foreign) < ENDPOINTS_MAX:
             self._foreign[address] = None
             out.note(FOREIGN, level="error", controller=address, cluster_id=self._broker.cluster_id)
-        self._look(now, out)
+        self._check(now, out)
 
-    def unanswered(self, endpoint: Endpoint, now: Now, out: Out) -> None:
+    def damage_unconfirmed(self, endpoint: Endpoint, now: Now, out: Out) -> None:
         """Record that the node at `endpoint` did not respond."""
         if len(self._silent) < ENDPOINTS_MAX:
             self._silent[f"{endpoint.host}:{endpoint.port}"] = None
-        self._look(now, out)
+        self._check(now, out)
 
-    def _look(self, now: Now, out: Out) -> None:
+    def _check(self, now: Now, out: Out) -> None:
         if self._led():
             self._since = None
-            if self._told:
-                self._told = False
+            if self._warned:
+                self._warned = False
                 out.note(HAS_LEADER, level="warning")
         elif self._since is None and not self._stopping:
             self._since = now.mono
-            self._broker.timers.set(self, now.mono + PATIENCE_MS * MS)
+            self._broker.timers.set(self, now.mono + WARN_AFTER_MS * MS)
 
     def expire(self, now: Now, out: Out) -> None:
         """Notify the operator if there is still no leader.  Otherwise a leader was known meanwhile, and a later problem
         has a timer of its own."""
-        self._look(now, out)
-        if self._since is not None and not self._told and not self._stopping:
-            self._told = True
+        self._check(now, out)
+        if self._since is not None and not self._warned and not self._stopping:
+            self._warned = True
             out.note(NO_LEADER, level="warning", unanswered=",".join(self._silent))
 
     def stop(self) -> None:

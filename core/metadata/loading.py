@@ -15,7 +15,7 @@ from odradek.core.coordinator.replay import Replay
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import Log
-from odradek.core.metadata.snapshots import Content, decode, file_of, snapshot_in
+from odradek.core.metadata.snapshots import SnapshotContent, decode, file_of, snapshot_in
 from odradek.core.metadata.tail import TailBatch, read
 from odradek.core.raft.ballot import ELECTION_FILE, VoteState, decode_election
 from odradek.core.raft.history import VoterHistory
@@ -38,9 +38,9 @@ class StoredMetadata:
     """The id of the newest snapshot, if there is one."""
     size: int = 0
     """The size of that snapshot, in bytes."""
-    content: Content | None = None
+    content: SnapshotContent | None = None
     """The decoded content of that snapshot."""
-    stretches: list[TailBatch] = attrs.field(factory=list)
+    batches: list[TailBatch] = attrs.field(factory=list)
     """The decoded batches from the end of the snapshot, or from the log's start if there is no snapshot."""
 
 
@@ -60,12 +60,12 @@ class Loading:
     `history` begins with the voters that the node was formatted with.
     """
 
-    __slots__ = ("_broker", "_files", "_log", "_waits", "found")
+    __slots__ = ("_broker", "_files", "_log", "_waiter", "found")
 
-    def __init__(self, broker: DiskServices, log: Log, history: VoterHistory, waits: MetadataWaiter) -> None:
+    def __init__(self, broker: DiskServices, log: Log, history: VoterHistory, waiter: MetadataWaiter) -> None:
         self._broker = broker
         self._log = log
-        self._waits = waits
+        self._waiter = waiter
         self._files: list[tuple[FileName, int]] = []
         """The files that remain to be read, with their sizes. The last one is read first."""
         self.found = StoredMetadata(history)
@@ -80,9 +80,9 @@ class Loading:
             self._files.append((file_of(newest), self.found.size))
         if ELECTION_FILE in sizes:
             self._files.append((ELECTION_FILE, sizes[ELECTION_FILE]))
-        self._go_on(now, out)
+        self._read_next(now, out)
 
-    def _go_on(self, now: Now, out: Out) -> None:
+    def _read_next(self, now: Now, out: Out) -> None:
         if self._files:
             file, size = self._files[-1]
             out.do(Read(file, 0, size, self._broker.expect_read(self)))
@@ -90,7 +90,7 @@ class Loading:
         replay = Replay(self._broker, self._log, self)
         if self.found.snapshot is not None:
             replay.next = max(replay.next, self.found.snapshot.end)
-        replay.go_on(now, out)
+        replay.read_next(now, out)
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
         """A file was read: continue with the next."""
@@ -101,13 +101,13 @@ class Loading:
             else:
                 self._restore(data)
         except Refused as refused:
-            self._waits.lost(refused.message or refused.code.name, now, out)
+            self._waiter.lost(refused.message or refused.code.name, now, out)
             return
-        self._go_on(now, out)
+        self._read_next(now, out)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
         """A file cannot be read."""
-        self._waits.lost(f"{self._files[-1][0]} cannot be read: {why}", now, out)
+        self._waiter.lost(f"{self._files[-1][0]} cannot be read: {why}", now, out)
 
     def _restore(self, data: bytes) -> None:
         stored = self.found
@@ -121,15 +121,15 @@ class Loading:
     def replayed(self, batch: memoryview, header: Header, first: Offset, now: Now) -> None:
         """Decode the next batch of the log, and take any change of the voters from it."""
         try:
-            self.found.stretches += read(batch)
+            self.found.batches += read(batch)
             self.found.history.learn_batch(batch, header)
         except WireError as error:
             raise Refused(ErrorCode.CORRUPT_MESSAGE, str(error)) from error
 
     def finished(self, now: Now, out: Out) -> None:
-        """The log was read to its end."""
-        self._waits.loaded(self.found, now, out)
+        """Pass what was read to the waiter, now that the log is replayed to its end."""
+        self._waiter.loaded(self.found, now, out)
 
     def broke(self, why: str, now: Now, out: Out) -> None:
         """The rest of the log cannot be read."""
-        self._waits.lost(why, now, out)
+        self._waiter.lost(why, now, out)

@@ -22,14 +22,14 @@ from odradek.core.base.machine import Out
 from odradek.core.base.notes import UNCLEAN_ELECTION
 from odradek.core.base.work import Computation
 from odradek.core.cluster.advice import Advice
-from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.links import RequestFailure
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.metadata.addresses import address_of
 from odradek.core.metadata.backing import Backing
-from odradek.core.metadata.duties import ControllerDuties
+from odradek.core.metadata.duties import ControllerTasks
 from odradek.core.metadata.leaderless import LeaderlessWarning
 from odradek.core.metadata.loading import Loading, StoredMetadata
 from odradek.core.metadata.ports import MetadataServices
@@ -62,7 +62,7 @@ TOKENS: Final = frozenset({ElectionStored, SnapshotStored, SnapshotRemoved})
 """The types of all tokens that belong to `MetadataLog.done` and `MetadataLog.failed`."""
 
 FACTS: Final = (
-    ports.SendAnswer,
+    ports.SendResponse,
     ports.SendRequest,
     ports.Committed,
     ports.LeaderKnown,
@@ -71,7 +71,7 @@ FACTS: Final = (
     ports.LogCut,
     ports.SnapshotInstalled,
 )
-"""The types of all facts that belong to `MetadataLog.told`."""
+"""The types of all facts that belong to `MetadataLog.on_fact`."""
 
 SMALL_IMAGE: Final = 1_000
 """An image with at most this many partitions, ACLs and quotas together is encoded as a snapshot in one step."""
@@ -102,7 +102,8 @@ class Publisher(Protocol):
 
 
 class QuorumRequest:
-    """This `links.Asker` passes the result of one Raft request to Raft, and to the warning about a missing leader."""
+    """This `links.Requester` passes the result of one Raft request to Raft, and to the warning about a missing
+    leader."""
 
     __slots__ = ("_leaderless", "_raft", "_to", "_token")
 
@@ -112,15 +113,15 @@ class QuorumRequest:
         self._to = to
         self._leaderless = leaderless
 
-    def answered(self, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, body: Any, now: Now, out: Out) -> None:
         """Pass the response on."""
-        self._raft.answered(self._token, body, now, out)
-        self._leaderless.answered(self._to, body, now, out)
+        self._raft.on_response(self._token, body, now, out)
+        self._leaderless.on_response(self._to, body, now, out)
 
-    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
+    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
         """Report that no response will come, and whether the reason is a failed connection."""
-        self._raft.unanswered(self._token, now, out, why in (Unanswered.BROKEN, Unanswered.UNREACHABLE))
-        self._leaderless.unanswered(self._to, now, out)
+        self._raft.damage_unconfirmed(self._token, now, out, why in (RequestFailure.BROKEN, RequestFailure.UNREACHABLE))
+        self._leaderless.damage_unconfirmed(self._to, now, out)
 
 
 class MetadataLog:
@@ -129,14 +130,14 @@ class MetadataLog:
     __slots__ = (
         "_broker",
         "_epoch",
+        "_fact_handlers",
         "_publisher",
         "_rng",
-        "_told",
         "advice",
         "applied",
         "backing",
         "controller",
-        "duties",
+        "controller_tasks",
         "image",
         "leaderless",
         "log",
@@ -167,7 +168,7 @@ class MetadataLog:
         self.controller: Controller | None = None
         """The active controller, whose image is the draft. None unless this node leads the quorum and has applied
         everything that was decided before."""
-        self.duties: ControllerDuties | None = None
+        self.controller_tasks: ControllerTasks | None = None
         """The background tasks of the active controller; None whenever `controller` is None."""
         self.snapshots = Snapshots()
         self.tail = Tail()
@@ -179,12 +180,12 @@ class MetadataLog:
         self.snapshot_at = 0
         """Size of the log when the last snapshot was taken."""
         self.waiting = DecisionQueue(broker)
-        self.leaderless = LeaderlessWarning(broker, lambda: self.is_led)
+        self.leaderless = LeaderlessWarning(broker, lambda: self.has_quorum_leader)
         self.written: list[WrittenDecision] | None = None
-        """If it is a list, the decisions of this node are appended to it."""
-        self._told: dict[type, Callable[[Any, Now, Out], None]] = {
-            ports.SendAnswer: self._answer,
-            ports.SendRequest: self._ask,
+        """A list to which the decisions of this node are appended, or None if they are not recorded."""
+        self._fact_handlers: dict[type, Callable[[Any, Now, Out], None]] = {
+            ports.SendResponse: self._send_response,
+            ports.SendRequest: self._send_request,
             ports.Committed: self._committed,
             ports.LeaderKnown: self._leader_known,
             ports.Leading: self._leading,
@@ -207,8 +208,8 @@ class MetadataLog:
             self.applied = stored.snapshot.end
             for record in stored.content.records:
                 self.image.apply(record)
-        if stored.stretches:
-            self.tail.add(stored.stretches)
+        if stored.batches:
+            self.tail.add(stored.batches)
         self.raft = Raft(
             self.me,
             self._broker.cluster_id,
@@ -233,7 +234,7 @@ class MetadataLog:
         """The directory accepts appends: take part in the quorum."""
         assert self.raft is not None
         self.raft.start(now, out)
-        if self.controller_at is not None:
+        if self.controller_address is not None:
             # The controller was known before the restart, so the quorum does not report it as new.
             self._controller_known(now, out)
 
@@ -271,33 +272,33 @@ class MetadataLog:
         self.raft.wake(now, out)
 
     @property
-    def controller_at(self) -> Endpoint | None:
+    def controller_address(self) -> Endpoint | None:
         """The address of the active controller; None when it is unknown, or when this node leads the quorum."""
         if self.raft is None or self.raft.leader == self.me.key.id:
             return None
-        endpoints = self.raft.standing.endpoints
+        endpoints = self.raft.known_leader.endpoints
         return address_of(self.raft.leader, endpoints, self.raft.voters, self._broker.config) if endpoints else None
 
     @property
     def has_active_controller(self) -> bool:
         """Whether an active controller is known: this node or another."""
-        return self.controller is not None or self.controller_at is not None
+        return self.controller is not None or self.controller_address is not None
 
     @property
-    def is_led(self) -> bool:
+    def has_quorum_leader(self) -> bool:
         """Whether this node leads the quorum, or receives responses from the node that does."""
         role = None if self.raft is None else self.raft.role
-        return isinstance(role, RaftLeader) or (isinstance(role, RaftFollower) and role.heard)
+        return isinstance(role, RaftLeader) or (isinstance(role, RaftFollower) and role.leader_responded)
 
     def fetched(self, call: Call, node: NodeId, now: Now, out: Out) -> None:
         """A node fetched metadata; its request was answered or waits."""
-        if self.duties is not None:
-            self.duties.fetched(call.session.conn, node, now, out)
+        if self.controller_tasks is not None:
+            self.controller_tasks.fetched(call.session.conn, node, now, out)
 
     def closed(self, conn: ConnId, now: Now, out: Out) -> None:
         """A connection of another node closed."""
-        if self.duties is not None:
-            self.duties.closed(conn, now)
+        if self.controller_tasks is not None:
+            self.controller_tasks.closed(conn, now)
 
     def moved(self, now: Now, out: Out) -> None:
         """More of the log is written or durable."""
@@ -311,7 +312,7 @@ class MetadataLog:
         self.raft.undone(to, now, out)
 
     def done(self, token: Any, now: Now, out: Out) -> None:
-        """An effect of the quorum is complete."""
+        """Handle the completion of a write of the election state or of a snapshot."""
         assert self.raft is not None
         if type(token) is ElectionStored:
             self.raft.stored(token, now, out)
@@ -323,7 +324,7 @@ class MetadataLog:
                 self._drop_covered(token.id, now, out)
 
     def failed(self, token: Any, now: Now, out: Out) -> None:
-        """The disk was too full for an effect of the quorum."""
+        """Handle a write of the election state or of a snapshot for which the disk was too full."""
         assert self.raft is not None
         if type(token) is ElectionStored:
             self.raft.not_stored(token, now, out)
@@ -333,29 +334,29 @@ class MetadataLog:
             if token.fetched:
                 self.raft.not_installed(token.id, "the disk is full", now, out)
 
-    def told(self, fact: Any, now: Now, out: Out) -> None:
+    def on_fact(self, fact: Any, now: Now, out: Out) -> None:
         """Handle a fact of the quorum."""
-        self._told[type(fact)](fact, now, out)
+        self._fact_handlers[type(fact)](fact, now, out)
 
-    def _answer(self, fact: ports.SendAnswer, now: Now, out: Out) -> None:
+    def _send_response(self, fact: ports.SendResponse, now: Now, out: Out) -> None:
         self._broker.reply(fact.ticket, narrowed(fact.body, fact.ticket.version), out)
 
-    def _ask(self, fact: ports.SendRequest, now: Now, out: Out) -> None:
+    def _send_request(self, fact: ports.SendRequest, now: Now, out: Out) -> None:
         assert self.raft is not None
         if not fact.endpoints:
-            self.raft.unanswered(fact.token, now, out)
+            self.raft.damage_unconfirmed(fact.token, now, out)
             return
         address = address_of(fact.to, fact.endpoints, self.raft.voters, self._broker.config)
         timeout_ms = self.raft.config.request_timeout_ms
         request = QuorumRequest(self.raft, fact.token, address, self.leaderless)
-        self._broker.links.ask(LANE, address.host, address.port, fact.body, timeout_ms, request, now, out)
+        self._broker.links.send_request(LANE, address.host, address.port, fact.body, timeout_ms, request, now, out)
 
     # Committed ---------------------------------------------------------------------------------------------------
 
     def _committed(self, fact: ports.Committed, now: Now, out: Out) -> None:
         """Apply and publish what is committed, then notify the requests that wait for it."""
         assert self.raft is not None
-        for batch in self.tail.take(fact.high):
+        for batch in self.tail.take(fact.high_watermark):
             had_levels = bool(self.image.features)
             for record in batch.records:
                 if had_levels and isinstance(record, r.FeatureLevelRecord):
@@ -371,7 +372,7 @@ class MetadataLog:
         self.raft.applied(self.applied, now, out)
         growth_max = max(self._broker.limits.metadata_snapshot_bytes, self.snapshots.bytes)
         due = self.log.size - self.snapshot_at > growth_max
-        if due and not self.snapshots.storing and self not in self._broker.turns.lanes:
+        if due and not self.snapshots.storing and self not in self._broker.scheduler.lanes:
             self._snapshot(now, out)
 
     def _report_level(self, record: r.FeatureLevelRecord, out: Out) -> None:
@@ -402,15 +403,15 @@ class MetadataLog:
         snapshot = SnapshotId(self.applied, self.log.epochs.at(self.applied - 1))
         voters, level = self.raft.history.at(self.applied)
         self.snapshot_at = self.log.size
-        image, turns = self.image, self._broker.turns
+        image, scheduler = self.image, self._broker.scheduler
         if image.partition_count + len(image.access.acls) + len(image.access.quotas) <= SMALL_IMAGE:
             self._encoded(snapshot, encode(snapshot, voters, level, image.records()), now, out)
             return
         image = image.copy()
         work = Computation(
-            turns, lambda: encoding(snapshot, voters, level, image.records()), partial(self._encoded, snapshot)
+            scheduler, lambda: encoding(snapshot, voters, level, image.records()), partial(self._encoded, snapshot)
         )
-        turns.add(self, work)
+        scheduler.add(self, work)
 
     def _encoded(self, snapshot: SnapshotId, data: bytes, now: Now, out: Out) -> None:
         """Store a snapshot of this node's image, unless the leader has sent a newer one meanwhile."""
@@ -424,8 +425,8 @@ class MetadataLog:
         """A snapshot is durable: delete the part of the log that it covers."""
         assert self.raft is not None
         self.log.roll(now, out)
-        if self.log.start < snapshot.end <= self.raft.high and not self.log.closed:
-            self.log.advance_start(snapshot.end, self.raft.high, now, out)
+        if self.log.start < snapshot.end <= self.raft.high_watermark and not self.log.closed:
+            self.log.advance_start(snapshot.end, self.raft.high_watermark, now, out)
         self.snapshot_at = self.log.size
         self.raft.moved(now, out)
 
@@ -455,7 +456,7 @@ class MetadataLog:
 
     def _leader_known(self, fact: ports.LeaderKnown, now: Now, out: Out) -> None:
         """Another node is the active controller, or none is known."""
-        if self.controller_at is not None:
+        if self.controller_address is not None:
             self._controller_known(now, out)
 
     def _controller_known(self, now: Now, out: Out) -> None:
@@ -466,12 +467,12 @@ class MetadataLog:
         """This node leads the quorum, and the image has everything that was decided before: become the active
         controller."""
         self._epoch = fact.epoch
-        self._draft()
-        self.duties = ControllerDuties(self._broker, self, now)
-        self._restate_levels(now, out)
+        self._rebuild_draft()
+        self.controller_tasks = ControllerTasks(self._broker, self, now)
+        self._write_levels(now, out)
         self._controller_known(now, out)
 
-    def _restate_levels(self, now: Now, out: Out) -> None:
+    def _write_levels(self, now: Now, out: Out) -> None:
         """Write the feature levels to the log.  Up to release 0.3.0, the first voters of a quorum that may change got
         the levels in the snapshot that their disks were formatted with; a node that joins reads only the log.  If that
         snapshot has no levels and the cluster is new, they are chosen now, so that it needs no broker to have them."""
@@ -479,7 +480,7 @@ class MetadataLog:
         assert self.controller is not None
         if self._broker.config.alone or not self.raft.history.level:
             return
-        records = self.controller.restate_levels().records
+        records = self.controller.rewrite_levels().records
         if not records and self.snapshots.latest is not None:
             records = self.controller.bootstrap().records
         try:
@@ -487,7 +488,7 @@ class MetadataLog:
         except Refused as refused:
             out.note("feature levels not written", why=str(refused))  # The next controller does it.
 
-    def _draft(self) -> None:
+    def _rebuild_draft(self) -> None:
         """Build the draft from the image and the tail, and create a controller that decides with it."""
         draft = self.expected()
         rng = Random(self._rng.getrandbits(64))
@@ -500,16 +501,16 @@ class MetadataLog:
 
     def _leading_ended(self, fact: ports.LeadingEnded, now: Now, out: Out) -> None:
         """This node no longer leads the quorum.  Decisions that are not committed may be lost."""
-        duties, self.duties, self.controller = self.duties, None, None
-        if duties is not None:
-            duties.close(now, out)
+        tasks, self.controller_tasks, self.controller = self.controller_tasks, None, None
+        if tasks is not None:
+            tasks.close(now, out)
         self.waiting.failed(0, ErrorCode.NOT_CONTROLLER, now, out)
 
     def _log_cut(self, fact: ports.LogCut, now: Now, out: Out) -> None:
         """Decisions from offset `fact.to` on were lost."""
-        if self.duties is not None:
-            self._draft()
-            self.duties.watch(now)
+        if self.controller_tasks is not None:
+            self._rebuild_draft()
+            self.controller_tasks.start_sessions(now)
             self.waiting.failed(fact.to, ErrorCode.KAFKA_STORAGE_ERROR, now, out)
 
     def propose(self, records: tuple[Metadata, ...], waiter: DecisionWaiter | None, now: Now, out: Out) -> None:

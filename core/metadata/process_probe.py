@@ -12,14 +12,14 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.cluster.ports import PeerServices
 from odradek.core.types import MS, NodeId, Now
 from odradek.core.wire.versions import ApiVersionsRequest
 
 LANE: Final = "probe"
-TIMES: Final = 2
+REFUSALS_REQUIRED: Final = 2
 """After this many refused connections the process counts as dead."""
 PAUSE_MS: Final = 100
 """Time between two attempts: longer than the pause of `links` after a first failure."""
@@ -37,20 +37,20 @@ class ProcessProbe:
         self._refused = 0
 
     def expire(self, now: Now, out: Out) -> None:
-        """Connect now."""
+        """Send an ApiVersions request to the broker, to see whether its address accepts connections."""
         wait_ms = self._broker.config.broker_heartbeat_interval_ms
         neighbour = Neighbour(self._broker, self._node, LANE)
         if neighbour.address is not None:
-            neighbour.ask(ApiVersionsRequest(), wait_ms, self, now, out)
+            neighbour.send_request(ApiVersionsRequest(), wait_ms, self, now, out)
 
-    def answered(self, body: Any, now: Now, out: Out) -> None:
-        """The process runs (see `links.Asker`)."""
+    def on_response(self, body: Any, now: Now, out: Out) -> None:
+        """End the probe: the response shows that the process runs."""
 
-    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
-        """There was no response (see `links.Asker`).  Only a refused connection counts."""
-        if why is Unanswered.UNREACHABLE:
+    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+        """Count a refused connection, and try again or report the process as gone. Other failures do not count."""
+        if why is RequestFailure.UNREACHABLE:
             self._refused += 1
-            if self._refused == TIMES:
+            if self._refused == REFUSALS_REQUIRED:
                 self._gone(self._node, now, out)
             else:
                 self._broker.timers.set(self, now.mono + PAUSE_MS * MS)

@@ -50,7 +50,7 @@ def snapshot_in(file: FileName) -> SnapshotId | None:
     return SnapshotId(int(match[1]), int(match[2])) if match is not None else None
 
 
-class Content(NamedTuple):
+class SnapshotContent(NamedTuple):
     """This is the decoded content of a snapshot."""
 
     voters: VoterSet
@@ -79,7 +79,7 @@ def encoding(snapshot: SnapshotId, voters: VoterSet, level: int, image: Iterable
     return _HEAD.pack(_MAGIC, snapshot.end, snapshot.epoch, level, count, crc32c(body)) + body
 
 
-def decode(data: Buffer) -> tuple[SnapshotId, Content]:
+def decode(data: Buffer) -> tuple[SnapshotId, SnapshotContent]:
     """Decode the file.  Raises `Refused(CORRUPT_MESSAGE)` for a file that is incomplete, damaged, or of another
     release."""
     if len(data) < _HEAD.size:
@@ -96,7 +96,7 @@ def decode(data: Buffer) -> tuple[SnapshotId, Content]:
         raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the metadata snapshot cannot be decoded: {error}") from error
     if len(records) != count:
         raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the metadata snapshot has {len(records)} records, not {count}")
-    return SnapshotId(end, epoch), Content(voters, level, records)
+    return SnapshotId(end, epoch), SnapshotContent(voters, level, records)
 
 
 def _put(body: bytearray, part: bytes) -> None:
@@ -134,7 +134,7 @@ class Snapshots:
     much.
     """
 
-    __slots__ = ("_coming", "arrived", "bytes", "latest", "storing")
+    __slots__ = ("_received", "arrived", "bytes", "latest", "storing")
 
     def __init__(self) -> None:
         self.latest: SnapshotId | None = None
@@ -142,40 +142,40 @@ class Snapshots:
         """Size of the latest snapshot."""
         self.storing = False
         """Whether a snapshot file is being written."""
-        self._coming = bytearray()
+        self._received = bytearray()
         """The bytes received so far of the snapshot that is being fetched."""
-        self.arrived: tuple[SnapshotId, Content] | None = None
+        self.arrived: tuple[SnapshotId, SnapshotContent] | None = None
         """The id and content of the last fetched snapshot, until it is loaded into the image."""
 
     def found(self, snapshot: SnapshotId, size: int) -> None:
         """This snapshot was on the disk at the start."""
         self.latest, self.bytes = snapshot, size
 
-    def size(self, of: SnapshotId) -> int | None:
-        return self.bytes if of == self.latest else None
+    def size(self, snapshot_id: SnapshotId) -> int | None:
+        return self.bytes if snapshot_id == self.latest else None
 
-    def slice(self, of: SnapshotId, position: int, size: int) -> Records:
-        assert of == self.latest, of
-        return (FileSlice(file_of(of), position, min(size, self.bytes - position)),)
+    def slice(self, snapshot_id: SnapshotId, position: int, size: int) -> Records:
+        assert snapshot_id == self.latest, snapshot_id
+        return (FileSlice(file_of(snapshot_id), position, min(size, self.bytes - position)),)
 
     def take(self, snapshot: SnapshotId, data: bytes, out: Out) -> None:
         """Write the result of `encode`.  `SnapshotStored` comes back when it is durable."""
         self._store(snapshot, data, False, out)
 
-    def receive(self, of: SnapshotId, position: int, data: memoryview, now: Now, out: Out) -> None:
+    def receive(self, snapshot_id: SnapshotId, position: int, data: memoryview, now: Now, out: Out) -> None:
         if position == 0:
-            self._coming = bytearray()
-        assert position == len(self._coming), (position, len(self._coming))
-        self._coming += data
+            self._received = bytearray()
+        assert position == len(self._received), (position, len(self._received))
+        self._received += data
 
-    def install(self, of: SnapshotId, now: Now, out: Out) -> None:
+    def install(self, snapshot_id: SnapshotId, now: Now, out: Out) -> None:
         """Check the fetched snapshot, and make it durable.  Raises `Refused(CORRUPT_MESSAGE)`."""
-        data, self._coming = bytes(self._coming), bytearray()
+        data, self._received = bytes(self._received), bytearray()
         decoded = decode(data)
-        if decoded[0] != of:
-            raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the fetched snapshot contains {decoded[0]}, not {of}")
+        if decoded[0] != snapshot_id:
+            raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the fetched snapshot contains {decoded[0]}, not {snapshot_id}")
         self.arrived = decoded
-        self._store(of, data, True, out)
+        self._store(snapshot_id, data, True, out)
 
     def _store(self, snapshot: SnapshotId, data: bytes, fetched: bool, out: Out) -> None:
         self.storing = True

@@ -19,7 +19,7 @@ from odradek.core.records.read import records
 from odradek.core.types import Buffer, Offset
 from odradek.core.wire.primitives import WireError
 
-REMEMBERED_BYTES_MAX: Final = 1024
+CACHED_BYTES_MAX: Final = 1024
 """The decoded form of a batch of up to this size is cached."""
 
 
@@ -38,8 +38,8 @@ def read(batches: memoryview) -> list[TailBatch]:
     decoded = []
     for at, header in scan(batches):
         batch = batches[at : at + header.size]
-        small = len(batch) <= REMEMBERED_BYTES_MAX
-        decoded.append(_remembered(bytes(batch), level.NEWEST) if small else _decoded(batch))
+        small = len(batch) <= CACHED_BYTES_MAX
+        decoded.append(_decoded_cached(bytes(batch), level.NEWEST) if small else _decoded(batch))
     return decoded
 
 
@@ -52,7 +52,7 @@ def _decoded(batch: Buffer) -> TailBatch:
 
 
 @lru_cache(maxsize=512)
-def _remembered(batch: bytes, newest_level: int) -> TailBatch:
+def _decoded_cached(batch: bytes, newest_level: int) -> TailBatch:
     """Decode a batch through a cache, because nodes in one process, as in the simulator, read the same batches at each
     start.
 
@@ -65,27 +65,27 @@ def _remembered(batch: bytes, newest_level: int) -> TailBatch:
 class Tail:
     """The tail is a queue of the batches that are appended and not committed."""
 
-    __slots__ = ("stretches",)
+    __slots__ = ("batches",)
 
     def __init__(self) -> None:
-        self.stretches: deque[TailBatch] = deque()
+        self.batches: deque[TailBatch] = deque()
         """The batches, in the order of their offsets."""
 
     def __iter__(self) -> Iterator[Metadata]:
-        for batch in self.stretches:
+        for batch in self.batches:
             yield from batch.records
 
     def add(self, batches: list[TailBatch]) -> None:
         """Add batches that were appended to the log."""
-        assert not self.stretches or self.stretches[-1].end < batches[0].end, (self.stretches[-1].end, batches[0].end)
-        self.stretches.extend(batches)
+        assert not self.batches or self.batches[-1].end < batches[0].end, (self.batches[-1].end, batches[0].end)
+        self.batches.extend(batches)
 
     def cut(self, to: Offset) -> None:
         """Drop the batches that end after offset `to`, because the log was truncated there."""
-        while self.stretches and self.stretches[-1].end > to:
-            self.stretches.pop()
+        while self.batches and self.batches[-1].end > to:
+            self.batches.pop()
 
     def take(self, high_watermark: Offset) -> Iterator[TailBatch]:
         """Remove and yield, in order, the batches below the high watermark, which are now committed."""
-        while self.stretches and self.stretches[0].end <= high_watermark:
-            yield self.stretches.popleft()
+        while self.batches and self.batches[0].end <= high_watermark:
+            yield self.batches.popleft()

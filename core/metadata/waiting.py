@@ -60,12 +60,12 @@ class DecisionQueue:
         """Calls that arrived while no active controller was known, each with its handler."""
 
     def committed(self, upto: Offset, now: Now, out: Out) -> None:
-        """All decisions that end at `upto` or before are committed."""
+        """Notify the waiters of all decisions that end at `upto` or before, which are committed."""
         while self.decisions and self.decisions[0].upto <= upto:
             self.decisions.popleft().waiter.committed(now, out)
 
     def failed(self, above: Offset, code: ErrorCode, now: Now, out: Out) -> None:
-        """Decisions that end after `above` may never be committed."""
+        """Fail the waiters of the decisions that end after `above`, which may never be committed."""
         lost = [proposed for proposed in self.decisions if proposed.upto > above]
         self.decisions = deque(proposed for proposed in self.decisions if proposed.upto <= above)
         for proposed in lost:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from odradek.core.base.traffic import Traffic
 from odradek.core.connections.session import Session
 from odradek.core.kernel.broker import Broker
-from odradek.core.metrics.metric import Figure, Kind, Labels, Source, Table
+from odradek.core.metrics.metric import Kind, Labels, Metric, Source, Table
 from odradek.core.replica.topic import Topic
 from odradek.core.requests.replication import BY_CLIENTS, BY_REPLICAS
 from odradek.core.wire.registry import APIS
@@ -36,13 +36,13 @@ def topics(source: Source) -> Iterator[TopicTraffic | None]:
 
 def all_topics(source: Source) -> Iterator[TopicTraffic | None]:
     """Every topic that was used here, and one entry with the sums of deleted topics."""
-    yield TopicTraffic("", source.node.broker.deleted)
+    yield TopicTraffic("", source.node.broker.deleted_traffic)
     yield from topics(source)
 
 
-def _topic(name: str, help: str, field: str) -> Figure:
+def _topic(name: str, help: str, field: str) -> Metric:
     """A counter of `Traffic`."""
-    return Figure(f"{TOPIC}_{name}_total", help, attrgetter(f"traffic.{field}"), COUNTER, f"{TOPIC}_{name}persec")
+    return Metric(f"{TOPIC}_{name}_total", help, attrgetter(f"traffic.{field}"), COUNTER, f"{TOPIC}_{name}persec")
 
 
 _TOPICS = (
@@ -76,7 +76,7 @@ COPIED_TOPICS = Table(
     ("topic",),
     lambda topic: (topic.name,),
     each=tuple(
-        Figure(f"odradek_topic_replication_bytes_{way}_total", help, attrgetter(f"copied.bytes_{way}"), COUNTER)
+        Metric(f"odradek_topic_replication_bytes_{way}_total", help, attrgetter(f"copied.bytes_{way}"), COUNTER)
         for way, help in (("in", "Bytes of a topic copied to here."), ("out", "Bytes of a topic copied from here."))
     ),
 )
@@ -86,14 +86,14 @@ series of those names."""
 COPIED = Table(
     all_copied,
     sums=(
-        Figure(
+        Metric(
             f"{TOPIC}_replicationbytesin_total",
             "Bytes that replicas here copied from others.",
             attrgetter("copied.bytes_in"),
             COUNTER,
             f"{TOPIC}_replicationbytesinpersec",
         ),
-        Figure(
+        Metric(
             f"{TOPIC}_replicationbytesout_total",
             "Bytes that replicas elsewhere copied from here.",
             attrgetter("copied.bytes_out"),
@@ -101,7 +101,7 @@ COPIED = Table(
             f"{TOPIC}_replicationbytesoutpersec",
         ),
         *(
-            Figure(f"{name}_total", "Always 0: there is one record format.", lambda item: 0, COUNTER, f"{name}persec")
+            Metric(f"{name}_total", "Always 0: there is one record format.", lambda item: 0, COUNTER, f"{name}persec")
             for name in (f"{TOPIC}_producemessageconversions", f"{TOPIC}_fetchmessageconversions")
         ),
     ),
@@ -142,7 +142,7 @@ REQUESTS = Table(
     ("request", "version"),
     lambda count: (count.name, str(count.version)),
     each=(
-        Figure(
+        Metric(
             f"{REQUEST}_requests_total",
             "Requests of an API; Fetch counts again as FetchConsumer or FetchFollower.",
             attrgetter("requests"),
@@ -173,17 +173,17 @@ SOFTWARE_CHARS = 50
 CONNECTIONS = Table(
     lambda source: tuple(source.node.broker.sessions.values()),
     groups=(
-        Figure(
+        Metric(
             f"{SOCKETS}_connection_count",
             "Open connections.",
             lambda session: (("listener", session.listener), *PROCESSOR),
-            flat=f"{FLAT_SOCKETS}_connection_count",
+            flat_name=f"{FLAT_SOCKETS}_connection_count",
         ),
-        Figure(
+        Metric(
             f"{SOCKETS}_connections_software",
             "Open connections by client library.",
             _software,
-            flat=f"{FLAT_SOCKETS}_connections",
+            flat_name=f"{FLAT_SOCKETS}_connections",
         ),
     ),
 )
@@ -209,14 +209,14 @@ LISTENERS = Table(
     ("listener", "networkProcessor"),
     lambda count: (count.listener, "0"),
     each=(
-        Figure(
+        Metric(
             f"{SOCKETS}_connection_creation_rate",
             "Connections accepted per second.",
             attrgetter("accepted"),
             Kind.RATE,
             f"{FLAT_SOCKETS}_connection_creation_rate",
         ),
-        Figure(
+        Metric(
             f"{SOCKETS}_connection_close_rate",
             "Connections closed per second.",
             attrgetter("closed"),
@@ -234,13 +234,13 @@ OPERATIONS = {0: "Produce", 1: "Fetch", 11: "Rebalance", 21: "DeleteRecords", 43
 PARKED = Table(
     lambda source: tuple(source.node.broker.parked),
     groups=(
-        Figure(
+        Metric(
             "kafka_server_delayedoperationpurgatory_purgatorysize",
             "Requests that wait for data, replicas, the controller or a rebalance.",
             lambda call: (("delayedOperation", OPERATIONS.get(call.api_key) or APIS[call.api_key].name),),
         ),
     ),
-    sums=(Figure("odradek_parked_requests", "Requests of all APIs that wait.", lambda call: 1),),
+    sums=(Metric("odradek_parked_requests", "Requests of all APIs that wait.", lambda call: 1),),
 )
 
 TABLES = (TOPICS, ALL_TOPICS, COPIED, COPIED_TOPICS, REQUESTS, CONNECTIONS, LISTENERS, PARKED)

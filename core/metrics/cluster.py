@@ -8,7 +8,7 @@ from typing import Final
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.metadata.metadata_log import MetadataLog
-from odradek.core.metrics.metric import Figure, Kind, Labels, ObservedNode, Source, Table
+from odradek.core.metrics.metric import Kind, Labels, Metric, ObservedNode, Source, Table
 from odradek.core.quorum.image import NO_LEADER, PartitionImage
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.raft import Raft
@@ -26,7 +26,7 @@ STATES: Final = {
     Stage.STOPPING: 7,
     Stage.HALTED: 0,
 }
-"""Apache Kafka's `BrokerState`."""
+"""The value of Apache Kafka's `BrokerState` for each stage of a node."""
 
 LEAVING: Final = 6
 """The `BrokerState` of a node in controlled shutdown: other nodes take over the partitions that it leads."""
@@ -43,27 +43,27 @@ def _fetch_sessions(node: ObservedNode) -> int:
 NODE = Table(
     lambda source: (source.node,),
     each=(
-        Figure(
+        Metric(
             "kafka_server_kafkaserver_brokerstate", "1 starting, 2 recovering, 3 running, 6 and 7 stopping.", _state
         ),
-        Figure(
+        Metric(
             "kafka_server_fetchsessioncache_numincrementalfetchsessions",
             "Incremental fetch sessions.",
             _fetch_sessions,
         ),
-        Figure(
+        Metric(
             "kafka_server_fetchsessioncache_numincrementalfetchpartitionscached",
             "Partitions in incremental fetch sessions.",
             lambda node: node.broker.fetch_sessions.partitions + node.broker.replica_sessions.partitions,
         ),
-        Figure(
+        Metric(
             "kafka_server_fetchsessioncache_incrementalfetchsessionevictions_total",
             "Fetch sessions that were evicted.",
             lambda node: node.broker.fetch_sessions.evicted + node.broker.replica_sessions.evicted,
             Kind.COUNTER,
             "kafka_server_fetchsessioncache_incrementalfetchsessionevictionspersec",
         ),
-        Figure(
+        Metric(
             "kafka_log_logmanager_offlinelogdirectorycount",
             "Always 0: a node stops when its data directory fails.",
             lambda node: 0,
@@ -93,29 +93,29 @@ CONTROLLERS = Table(
     metadata,
     role=CONTROLLER_ROLE,
     each=(
-        Figure(
+        Metric(
             f"{CONTROLLER}_activecontrollercount",
             "1 on the active controller.",
             lambda quorum: int(quorum.controller is not None),
         ),
-        Figure(f"{CONTROLLER}_globaltopiccount", "Topics of the cluster.", lambda quorum: len(quorum.image.topics)),
-        Figure(f"{CONTROLLER}_globalpartitioncount", "Partitions of the cluster.", attrgetter("image.partition_count")),
-        Figure(
+        Metric(f"{CONTROLLER}_globaltopiccount", "Topics of the cluster.", lambda quorum: len(quorum.image.topics)),
+        Metric(f"{CONTROLLER}_globalpartitioncount", "Partitions of the cluster.", attrgetter("image.partition_count")),
+        Metric(
             f"{CONTROLLER}_activebrokercount",
             "Registered brokers that are not fenced.",
             lambda quorum: sum(not broker.fenced for broker in quorum.image.brokers.values()),
         ),
-        Figure(
+        Metric(
             f"{CONTROLLER}_fencedbrokercount",
             "Registered brokers that are fenced.",
             lambda quorum: sum(broker.fenced for broker in quorum.image.brokers.values()),
         ),
-        Figure(
+        Metric(
             f"{CONTROLLER}_lastappliedrecordoffset",
             "The last applied metadata record.",
             lambda quorum: quorum.applied - 1,
         ),
-        Figure(
+        Metric(
             f"{CONTROLLER}_metadataerrorcount",
             "Always 0: a record that cannot be applied stops the node.",
             lambda quorum: 0,
@@ -127,12 +127,12 @@ PARTITIONS = Table(
     partitions,
     role=CONTROLLER_ROLE,
     sums=(
-        Figure(
+        Metric(
             f"{CONTROLLER}_offlinepartitionscount",
             "Partitions without a leader.",
             lambda partition: partition.leader == NO_LEADER,
         ),
-        Figure(
+        Metric(
             f"{CONTROLLER}_preferredreplicaimbalancecount",
             "Partitions not led by their first replica.",
             lambda partition: partition.leader != partition.replicas[0],
@@ -145,9 +145,9 @@ PARTITIONS = Table(
 RAFT, FLAT_RAFT = "kafka_server_raftmetrics", "kafka_server_raft_metrics"
 
 
-def _raft(name: str, help: str, read: Callable[[MetadataLog], int | None], kind: Kind = Kind.GAUGE) -> Figure:
-    """A metric of the quorum, with its name in both spellings (see `Figure.flat`)."""
-    return Figure(f"{RAFT}_{name}", help, read, kind, f"{FLAT_RAFT}_{name}")
+def _raft(name: str, help: str, read: Callable[[MetadataLog], int | None], kind: Kind = Kind.GAUGE) -> Metric:
+    """Declare a metric of the quorum, with its name in both spellings (see `Metric.flat_name`)."""
+    return Metric(f"{RAFT}_{name}", help, read, kind, f"{FLAT_RAFT}_{name}")
 
 
 def _raft_of(metadata: MetadataLog) -> Raft:
@@ -189,13 +189,13 @@ QUORUM = Table(
         ),
         _raft("current_epoch", "The epoch of the quorum.", lambda quorum: _raft_of(quorum).epoch),
         _raft("current_vote", "The node that this one voted for in the epoch, -1 for none.", _vote),
-        _raft("high_watermark", "Metadata records that are committed.", lambda quorum: _raft_of(quorum).high),
+        _raft("high_watermark", "Metadata records that are committed.", lambda quorum: _raft_of(quorum).high_watermark),
         _raft("log_end_offset", "The end of the metadata log on this node.", attrgetter("log.end")),
         _raft("log_end_epoch", "The epoch of the last metadata record.", attrgetter("log.latest_epoch")),
         _raft("append_records_rate", "Metadata records appended per second as the leader.", _appended, Kind.RATE),
         _raft("fetch_records_rate", "Metadata records fetched per second from the leader.", _fetched, Kind.RATE),
     ),
-    groups=(Figure(f"{RAFT}_current_state", "The role of this node.", _role, flat=f"{FLAT_RAFT}_current_state"),),
+    groups=(Metric(f"{RAFT}_current_state", "The role of this node.", _role, flat_name=f"{FLAT_RAFT}_current_state"),),
 )
 
 TABLES = (NODE, CONTROLLERS, PARTITIONS, QUORUM)

@@ -5,39 +5,39 @@ A node has these metrics once it has had a compacted topic.
 
 from operator import attrgetter
 
-from odradek.core.metrics.metric import Figure, Kind, Table
+from odradek.core.metrics.metric import Kind, Metric, Table
 
 PASS, CHOICE, OWN = "kafka_log_logcleaner", "kafka_log_logcleanermanager", "odradek_compaction"
 
 CLEANER = Table(
     lambda source: () if source.node.life.cleaner is None else (source.node.life.cleaner,),
     each=(
-        Figure(
+        Metric(
             f"{CHOICE}_max_dirty_percent",
             "Dirty share of the dirtiest log.",
             lambda cleaner: int(100 * cleaner.dirtiest),
         ),
-        Figure(
+        Metric(
             f"{CHOICE}_uncleanable_partitions_count",
             "Logs whose last pass failed.",
-            lambda cleaner: len(cleaner.setbacks),
+            lambda cleaner: len(cleaner.backoffs),
         ),
-        Figure(f"{PASS}_max_clean_time_secs", "Duration of the last pass.", lambda cleaner: cleaner.last_ms / 1000),
-        Figure(
+        Metric(f"{PASS}_max_clean_time_secs", "Duration of the last pass.", lambda cleaner: cleaner.last_ms / 1000),
+        Metric(
             f"{PASS}_max_buffer_utilization_percent",
             "How full the key map of the last pass was.",
             attrgetter("last.map_percent"),
         ),
-        Figure(
+        Metric(
             f"{PASS}_max_compaction_delay_secs",
             "By how much a log exceeds max.compaction.lag.ms, at most.",
             lambda cleaner: cleaner.late_ms / 1000,
         ),
-        Figure(f"{OWN}_running", "1 during a pass.", lambda cleaner: int(cleaner.running is not None)),
-        Figure(f"{OWN}_passes_total", "Passes that replaced segments.", attrgetter("passes"), Kind.COUNTER),
-        Figure(f"{OWN}_input_bytes_total", "Bytes of replaced segments.", attrgetter("bytes_in"), Kind.COUNTER),
-        Figure(f"{OWN}_output_bytes_total", "Bytes of compacted copies.", attrgetter("bytes_out"), Kind.COUNTER),
-        Figure(f"{OWN}_removed_records_total", "Records that were removed.", attrgetter("removed"), Kind.COUNTER),
+        Metric(f"{OWN}_running", "1 during a pass.", lambda cleaner: int(cleaner.running is not None)),
+        Metric(f"{OWN}_passes_total", "Passes that replaced segments.", attrgetter("passes"), Kind.COUNTER),
+        Metric(f"{OWN}_input_bytes_total", "Bytes of replaced segments.", attrgetter("bytes_in"), Kind.COUNTER),
+        Metric(f"{OWN}_output_bytes_total", "Bytes of compacted copies.", attrgetter("bytes_out"), Kind.COUNTER),
+        Metric(f"{OWN}_removed_records_total", "Records that were removed.", attrgetter("removed"), Kind.COUNTER),
     ),
 )
 

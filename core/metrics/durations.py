@@ -3,7 +3,7 @@
 Four buckets share each power of two, so that a percentile is off by an eighth at most.
 
 Invariant: `count` and `total` cover all durations.  Percentiles cover the current period and the one before it; a
-period ends when `turn` is called.
+period ends when `end_period` is called.
 """
 
 from collections.abc import Iterator, Sequence
@@ -14,7 +14,8 @@ from typing import Final
 from odradek.core.types import MS
 
 UNIT_BITS: Final = 10
-"""The finest distinction is about a microsecond: 1024 ns."""
+"""The number of low bits of a duration that are ignored. The finest distinction is thus about a microsecond: 1024
+ns."""
 
 BUCKETS: Final = 4 * 26
 """The number of buckets.  The last one begins at about two minutes."""
@@ -23,7 +24,7 @@ PERCENTILES: Final = (("0.50", 500), ("0.75", 750), ("0.95", 950), ("0.98", 980)
 """The percentiles that Apache Kafka reports: the label of each, and its value in thousandths."""
 
 BOUNDS: Final = tuple(2**bits for bits in range(17, 36))
-"""From 131 µs to 34 s: the edges that a whole histogram shows, in nanoseconds."""
+"""The bucket edges that a whole histogram shows, in nanoseconds: from 131 µs to 34 s."""
 
 
 def bucket_of(duration: int) -> int:
@@ -42,7 +43,7 @@ def edge(bucket: int) -> int:
 
 
 class Durations:
-    """Durations of one kind.  `add` may be called from other threads, by one at a time."""
+    """A histogram of durations. `add` may be called from other threads, by one at a time."""
 
     __slots__ = ("_before", "_longest", "_now", "_totals", "buckets", "count", "total")
 
@@ -75,7 +76,7 @@ class Durations:
         both._totals, both._longest = list(map(add, self._totals, other._totals)), self._longest + other._longest
         return both
 
-    def turn(self) -> None:
+    def end_period(self) -> None:
         """End a period: percentiles no longer include the period before it."""
         self._before, self._now = self._now, self.buckets.copy()
         self._longest, self._totals = [self._longest[1], 0], [self._totals[1], self.total]

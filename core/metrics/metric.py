@@ -3,7 +3,7 @@
 A `Table` names a collection of items, such as topics or replicas, and the figures that are read from each item.
 `survey` does the reading; the driver formats and serves the result.
 
-Invariant: a new metric is one new `Figure` in a table.
+Invariant: a new metric is one new `Metric` in a table.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -15,7 +15,7 @@ from odradek.core.kernel.lifecycle import Life, Stage
 from odradek.core.log.store import Store
 
 Labels = tuple[tuple[str, str], ...]
-"""Names and values, in the spelling of Apache Kafka's tags (`clientId`)."""
+"""The names and values of a metric's labels, in the spelling of Apache Kafka's tags (`clientId`)."""
 
 Key = tuple[str | int, ...]
 """The values of the labels of one item."""
@@ -40,7 +40,7 @@ class Kind(Enum):
     """Read as `Durations`, and shown with all its buckets, in seconds."""
 
 
-class Figure(NamedTuple):
+class Metric(NamedTuple):
     """The declaration of one metric."""
 
     name: str
@@ -48,16 +48,16 @@ class Figure(NamedTuple):
     read: Callable[[Any], Any]
     """Returns the value for an item of the metric's table; None if the item has no value."""
     kind: Kind = Kind.GAUGE
-    flat: str = ""
+    flat_name: str = ""
     """The name in the second spelling that dashboards for Apache Kafka use, if it differs."""
-    under: Labels = ()
+    aggregate_labels: Labels = ()
     """The labels of a value that belongs to no single item: a sum or a peak."""
 
 
 class NamedReading(NamedTuple):
     """A value that carries its own metric, because the metric is not known in advance."""
 
-    figure: Figure
+    metric: Metric
     labels: Labels
     value: float
 
@@ -74,18 +74,18 @@ class Table(NamedTuple):
     labels: tuple[str, ...] = ()
     """The names of the labels of the metrics in `each`."""
     key: Callable[[Any], Key] = lambda item: ()
-    """Returns the values of those labels for an item."""
-    each: tuple[Figure, ...] = ()
+    """Returns the values of `labels` for an item."""
+    each: tuple[Metric, ...] = ()
     """The metrics that have one value for every item."""
-    sums: tuple[Figure, ...] = ()
+    sums: tuple[Metric, ...] = ()
     """The metrics that have one value: the sum over all items."""
-    peaks: tuple[Figure, ...] = ()
+    peaks: tuple[Metric, ...] = ()
     """The metrics that have one value: the maximum over all items."""
-    groups: tuple[Figure, ...] = ()
+    groups: tuple[Metric, ...] = ()
     """The metrics that count the items, by the labels that their `read` returns."""
     role: str = ""
     """If set, only nodes with this process role have the metrics."""
-    names_itself: bool = False
+    has_named_readings: bool = False
     """Whether the items are `NamedReading`s."""
 
 

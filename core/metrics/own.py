@@ -22,7 +22,7 @@ from odradek.core.cluster.totals import Total, of_cluster
 from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
 from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.lifecycle import Stage
-from odradek.core.metrics.metric import Figure, Kind, Source, Table
+from odradek.core.metrics.metric import Kind, Metric, Source, Table
 from odradek.core.types import VERSION
 
 # The journal ----------------------------------------------------------------------------------------------------------
@@ -31,10 +31,10 @@ from odradek.core.types import VERSION
 JOURNAL = Table(
     lambda source: (source.node.store.committer,),
     each=(
-        Figure("odradek_journal_bytes", "Size of the commit journal.", attrgetter("recorder.size")),
-        Figure("odradek_commits_total", "Group commits.", attrgetter("rounds"), Kind.COUNTER),
-        Figure("odradek_commit_batches_total", "Batches in group commits.", attrgetter("batches"), Kind.COUNTER),
-        Figure(
+        Metric("odradek_journal_bytes", "Size of the commit journal.", attrgetter("recorder.size")),
+        Metric("odradek_commits_total", "Group commits.", attrgetter("rounds"), Kind.COUNTER),
+        Metric("odradek_commit_batches_total", "Batches in group commits.", attrgetter("batches"), Kind.COUNTER),
+        Metric(
             "odradek_disk_full",
             "1 while records are refused because the disk is full.",
             lambda committer: int(committer.fullness.full),
@@ -65,7 +65,7 @@ MEMORY = Table(
     held,
     ("table",),
     lambda usage: (usage.table,),
-    each=(Figure("odradek_memory_bytes", "Bytes that the entries of a table take.", attrgetter("bytes")),),
+    each=(Metric("odradek_memory_bytes", "Bytes that the entries of a table take.", attrgetter("bytes")),),
 )
 
 
@@ -93,15 +93,15 @@ TOTALS = Table(
     ("setting",),
     lambda total: (total.setting,),
     each=(
-        Figure("odradek_limit", "The limit of a total that all clients share.", attrgetter("bound")),
-        Figure("odradek_limit_used", "How much of that total is used.", attrgetter("used")),
+        Metric("odradek_limit", "The limit of a total that all clients share.", attrgetter("bound")),
+        Metric("odradek_limit_used", "How much of that total is used.", attrgetter("used")),
     ),
 )
 
 ADVICE = Table(
     lambda source: (source.node.broker.metadata.advice,) if source.node.stage is Stage.SERVING else (),
     each=(
-        Figure(
+        Metric(
             "odradek_internal_topics_with_too_few_replicas",
             "Topics of coordinators that have fewer replicas than this broker's settings ask for.",
             lambda advice: len(advice.shortfalls),
@@ -113,8 +113,8 @@ ADVICE = Table(
 SPACE = Table(
     lambda source: () if source.node.broker.space.total < 0 else (source.node.broker.space,),
     each=(
-        Figure("odradek_disk_bytes", "Size of the file system with the data.", attrgetter("total")),
-        Figure("odradek_disk_free_bytes", "Free bytes of the file system with the data.", attrgetter("usable")),
+        Metric("odradek_disk_bytes", "Size of the file system with the data.", attrgetter("total")),
+        Metric("odradek_disk_free_bytes", "Free bytes of the file system with the data.", attrgetter("usable")),
     ),
 )
 
@@ -123,7 +123,7 @@ CERTIFICATES = Table(
     ("listener",),
     lambda certificate: (certificate.listener,),
     each=(
-        Figure(
+        Metric(
             "odradek_certificate_expiry_timestamp_seconds",
             "When the certificate of a listener expires.",
             attrgetter("expires"),
@@ -134,8 +134,8 @@ CERTIFICATES = Table(
 SCRUB = Table(
     lambda source: (source.node.life.scrub,),
     each=(
-        Figure("odradek_scrub_bytes_total", "Bytes that the scrub has checked.", attrgetter("bytes"), Kind.COUNTER),
-        Figure(
+        Metric("odradek_scrub_bytes_total", "Bytes that the scrub has checked.", attrgetter("bytes"), Kind.COUNTER),
+        Metric(
             "odradek_scrub_finished_timestamp_seconds",
             "When the last pass of the scrub ended; 0 if that is not known.",
             lambda scrub: 0 if scrub.state is None else scrub.state.finished // 1000,
@@ -146,9 +146,9 @@ SCRUB = Table(
 ACCESS = Table(
     lambda source: (source.node.broker,),
     each=(
-        Figure("odradek_acls", "ACLs of the cluster.", lambda broker: len(broker.access.acls)),
-        Figure("odradek_denials_total", "Rights that requests lacked.", attrgetter("authorizer.denials"), Kind.COUNTER),
-        Figure(
+        Metric("odradek_acls", "ACLs of the cluster.", lambda broker: len(broker.access.acls)),
+        Metric("odradek_denials_total", "Rights that requests lacked.", attrgetter("authorizer.denials"), Kind.COUNTER),
+        Metric(
             "odradek_throttled_seconds_total",
             "Time for which connections were not read because of a quota.",
             lambda broker: broker.throttler.delayed_ms / 1000,
@@ -160,7 +160,7 @@ ACCESS = Table(
 LINKS = Table(
     lambda source: tuple(source.node.broker.links.links.values()),
     sums=(
-        Figure(
+        Metric(
             "odradek_queued_node_requests",
             "Requests to other nodes that wait to be sent.",
             lambda link: len(link.queued),
@@ -171,9 +171,9 @@ LINKS = Table(
 # Notes ----------------------------------------------------------------------------------------------------------------
 
 
-def noted(name: str, help: str, *texts: str, flat: str = "") -> Figure:
+def noted(name: str, help: str, *texts: str, flat: str = "") -> Metric:
     """A counter of how often any of the notes with these `texts` occurred."""
-    return Figure(name, help, lambda notes: sum(notes.get(text, 0) for text in texts), Kind.COUNTER, flat)
+    return Metric(name, help, lambda notes: sum(notes.get(text, 0) for text in texts), Kind.COUNTER, flat)
 
 
 NOTED = Table(
@@ -211,14 +211,14 @@ NOTES = Table(
     lambda source: tuple(source.notes.items()),
     ("text",),
     lambda entry: (entry[0],),
-    each=(Figure("odradek_notes_total", "Log lines of all levels, by text.", lambda entry: entry[1], Kind.COUNTER),),
+    each=(Metric("odradek_notes_total", "Log lines of all levels, by text.", lambda entry: entry[1], Kind.COUNTER),),
 )
 
 BUILD = Table(
     lambda source: (source.node,),
     ("version", "node_id", "cluster_id"),
     lambda node: (VERSION, str(node.broker.config.node_id), node.broker.cluster_id),
-    each=(Figure("odradek_build_info", "Always 1; the labels say what runs.", lambda node: 1),),
+    each=(Metric("odradek_build_info", "Always 1; the labels say what runs.", lambda node: 1),),
 )
 
 TABLES = (JOURNAL, MEMORY, TOTALS, ADVICE, ACCESS, SPACE, CERTIFICATES, SCRUB, LINKS, NOTED, NOTES, BUILD)

@@ -18,6 +18,6 @@ def why_not_ready(node: ObservedNode) -> str:
     if stage is Stage.SERVING and BROKER_ROLE in broker.config.process_roles:
         own = broker.metadata.image.brokers.get(NodeId(broker.config.node_id))
         return "the controller has fenced this broker" if own is None or own.fenced else ""
-    if not broker.metadata.is_led:
+    if not broker.metadata.has_quorum_leader:
         return "no controller leads the cluster"
     return "registering with the controller" if stage is Stage.JOINING else ""

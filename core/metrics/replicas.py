@@ -8,10 +8,10 @@ from operator import attrgetter
 
 from odradek.core.config.node import BROKER_ROLE
 from odradek.core.errors import ErrorCode
-from odradek.core.metrics.metric import Figure, Kind, Source, Table
+from odradek.core.metrics.metric import Kind, Metric, Source, Table
+from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
-from odradek.core.replica.member import ReplicaContext
 
 Replica = Leader | Follower
 
@@ -35,7 +35,7 @@ def followers(source: Source) -> Iterator[Follower | None]:
 def context(source: Source) -> Iterable[ReplicaContext]:
     """The object that all replicas of this node share, once it exists."""
     all_replicas = getattr(source.node.broker, "replicas", None)
-    return () if all_replicas is None else (all_replicas.member,)
+    return () if all_replicas is None else (all_replicas.context,)
 
 
 def _under_replicated(leader: Leader) -> int:
@@ -59,18 +59,22 @@ LEADERS = Table(
     ("topic", "partition"),
     KEY,
     each=(
-        Figure(f"{PARTITION}_replicascount", "Replicas of a partition.", lambda leader: len(leader.replicas)),
-        Figure(f"{PARTITION}_underreplicated", "1 if a replica is not in sync.", _under_replicated),
-        Figure(
-            f"{PARTITION}_underminisr", "1 if too few replicas are in sync.", lambda leader: 1 if leader.short else 0
+        Metric(f"{PARTITION}_replicascount", "Replicas of a partition.", lambda leader: len(leader.replicas)),
+        Metric(f"{PARTITION}_underreplicated", "1 if a replica is not in sync.", _under_replicated),
+        Metric(
+            f"{PARTITION}_underminisr",
+            "1 if too few replicas are in sync.",
+            lambda leader: 1 if leader.under_min_isr else 0,
         ),
-        Figure(f"{PARTITION}_atminisr", "1 if just enough replicas are in sync.", _at_min_isr),
+        Metric(f"{PARTITION}_atminisr", "1 if just enough replicas are in sync.", _at_min_isr),
     ),
     sums=(
-        Figure(f"{MANAGER}_leadercount", "Partitions that this node leads.", lambda leader: 1),
-        Figure(f"{MANAGER}_underreplicatedpartitions", "Led partitions with a replica not in sync.", _under_replicated),
-        Figure(f"{MANAGER}_underminisrpartitioncount", "Led partitions with too few in sync.", attrgetter("short")),
-        Figure(f"{MANAGER}_atminisrpartitioncount", "Led partitions with just enough in sync.", _at_min_isr),
+        Metric(f"{MANAGER}_leadercount", "Partitions that this node leads.", lambda leader: 1),
+        Metric(f"{MANAGER}_underreplicatedpartitions", "Led partitions with a replica not in sync.", _under_replicated),
+        Metric(
+            f"{MANAGER}_underminisrpartitioncount", "Led partitions with too few in sync.", attrgetter("under_min_isr")
+        ),
+        Metric(f"{MANAGER}_atminisrpartitioncount", "Led partitions with just enough in sync.", _at_min_isr),
     ),
     role=BROKER_ROLE,
 )
@@ -80,22 +84,22 @@ REPLICAS = Table(
     ("topic", "partition"),
     KEY,
     each=(
-        Figure("kafka_log_log_size", "Bytes of a log on this node.", attrgetter("log.size")),
-        Figure("kafka_log_log_logstartoffset", "The first offset of a log.", attrgetter("log.earliest")),
-        Figure("kafka_log_log_logendoffset", "The offset after the last record.", attrgetter("log.end")),
+        Metric("kafka_log_log_size", "Bytes of a log on this node.", attrgetter("log.size")),
+        Metric("kafka_log_log_logstartoffset", "The first offset of a log.", attrgetter("log.earliest")),
+        Metric("kafka_log_log_logendoffset", "The offset after the last record.", attrgetter("log.end")),
     ),
     sums=(
-        Figure(f"{MANAGER}_partitioncount", "Replicas on this node.", lambda replica: 1),
-        Figure(f"{MANAGER}_offlinereplicacount", "Replicas whose log cannot be used.", _offline),
-        Figure(
+        Metric(f"{MANAGER}_partitioncount", "Replicas on this node.", lambda replica: 1),
+        Metric(f"{MANAGER}_offlinereplicacount", "Replicas whose log cannot be used.", _offline),
+        Metric(
             f"{MANAGER}_produceridcount", "Idempotent producers remembered.", lambda replica: len(replica.log.producers)
         ),
-        Figure(
+        Metric(
             "odradek_unsynced_records",
             "Records not yet synced.",
             lambda replica: replica.log.written - replica.log.durable,
         ),
-        Figure(
+        Metric(
             "odradek_quarantined_logs",
             "Logs that are damaged and not served.",
             lambda replica: bool(replica.log.quarantined),
@@ -107,11 +111,11 @@ REPLICAS = Table(
 FOLLOWERS = Table(
     followers,
     peaks=(
-        Figure(
+        Metric(
             "kafka_server_replicafetchermanager_maxlag",
             "The largest lag of a follower on this node, in committed records.",
-            lambda follower: max(0, follower.leader_high - follower.log.end),
-            under=(("clientId", "Replica"),),
+            lambda follower: max(0, follower.leader_high_watermark - follower.log.end),
+            aggregate_labels=(("clientId", "Replica"),),
         ),
     ),
     role=BROKER_ROLE,
@@ -120,7 +124,7 @@ FOLLOWERS = Table(
 ISR_CHANGES = Table(
     context,
     sums=tuple(
-        Figure(
+        Metric(
             f"{MANAGER}_isr{change}_total",
             f"How often a replica {verb} the in-sync replicas of a partition that this node leads.",
             attrgetter(f"isr_{change}"),

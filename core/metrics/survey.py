@@ -10,7 +10,7 @@ from collections.abc import Callable, Generator, Iterable
 from itertools import islice
 from typing import Any, Final
 
-from odradek.core.metrics.metric import Figure, Key, Labels, Table
+from odradek.core.metrics.metric import Key, Labels, Metric, Table
 
 ITEMS_AT_ONCE: Final = 64
 
@@ -18,7 +18,7 @@ GROUPS_MAX: Final = 200
 OTHERS: Final = "others"
 """The label value under which all groups beyond `GROUPS_MAX` are counted."""
 
-Spell = Callable[[tuple[str, ...]], Callable[[list[Key]], list[str]]]
+LabelFormatter = Callable[[tuple[str, ...]], Callable[[list[Key]], list[str]]]
 """Formats labels for the output. It takes the names of labels, and returns a function that formats them with the values
 of each of several items."""
 
@@ -26,10 +26,10 @@ of each of several items."""
 class Family:
     """One metric with its values.  `labels[i]` is the formatted label set of `values[i]`."""
 
-    __slots__ = ("figure", "labels", "values")
+    __slots__ = ("labels", "metric", "values")
 
-    def __init__(self, figure: Figure) -> None:
-        self.figure = figure
+    def __init__(self, metric: Metric) -> None:
+        self.metric = metric
         self.labels: list[str] = []
         self.values: list[Any] = []
 
@@ -42,46 +42,46 @@ class Family:
 Families = dict[str, Family]
 
 
-def survey(source: Any, tables: Iterable[Table], spell: Spell) -> Generator[None, None, Families]:
+def survey(source: Any, tables: Iterable[Table], formatter: LabelFormatter) -> Generator[None, None, Families]:
     """Read every metric of these tables, and return them by name."""
     families: Families = {}
     for table in tables:
         if table.role and table.role not in source.node.broker.config.process_roles:
             continue
-        for figure in (*table.each, *table.sums, *table.peaks, *table.groups):
-            families.setdefault(figure.name, Family(figure))
-        yield from _walk(source, table, families, spell)
+        for metric in (*table.each, *table.sums, *table.peaks, *table.groups):
+            families.setdefault(metric.name, Family(metric))
+        yield from _walk(source, table, families, formatter)
     return families
 
 
-def _walk(source: Any, table: Table, families: Families, spell: Spell) -> Generator[None, None, None]:
-    format_labels = spell(table.labels)
+def _walk(source: Any, table: Table, families: Families, formatter: LabelFormatter) -> Generator[None, None, None]:
+    format_labels = formatter(table.labels)
     sums = [0] * len(table.sums)
     peaks = [0] * len(table.peaks)
     groups: list[dict[Labels, int]] = [{} for _ in table.groups]
     items = iter(table.items(source))
     while taken := tuple(islice(items, ITEMS_AT_ONCE)):
         present = [item for item in taken if item is not None]
-        for named in present if table.names_itself else ():
-            family = families.setdefault(named.figure.name, Family(named.figure))
-            family.add(_spelled(named.labels, spell), named.value)
+        for named in present if table.has_named_readings else ():
+            family = families.setdefault(named.metric.name, Family(named.metric))
+            family.add(_formatted(named.labels, formatter), named.value)
         if table.each:
             labels = format_labels(list(map(table.key, present)))
-            for figure in table.each:
-                _take(families[figure.name], labels, list(map(figure.read, present)))
-        for index, figure in enumerate(table.sums):
-            sums[index] += sum(map(figure.read, present))
-        for index, figure in enumerate(table.peaks):
-            peaks[index] = max((peaks[index], *map(figure.read, present)))
-        for index, figure in enumerate(table.groups):
-            for group in map(figure.read, present):
+            for metric in table.each:
+                _take(families[metric.name], labels, list(map(metric.read, present)))
+        for index, metric in enumerate(table.sums):
+            sums[index] += sum(map(metric.read, present))
+        for index, metric in enumerate(table.peaks):
+            peaks[index] = max((peaks[index], *map(metric.read, present)))
+        for index, metric in enumerate(table.groups):
+            for group in map(metric.read, present):
                 _count(groups[index], group)
         yield
-    for figure, value in (*zip(table.sums, sums, strict=True), *zip(table.peaks, peaks, strict=True)):
-        families[figure.name].add(_spelled(figure.under, spell), value)
-    for figure, counts in zip(table.groups, groups, strict=True):
+    for metric, value in (*zip(table.sums, sums, strict=True), *zip(table.peaks, peaks, strict=True)):
+        families[metric.name].add(_formatted(metric.aggregate_labels, formatter), value)
+    for metric, counts in zip(table.groups, groups, strict=True):
         for group, count in counts.items():
-            families[figure.name].add(_spelled(group, spell), count)
+            families[metric.name].add(_formatted(group, formatter), count)
 
 
 def _take(family: Family, labels: list[str], values: list[Any]) -> None:
@@ -94,8 +94,8 @@ def _take(family: Family, labels: list[str], values: list[Any]) -> None:
     family.values += values
 
 
-def _spelled(labels: Labels, spell: Spell) -> str:
-    return spell(tuple([name for name, _ in labels]))([tuple([value for _, value in labels])])[0]
+def _formatted(labels: Labels, formatter: LabelFormatter) -> str:
+    return formatter(tuple([name for name, _ in labels]))([tuple([value for _, value in labels])])[0]
 
 
 def _count(groups: dict[Labels, int], group: Labels | None) -> None:

@@ -22,13 +22,13 @@ from odradek.core.wire.acls import (
 )
 
 RECORDS_MAX: Final = 10_000
-"""Entries that one request creates or deletes, as in Kafka."""
+"""The largest number of ACL entries that one request creates or deletes, as in Kafka."""
 
 CHARS_MAX: Final = 2**20
 """The most characters of resource names, principals and hosts in one request."""
 
 COMPARISONS_MAX: Final = 1_000_000
-"""Filters times entries in one request: the controller does nothing else meanwhile."""
+"""The bound on filters times ACL entries in one request, because the controller does nothing else meanwhile."""
 
 
 def create(view: View, request: CreateAclsRequest) -> Decision[CreateAclsResponse]:
@@ -73,7 +73,7 @@ def delete(view: View, request: DeleteAclsRequest) -> Decision[DeleteAclsRespons
         except Refused as refused:
             results.append(DeleteAclsFilterResult(error_code=refused.code, error_message=refused.message))
             continue
-        matched = wanted.found_in(rules.candidates(wanted))
+        matched = wanted.select(rules.candidates(wanted))
         deleted += matched
         if len(deleted) > RECORDS_MAX:
             raise too_large("matching ACLs")
@@ -84,7 +84,7 @@ def delete(view: View, request: DeleteAclsRequest) -> Decision[DeleteAclsRespons
 
 
 def too_large(what: str) -> Refused:
-    """The refusal of a request beyond the bounds above."""
+    """Return the error for a request that has too many of `what`."""
     return Refused(ErrorCode.POLICY_VIOLATION, f"The request has too many {what}: send smaller ones.")
 
 

@@ -17,7 +17,7 @@ from odradek.core.quorum import features
 from odradek.core.quorum import records as r
 from odradek.core.quorum.agreed import agree
 from odradek.core.quorum.image import NO_LEADER, Image, PartitionImage, RegisteredBroker, TopicImage, feature_ranges
-from odradek.core.quorum.partitions import Changes
+from odradek.core.quorum.partitions import PartitionChanges
 from odradek.core.quorum.view import Decision, View
 from odradek.core.types import NodeId
 from odradek.core.wire.brokers import (
@@ -36,7 +36,7 @@ EMPTY_DIRECTORY: Final = -2
 """The `previous_broker_epoch` of a broker that has no log of any partition, and knows of no earlier registration.  The
 id of a directory does not always show this: it can be formatted with its old id, or its broker was unregistered."""
 
-UNWELCOME: Final = {
+FATAL_REGISTRATION_ERRORS: Final = {
     ErrorCode.INCONSISTENT_CLUSTER_ID: "the data directory belongs to another cluster",
     ErrorCode.INVALID_REGISTRATION: "another broker has this data directory, or there are too many brokers",
     ErrorCode.UNSUPPORTED_VERSION: "the cluster uses what this release does not support; start a newer one",
@@ -44,7 +44,7 @@ UNWELCOME: Final = {
 """Error codes of a registration that no retry will change, each with its reason."""
 
 
-def known(image: Image, node_id: int, broker_epoch: int) -> RegisteredBroker:
+def registration_of(image: Image, node_id: int, broker_epoch: int) -> RegisteredBroker:
     """The registration of the broker that sent a request.  Raises STALE_BROKER_EPOCH when a newer process has
     registered."""
     broker = image.brokers.get(NodeId(node_id))
@@ -57,9 +57,10 @@ def known(image: Image, node_id: int, broker_epoch: int) -> RegisteredBroker:
     return broker
 
 
-def unwelcome(kind: str, code: ErrorCode) -> str:
-    """Why a node, a "broker" or a "controller", stops: the cluster does not accept it."""
-    return f"the controller refuses this {kind} ({code.name}): {UNWELCOME[code]}"
+def rejection_message(kind: str, code: ErrorCode) -> str:
+    """Return the message with which a node stops that the cluster does not accept. `kind` is "broker" or
+    "controller"."""
+    return f"the controller refuses this {kind} ({code.name}): {FATAL_REGISTRATION_ERRORS[code]}"
 
 
 def register(
@@ -71,7 +72,7 @@ def register(
     same = old is not None and old.incarnation == request.incarnation_id
     _check(view, request, old, alive and not same)
 
-    changes = Changes(view)
+    changes = PartitionChanges(view)
     if old is not None and same:
         # The response was lost, or the process registers new values: it is still the same process.
         broker_epoch, fenced, leaving = old.epoch, old.fenced, old.in_controlled_shutdown
@@ -137,7 +138,7 @@ def _check_directories(image: Image, request: BrokerRegistrationRequest) -> None
 
 def _restart(
     view: View,
-    changes: Changes,
+    changes: PartitionChanges,
     request: BrokerRegistrationRequest,
     old: RegisteredBroker | None,
     broker_epoch: int,
@@ -153,25 +154,25 @@ def _restart(
     """
     node_id = NodeId(request.broker_id)
     replaced = old is not None and old.log_dirs not in ((), request.log_dirs)
-    if request.previous_broker_epoch == EMPTY_DIRECTORY and node_id in view.image.holds:
+    if request.previous_broker_epoch == EMPTY_DIRECTORY and node_id in view.image.replica_counts:
         replaced = True
     if replaced:
         view.label(None, "Replace", node_id, broker_epoch, caught_up)
     else:
         view.label(None, "Return" if caught_up else "Register", node_id, broker_epoch)
     kept = old is not None and not replaced and request.previous_broker_epoch == old.epoch
-    live = _others(view.image, node_id)
+    live = _other_live_brokers(view.image, node_id)
     for topic, number, partition in _having(view.image, node_id, replaced):
         if replaced:
             changes.emptied(topic, number, node_id, live)
         elif not (kept and caught_up and partition.replicas == (node_id,) and partition.leader == node_id):
-            whole = kept or (old is not None and changes.terms(topic).synced)
+            whole = kept or (old is not None and changes.election_settings(topic).synced)
             changes.leave(topic, number, node_id, live, whole)
     if caught_up:
-        _fill(view.image, changes, live | {node_id})
+        _elect_missing_leaders(view.image, changes, live | {node_id})
 
 
-def _others(image: Image, node_id: NodeId) -> frozenset[NodeId]:
+def _other_live_brokers(image: Image, node_id: NodeId) -> frozenset[NodeId]:
     """Return the live brokers other than `node_id`."""
     return frozenset(broker for broker in image.live_brokers() if broker != node_id)
 
@@ -184,7 +185,7 @@ def _having(image: Image, node_id: NodeId, every: bool = False) -> Iterator[tupl
             yield entry
 
 
-def _fill(image: Image, changes: Changes, live: Container[NodeId]) -> None:
+def _elect_missing_leaders(image: Image, changes: PartitionChanges, live: Container[NodeId]) -> None:
     """Elect leaders for partitions without one."""
     for topic, number, _ in image.partitions():
         partition = changes.partition(topic, number)
@@ -195,7 +196,7 @@ def _fill(image: Image, changes: Changes, live: Container[NodeId]) -> None:
 def heartbeat(view: View, request: BrokerHeartbeatRequest, followed: bool) -> Decision[BrokerHeartbeatResponse]:
     """Decide BrokerHeartbeat v0-2; see `Controller.heartbeat`."""
     image = view.image
-    broker = known(image, request.broker_id, request.broker_epoch)
+    broker = registration_of(image, request.broker_id, request.broker_epoch)
     caught_up = request.current_metadata_offset >= broker.epoch
     leaves = request.want_shut_down
     records: tuple[r.Metadata, ...] = ()
@@ -203,7 +204,7 @@ def heartbeat(view: View, request: BrokerHeartbeatRequest, followed: bool) -> De
     if fenced:
         if caught_up and not leaves and not request.want_fence and not broker.in_controlled_shutdown:
             records, fenced = _unfence(view, broker), False
-    elif request.want_fence or (leaves and _may_go(image, broker, followed)):
+    elif request.want_fence or (leaves and _may_shut_down(image, broker, followed)):
         in_order = leaves and broker.in_controlled_shutdown
         records, fenced = fence(view, broker, "Go" if in_order else "Fence"), True
     elif leaves and not broker.in_controlled_shutdown:
@@ -212,11 +213,11 @@ def heartbeat(view: View, request: BrokerHeartbeatRequest, followed: bool) -> De
     return Decision(records, response)
 
 
-def _may_go(image: Image, broker: RegisteredBroker, followed: bool) -> bool:
+def _may_shut_down(image: Image, broker: RegisteredBroker, handover_known: bool) -> bool:
     """Whether a broker may stop: it leads no partition, and the other brokers know the new leaders."""
     if any(partition.leader == broker.node_id for _, _, partition in image.partitions()):
         return False
-    return followed or not broker.in_controlled_shutdown
+    return handover_known or not broker.in_controlled_shutdown
 
 
 def _hand_over(view: View, broker: RegisteredBroker) -> tuple[r.Metadata, ...]:
@@ -225,14 +226,14 @@ def _hand_over(view: View, broker: RegisteredBroker) -> tuple[r.Metadata, ...]:
     change = r.BrokerRegistrationChangeRecord(
         broker_id=broker.node_id, broker_epoch=broker.epoch, in_controlled_shutdown=1
     )
-    return (change, *_without(view, broker.node_id, whole=True))
+    return (change, *_remove_from_isrs(view, broker.node_id, whole=True))
 
 
 def _unfence(view: View, broker: RegisteredBroker) -> tuple[r.Metadata, ...]:
     """The broker may lead from now on, and leads the partitions that no other broker could."""
     view.label(None, "Unfence", broker.node_id)
-    changes = Changes(view)
-    _fill(view.image, changes, _others(view.image, broker.node_id) | {broker.node_id})
+    changes = PartitionChanges(view)
+    _elect_missing_leaders(view.image, changes, _other_live_brokers(view.image, broker.node_id) | {broker.node_id})
     change = r.BrokerRegistrationChangeRecord(broker_id=broker.node_id, broker_epoch=broker.epoch, fenced=UNFENCE)
     return (change, *changes.records())
 
@@ -242,7 +243,7 @@ def fence(view: View, broker: RegisteredBroker, why: str = "Fence") -> tuple[r.M
     `view.DecisionAction`)."""
     view.label(None, why, broker.node_id)
     change = r.BrokerRegistrationChangeRecord(broker_id=broker.node_id, broker_epoch=broker.epoch, fenced=FENCE)
-    return (*_without(view, broker.node_id, whole=True), change)
+    return (*_remove_from_isrs(view, broker.node_id, whole=True), change)
 
 
 def unregister(view: View, node_id: NodeId) -> Decision[None]:
@@ -258,13 +259,13 @@ def unregister(view: View, node_id: NodeId) -> Decision[None]:
     if not broker.fenced:
         raise Refused(ErrorCode.INVALID_REQUEST, f"Broker {node_id} is running; stop it before it is unregistered")
     gone = r.UnregisterBrokerRecord(broker_id=node_id, broker_epoch=broker.epoch)
-    return Decision((*_without(view, node_id, whole=False), gone), None)
+    return Decision((*_remove_from_isrs(view, node_id, whole=False), gone), None)
 
 
-def _without(view: View, node_id: NodeId, whole: bool) -> list[r.Metadata]:
+def _remove_from_isrs(view: View, node_id: NodeId, whole: bool) -> list[r.Metadata]:
     """Remove the broker from every ISR; with `whole` it stays eligible."""
-    changes = Changes(view)
-    live = _others(view.image, node_id)
+    changes = PartitionChanges(view)
+    live = _other_live_brokers(view.image, node_id)
     for topic, number, _ in _having(view.image, node_id):
         changes.leave(topic, number, node_id, live, whole)
     return changes.records()

@@ -113,8 +113,8 @@ class Controller:
     def create_topics(
         self, wanted: Sequence[CreatableTopic], validate_only: bool = False
     ) -> Decision[tuple[CreatableTopicResult, ...]]:
-        """CreateTopics v2-7.  With `validate_only` the decision is the same, but has no records, and its topic ids are
-        zero."""
+        """Decide CreateTopics v2-7. With `validate_only` the decision is the same, but has no records, and its topic
+        ids are zero."""
         return topics.create(self._view(), wanted, validate_only)
 
     def delete_topics(self, wanted: Iterable[DeleteTopicState]) -> Decision[tuple[DeletableTopicResult, ...]]:
@@ -124,19 +124,19 @@ class Controller:
     def create_partitions(
         self, wanted: Sequence[CreatePartitionsTopic], validate_only: bool = False
     ) -> Decision[tuple[CreatePartitionsTopicResult, ...]]:
-        """CreatePartitions v0-3."""
+        """Decide CreatePartitions v0-3."""
         return topics.add_partitions(self._view(), wanted, validate_only)
 
     def alter_configs(
         self, resources: Sequence[Replacement], validate_only: bool = False
     ) -> Decision[tuple[Altered, ...]]:
-        """AlterConfigs v0-2."""
+        """Decide AlterConfigs v0-2."""
         return settings.replace(self._view(), resources, validate_only)
 
     def incremental_alter_configs(
         self, resources: Sequence[ResourceChange], validate_only: bool = False
     ) -> Decision[tuple[Altered, ...]]:
-        """IncrementalAlterConfigs v0-1."""
+        """Decide IncrementalAlterConfigs v0-1."""
         return settings.change(self._view(), resources, validate_only)
 
     def describe_configs(
@@ -171,24 +171,24 @@ class Controller:
         return Decision((record,), ProducerIdBlock(first, PRODUCER_ID_BLOCK))
 
     def bootstrap(self, newcomer: BrokerRegistrationRequest | None = None) -> Decision[None]:
-        """The first records of a new cluster: its feature levels, which `newcomer`, its first broker, supports.  None
-        if the cluster has levels."""
+        """Decide the first records of a new cluster: its feature levels, which `newcomer`, its first broker, supports.
+        There are no records if the cluster has levels."""
         ranges = None if newcomer is None else feature_ranges(newcomer.features)
         return Decision(features.bootstrap(self.image, self._limits, ranges), None)
 
-    def restate_levels(self) -> Decision[None]:
-        """The feature levels of the cluster again: a new controller writes them at the beginning of its term."""
-        return Decision(features.restated(self._view().image), None)
+    def rewrite_levels(self) -> Decision[None]:
+        """Return the current feature levels as records, which a new controller writes at the beginning of its term."""
+        return Decision(features.level_records(self._view().image), None)
 
     def register(
         self, request: BrokerRegistrationRequest, broker_epoch: int, alive: bool = False, caught_up: bool = False
     ) -> Decision[BrokerRegistrationResponse]:
-        """BrokerRegistration v0-4: a broker process registers; the reply has its epoch.
+        """Decide BrokerRegistration v0-4, with which a broker process registers; the reply has its epoch.
 
         `broker_epoch` is the offset of the first record of this decision.  It is larger than any before, so it
-        distinguishes a new process from an old one.  `alive`: the registered broker with this id has a session
-        (`ControllerDuties.alive`).  A new process replaces it nevertheless if it has the same directories: their lock
-        proves that the old process has ended.
+        distinguishes a new process from an old one.  `alive` means that the registered broker with this id has a
+        session (`ControllerTasks.alive`).  A new process replaces it nevertheless if it has the same directories: their
+        lock proves that the old process has ended.
 
         The broker is fenced until a heartbeat says that it has caught up with the metadata.  `caught_up` says so at
         once, for the broker in the process of the active controller: it then leads, in the same decision, the
@@ -204,20 +204,19 @@ class Controller:
 
         Raises INVALID_REGISTRATION, UNSUPPORTED_VERSION.
         """
-        return features.enrol(self._view(), request)
+        return features.register_controller(self._view(), request)
 
     def heartbeat(self, request: BrokerHeartbeatRequest, followed: bool) -> Decision[BrokerHeartbeatResponse]:
-        """BrokerHeartbeat v0-2: the broker is fenced, unfenced, or shuts down.  If it shuts down, other brokers become
-        the leaders of its partitions first.  When all live brokers know them (`followed`, from `ControllerDuties`),
-        it may stop.
+        """Decide BrokerHeartbeat v0-2: the broker is fenced, unfenced, or shuts down.
 
-        The request's `current_metadata_offset` is the last record that the broker has applied.  Raises
-        STALE_BROKER_EPOCH.
+        If it shuts down, other brokers become the leaders of its partitions first.  When all live brokers know them
+        (`followed`, from `ControllerTasks`), it may stop.  The request's `current_metadata_offset` is the last
+        record that the broker has applied.  Raises STALE_BROKER_EPOCH.
         """
         return brokers.heartbeat(self._view(), request, followed)
 
     def fence(self, node_id: NodeId, broker_epoch: int) -> Decision[bool]:
-        """The session of a broker expired; the reply says whether that changes anything."""
+        """Fence a broker whose session has expired. The reply says whether that changes anything."""
         broker = self.image.brokers.get(node_id)
         if broker is None or broker.epoch != broker_epoch or broker.fenced:
             return Decision((), False)
@@ -274,7 +273,7 @@ class Controller:
 
     def list_reassignments(self, request: ListPartitionReassignmentsRequest) -> ListPartitionReassignmentsResponse:
         """ListPartitionReassignments v0."""
-        return reassign.under_way(self._view(), request)
+        return reassign.list_ongoing(self._view(), request)
 
     def update_features(
         self, request: UpdateFeaturesRequest, fixed: Mapping[str, int]

@@ -8,9 +8,9 @@ Invariant: the last eligible replica stays eligible, because a damaged log is be
 from typing import Final
 
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.brokers import known
+from odradek.core.quorum.brokers import registration_of
 from odradek.core.quorum.image import NO_LEADER, PartitionImage, TopicImage
-from odradek.core.quorum.partitions import Changes
+from odradek.core.quorum.partitions import PartitionChanges
 from odradek.core.quorum.view import Decision, View
 from odradek.core.types import NodeId, TopicPartition
 from odradek.core.wire.log_dirs import (
@@ -31,7 +31,9 @@ def can_do_without(partition: PartitionImage, node: NodeId) -> bool:
     return node in eligible and any(replica != node for replica in eligible)
 
 
-def _give_up(changes: Changes, topic: TopicImage, number: int, node: NodeId, live: frozenset[NodeId]) -> ErrorCode:
+def _give_up(
+    changes: PartitionChanges, topic: TopicImage, number: int, node: NodeId, live: frozenset[NodeId]
+) -> ErrorCode:
     """Mark a replica that is about to delete its log as catching up, so that it is not the last resort of an election.
 
     A replica that is not eligible is marked only while there is a leader.  Without one it has nothing to copy from, and
@@ -53,8 +55,8 @@ def _give_up(changes: Changes, topic: TopicImage, number: int, node: NodeId, liv
 def assign(view: View, request: AssignReplicasToDirsRequest) -> Decision[AssignReplicasToDirsResponse]:
     """Decide AssignReplicasToDirs v0; see `Controller.assign_directories`."""
     image = view.image
-    node = known(image, request.broker_id, request.broker_epoch).node_id
-    changes = Changes(view)
+    node = registration_of(image, request.broker_id, request.broker_epoch).node_id
+    changes = PartitionChanges(view)
     live = frozenset(broker for broker in image.live_brokers() if broker != node)
     directories = []
     for directory in request.directories:

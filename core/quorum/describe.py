@@ -11,8 +11,8 @@ from functools import cache
 from itertools import dropwhile
 from typing import Final, NamedTuple
 
-from odradek.core.config.authentication import row_of, unprefixed
-from odradek.core.config.broker import ALONE
+from odradek.core.config.authentication import definition_of, unprefixed
+from odradek.core.config.broker import SINGLE_NODE_DEFAULTS
 from odradek.core.config.released import NEW_FOR_TOPICS
 from odradek.core.config.setting import Setting, as_text, canonical
 from odradek.core.config.topic import ACCEPTED, OWN
@@ -91,8 +91,8 @@ def effective_broker(
 ) -> list[DescribedSetting]:
     """All settings of this broker, by name: its own, those that only Kafka implements, and all others that are set."""
     layers, entries = _layers(image, config), []
-    listed = {name: row for name, row in _rows().items() if row.listed}
-    configured = {name: broker_row(name) for _, layer in layers[:-1] for name in layer}
+    listed = {name: row for name, row in _broker_settings().items() if row.listed}
+    configured = {name: broker_setting_named(name) for _, layer in layers[:-1] for name in layer}
     for row in _chosen(listed | configured, names):
         synonyms = _synonyms(layers, row.name)
         text = synonyms[0].value if synonyms else None
@@ -111,19 +111,19 @@ def cluster_default(image: Image, names: Collection[str] | None = None) -> list[
             [Synonym(setting.name, configured[setting.name], source)],
             _is_read_only(setting),
         )
-        for setting in _chosen({name: broker_row(name) for name in configured}, names)
+        for setting in _chosen({name: broker_setting_named(name) for name in configured}, names)
     ]
 
 
-def broker_row(name: str) -> Setting:
+def broker_setting_named(name: str) -> Setting:
     """The definition of any broker setting; an unknown name is a custom setting."""
-    from odradek.core.config.foreign import custom, kafkas_row  # noqa: PLC0415 - start-up time
+    from odradek.core.config.foreign import custom, kafka_definition  # noqa: PLC0415 - start-up time
 
-    return _rows().get(name) or row_of(name) or kafkas_row(name) or custom(name)
+    return _broker_settings().get(name) or definition_of(name) or kafka_definition(name) or custom(name)
 
 
 @cache
-def _rows() -> dict[str, Setting]:
+def _broker_settings() -> dict[str, Setting]:
     from odradek.core.config.kafka import DESCRIBED_AS, UNIMPLEMENTED  # noqa: PLC0415 - start-up time
 
     redefined = {name: BROKER[name]._replace(type=kind, default=text) for name, (kind, text) in DESCRIBED_AS.items()}
@@ -135,16 +135,19 @@ def _defaults(alone: bool) -> dict[str, str]:
     from odradek.core.config.kafka import UNIMPLEMENTED  # noqa: PLC0415 - start-up time
 
     rows = [
-        setting for name, setting in _rows().items() if setting.listed or (name in UNIMPLEMENTED and name != _DIRS_RATE)
+        setting
+        for name, setting in _broker_settings().items()
+        if setting.listed or (name in UNIMPLEMENTED and name != _DIRS_RATE)
     ]
     defaults = {setting.name: setting.default for setting in rows if setting.default is not None}
-    defaults |= ALONE if alone else {}
+    defaults |= SINGLE_NODE_DEFAULTS if alone else {}
     return defaults | {"transaction.state.log.replication.factor": defaults["offsets.topic.replication.factor"]}
 
 
 def _is_read_only(setting: Setting) -> bool:
-    """Kafka also calls custom settings and those of a single listener read-only."""
-    return not setting.dynamic or setting.name not in _rows()
+    """Whether DescribeConfigs shows a setting as read-only. As in Kafka, that includes custom settings and those of a
+    single listener."""
+    return not setting.dynamic or setting.name not in _broker_settings()
 
 
 def _chosen(table: Mapping[str, Setting], names: Collection[str] | None) -> Iterable[Setting]:
@@ -152,8 +155,11 @@ def _chosen(table: Mapping[str, Setting], names: Collection[str] | None) -> Iter
 
 
 def _layers(image: Image, config: BrokerConfig) -> Layers:
-    """The controller stores this node's `durability` for the cluster (`agreed`).  No client set that value, so it is
-    shown with the source that it came from."""
+    """Return the sources of this broker's settings, the strongest first.
+
+    The controller stores this node's `durability` for the cluster (`agreed`).  No client set that value, so it is shown
+    with the source that it came from.
+    """
     static = {**config.ignored, **config.properties}
     if "node.id" in static or "broker.id" in static:
         static |= dict.fromkeys(("node.id", "broker.id"), str(config.node_id))

@@ -25,7 +25,8 @@ from odradek.core.wire.features import (
 )
 
 TRANSACTION_VERSION: Final = "transaction.version"
-"""At level 2, clients that know it raise their epoch with every transaction (KIP-890)."""
+"""At level 2 of this feature, transactional producers that support it raise their epoch with every transaction
+(KIP-890)."""
 
 GROUP_VERSION: Final = "group.version"
 """At level 1, consumers may use the protocol of KIP-848."""
@@ -55,7 +56,7 @@ FEATURES: Final[Mapping[str, tuple[int, int]]] = {
 }
 """Name, and the lowest and highest level that this release supports.  The metadata records are those of Kafka 4.0."""
 
-UNNAMED: Final[Mapping[str, int]] = {level.FEATURE: level.FIRST}
+IMPLICIT_LEVELS: Final[Mapping[str, int]] = {level.FEATURE: level.FIRST}
 """The level of a feature that is not named: by a cluster without levels, or by a node, which then supports only this
 level.  Features that are not listed here have level 0 then."""
 
@@ -80,12 +81,13 @@ def supported(limits: Limits) -> Ranges:
 
 def levels(image: Image) -> dict[str, int]:
     """The feature levels of the cluster; empty before its first broker registers."""
-    return {**UNNAMED, **image.features} if image.features else {}
+    return {**IMPLICIT_LEVELS, **image.features} if image.features else {}
 
 
 def bootstrap(image: Image, limits: Limits, newcomer: Ranges | None = None) -> tuple[r.Metadata, ...]:
-    """The feature levels of a new cluster: the highest that this node supports, all registered controllers, and
-    `newcomer`, which is to be the first broker.  None if the cluster has levels: only `update` raises these.
+    """Return the records with the feature levels of a new cluster: the highest that this node, all registered
+    controllers and `newcomer`, the first broker, support. There are none if the cluster has levels: only `update`
+    raises these.
 
     A cluster with brokers and without levels is not new: the first release wrote the levels only on the disks of the
     first voters.  It has the lowest levels.
@@ -97,12 +99,12 @@ def bootstrap(image: Image, limits: Limits, newcomer: Ranges | None = None) -> t
     records = []
     for name, low, high in supported(limits):
         common = low if image.brokers else max(low, min([high, *(_range(features, name)[1] for features in nodes)]))
-        if common != UNNAMED.get(name, 0):
+        if common != IMPLICIT_LEVELS.get(name, 0):
             records.append(r.FeatureLevelRecord(name=name, feature_level=common))
     return tuple(records)
 
 
-def restated(image: Image) -> tuple[r.Metadata, ...]:
+def level_records(image: Image) -> tuple[r.Metadata, ...]:
     """The current levels of the cluster, as records."""
     return tuple(r.FeatureLevelRecord(name=name, feature_level=at) for name, at in sorted(image.features.items()))
 
@@ -133,10 +135,10 @@ def _range(features: Ranges, wanted: str) -> tuple[int, int]:
     for name, low, high in features:
         if name == wanted:
             return low, high
-    return UNNAMED.get(wanted, 0), UNNAMED.get(wanted, 0)
+    return IMPLICIT_LEVELS.get(wanted, 0), IMPLICIT_LEVELS.get(wanted, 0)
 
 
-def enrol(view: View, request: ControllerRegistrationRequest) -> Decision[ControllerRegistrationResponse]:
+def register_controller(view: View, request: ControllerRegistrationRequest) -> Decision[ControllerRegistrationResponse]:
     """Decide ControllerRegistration v0 (KIP-919): a controller that is not a broker registers the levels that it
     supports.  Other controllers register as brokers.  Raises INVALID_REGISTRATION when there are too many, and
     UNSUPPORTED_VERSION."""
@@ -188,7 +190,7 @@ def update(
             raise Refused(
                 ErrorCode.INVALID_REQUEST, f"Feature {shown(entry.feature)} is in the request more than once."
             )
-        why = _why_not(view, entry, fixed) or _why_too_early(view.image, entry, request)
+        why = _why_invalid_level(view, entry, fixed) or _why_too_early(view.image, entry, request)
         if why is None and entry.feature not in fixed:
             why = _why_voter_unknown(view.image, entry, other_voters)
         if why is not None:
@@ -201,7 +203,7 @@ def update(
     records = tuple(
         r.FeatureLevelRecord(name=name, feature_level=wanted)
         for name, wanted in requested.items()
-        if name not in fixed and levels(view.image).get(name, UNNAMED.get(name, 0)) != wanted
+        if name not in fixed and levels(view.image).get(name, IMPLICIT_LEVELS.get(name, 0)) != wanted
     )
     return Decision(
         () if request.validate_only else records, UpdateFeaturesResponse(error_message=None, results=results)
@@ -211,7 +213,7 @@ def update(
 def _why_voter_unknown(image: Image, wanted: FeatureUpdateKey, voters: Sequence[NodeId]) -> str | None:
     """Why a level must wait for a voter that is not registered; None if it need not.  Such a voter may run a release
     that cannot read the level, and the quorum would lose its vote."""
-    if wanted.max_version_level <= levels(image).get(wanted.feature, UNNAMED.get(wanted.feature, 0)):
+    if wanted.max_version_level <= levels(image).get(wanted.feature, IMPLICIT_LEVELS.get(wanted.feature, 0)):
         return None
     for voter in voters:
         controller = image.controllers.get(voter)
@@ -238,9 +240,9 @@ def _why_too_early(image: Image, wanted: FeatureUpdateKey, request: UpdateFeatur
     )
 
 
-def _why_not(view: View, asked: FeatureUpdateKey, fixed: Mapping[str, int]) -> str | None:
+def _why_invalid_level(view: View, requested: FeatureUpdateKey, fixed: Mapping[str, int]) -> str | None:
     """Why a level cannot be set, for the error message; None if it can."""
-    image, name, wanted = view.image, asked.feature, asked.max_version_level
+    image, name, wanted = view.image, requested.feature, requested.max_version_level
     if name in fixed:
         return None if wanted == fixed[name] else f"It has level {fixed[name]} since the cluster was formatted."
     own = supported(view.limits)
@@ -256,6 +258,6 @@ def _why_not(view: View, asked: FeatureUpdateKey, fixed: Mapping[str, int]) -> s
     agreed = levels(image).get(name, 0)
     if wanted < agreed:
         return "The level of a feature is never lowered: what was written with it stays."
-    if asked.upgrade_type != UPGRADE and wanted > agreed:
+    if requested.upgrade_type != UPGRADE and wanted > agreed:
         return "Can't downgrade to a newer version."
     return None

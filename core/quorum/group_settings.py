@@ -40,8 +40,8 @@ class GroupSettingsCheck:
         self._view = view
         self._count: int | None = None
 
-    def take(self, name: str, texts: Mapping[str, str]) -> None:
-        """Refuse what cannot be stored, with Kafka's codes."""
+    def check(self, name: str, texts: Mapping[str, str]) -> None:
+        """Check the new settings of one group, and raise `Refused` with Kafka's error code if they cannot be stored."""
         image = self._view.image
         level.require(image, level.CONSUMER_GROUPS, "A setting of a group")
         try:

@@ -13,7 +13,7 @@ from odradek.core.config.tiering import ENABLE
 from odradek.core.log.tier import Tier
 from odradek.core.quorum import records as r
 from odradek.core.quorum.mirror_records import AnyMirrorRecord, MirrorPartitionRecord, Mirrors
-from odradek.core.quorum.names import collides, unified
+from odradek.core.quorum.names import collides, metric_name
 from odradek.core.quorum.tier_records import IncarnationRecord, TierRecord, tier_in, tier_record
 from odradek.core.security.access import AccessRules
 from odradek.core.security.records import AccessRecord
@@ -55,7 +55,7 @@ class PartitionImage(NamedTuple):
     catching_up: tuple[NodeId, ...] = ()
     """The replicas that lost their log or were added, and have not been in the ISR since."""
     empty: tuple[NodeId, ...] = ()
-    """Those of `catching_up` that certainly have no record, because there has been no leader to copy from."""
+    """The replicas in `catching_up` that certainly have no record, because there has been no leader to copy from."""
     unclean_epoch: int = -1
     """The newest leader epoch whose leader may have lacked committed records of earlier epochs; -1 if there is none."""
     last_leader_returned: bool = False
@@ -138,12 +138,12 @@ class Image:
         "controllers",
         "credentials",
         "features",
-        "holds",
         "incarnation",
-        "leads",
         "mirrors",
         "partition_count",
+        "preferred_leader_counts",
         "producer_ids",
+        "replica_counts",
         "reshapes",
         "subscriptions",
         "tiers",
@@ -161,9 +161,9 @@ class Image:
         self.colliding: dict[str, str] = {}
         """The topic names that contain '.' or '_', by their name in metrics."""
         self.partition_count = 0
-        self.holds: dict[NodeId, int] = {}
+        self.replica_counts: dict[NodeId, int] = {}
         """The number of replicas on each broker, for the placement of new partitions."""
-        self.leads: dict[NodeId, int] = {}
+        self.preferred_leader_counts: dict[NodeId, int] = {}
         """The number of partitions for which each broker is the preferred leader, also for placement."""
         self.configs: dict[Resource, dict[str, str]] = {}
         """The settings of each resource. Only settings that are set explicitly are included."""
@@ -176,7 +176,8 @@ class Image:
         self.features: dict[str, int] = {}
         self.producer_ids: AssignedProducerIds | None = None
         self.incarnation = b""
-        """See `IncarnationRecord`; empty until a broker with an object store requests it."""
+        """The random id below which this cluster keeps its objects (`IncarnationRecord`); empty until a broker with an
+        object store requests it."""
         self.tiers: dict[TopicPartition, Tier] = {}
         self.reshapes = 0
         """Counts the changes of topics, replicas and registrations.  Not a part of the content."""
@@ -186,12 +187,15 @@ class Image:
         about a millisecond."""
         image = Image(self.cluster_id, self.access.copy())
         for topic in self.topics.values():
-            twin = TopicImage(topic.name, topic.topic_id)
-            twin.partitions = topic.partitions.copy()
-            image.topics[twin.name] = image.topics_by_id[twin.topic_id] = twin
+            duplicate = TopicImage(topic.name, topic.topic_id)
+            duplicate.partitions = topic.partitions.copy()
+            image.topics[duplicate.name] = image.topics_by_id[duplicate.topic_id] = duplicate
         image.colliding = self.colliding.copy()
         image.partition_count = self.partition_count
-        image.holds, image.leads = self.holds.copy(), self.leads.copy()
+        image.replica_counts, image.preferred_leader_counts = (
+            self.replica_counts.copy(),
+            self.preferred_leader_counts.copy(),
+        )
         image.configs = {resource: values.copy() for resource, values in self.configs.items()}
         image.subscriptions = self.subscriptions.copy()
         image.brokers = self.brokers.copy()
@@ -211,8 +215,8 @@ class Image:
         self.topics_by_id.clear()
         self.colliding.clear()
         self.partition_count = 0
-        self.holds.clear()
-        self.leads.clear()
+        self.replica_counts.clear()
+        self.preferred_leader_counts.clear()
         self.configs.clear()
         self.subscriptions.clear()
         self.brokers.clear()
@@ -230,12 +234,12 @@ class Image:
 
     __hash__ = None  # type: ignore[assignment]
 
-    def partition(self, of: TopicPartition) -> PartitionImage | None:
+    def partition(self, topic_partition: TopicPartition) -> PartitionImage | None:
         """One partition by its topic's id; None if the topic or the partition does not exist."""
-        topic = self.topics_by_id.get(of.topic_id)
-        if topic is None or not 0 <= of.partition < len(topic.partitions):
+        topic = self.topics_by_id.get(topic_partition.topic_id)
+        if topic is None or not 0 <= topic_partition.partition < len(topic.partitions):
             return None
-        return topic.partitions[of.partition]
+        return topic.partitions[topic_partition.partition]
 
     def partitions(self) -> Iterator[tuple[TopicImage, int, PartitionImage]]:
         """Every partition with its topic and number, in the order of names.  There is no index by broker: reading all
@@ -333,8 +337,8 @@ class Image:
                 yield r.ConfigRecord(resource_type=kind, resource_name=resource, name=name, value=values[name])
         if self.incarnation:
             yield IncarnationRecord(incarnation=self.incarnation)
-        for of in sorted(self.tiers):
-            yield tier_record(of, self.tiers[of])
+        for topic_partition in sorted(self.tiers):
+            yield tier_record(topic_partition, self.tiers[topic_partition])
         if self.producer_ids is not None:
             node_id, epoch, next_id = self.producer_ids
             yield r.ProducerIdsRecord(broker_id=node_id, broker_epoch=epoch, next_producer_id=next_id)
@@ -347,8 +351,8 @@ class Image:
         self.topics[topic.name] = topic
         self.topics_by_id[topic.topic_id] = topic
         if collides(topic.name):
-            assert unified(topic.name) not in self.colliding, topic.name
-            self.colliding[unified(topic.name)] = topic.name
+            assert metric_name(topic.name) not in self.colliding, topic.name
+            self.colliding[metric_name(topic.name)] = topic.name
         return topic
 
     def _add_partition(self, record: r.PartitionRecord) -> TopicImage:
@@ -388,7 +392,10 @@ class Image:
     def _count(self, partition: PartitionImage, by: int) -> None:
         """Add a partition to the counts of its brokers, or with -1 remove it."""
         self.reshapes += 1
-        for counts, nodes in ((self.holds, partition.replicas), (self.leads, partition.replicas[:1])):
+        for counts, nodes in (
+            (self.replica_counts, partition.replicas),
+            (self.preferred_leader_counts, partition.replicas[:1]),
+        ):
             for node_id in nodes:
                 counts[node_id] = counts.get(node_id, 0) + by
                 if not counts[node_id]:
@@ -404,15 +411,15 @@ class Image:
         for partition in topic.partitions:
             self._count(partition, -1)
         if collides(topic.name):
-            del self.colliding[unified(topic.name)]
+            del self.colliding[metric_name(topic.name)]
         return topic
 
     def _end_reset_tier(self, record: AnyMirrorRecord) -> None:
-        """A mirror's reset voids the uploaded records too."""
+        """Remove the tier of a partition that its mirror resets, because the reset voids the uploaded records too."""
         if isinstance(record, MirrorPartitionRecord):
-            of = TopicPartition(bytes(record.topic_id), record.partition_index)
-            if record.resets != self.mirrors.partition(of).resets:
-                self.tiers.pop(of, None)
+            topic_partition = TopicPartition(bytes(record.topic_id), record.partition_index)
+            if record.resets != self.mirrors.partition(topic_partition).resets:
+                self.tiers.pop(topic_partition, None)
 
     def _end_tiers(self, topic: TopicImage) -> None:
         for number in range(len(topic.partitions) if self.tiers else 0):
@@ -436,7 +443,7 @@ class Image:
                     del self.subscriptions[record.resource_name]
 
     def _set_feature(self, record: r.FeatureLevelRecord) -> None:
-        """Level 0 means that the feature is off."""
+        """Set the level of a feature. Level 0 turns it off."""
         if record.feature_level:
             self.features[record.name] = record.feature_level
         else:

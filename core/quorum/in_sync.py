@@ -10,9 +10,9 @@ only to live brokers.
 from collections.abc import Sequence
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.quorum.brokers import known
+from odradek.core.quorum.brokers import registration_of
 from odradek.core.quorum.image import Image, PartitionImage, TopicImage
-from odradek.core.quorum.partitions import Changes
+from odradek.core.quorum.partitions import PartitionChanges
 from odradek.core.quorum.view import Decision, View
 from odradek.core.types import NodeId
 from odradek.core.wire.placement import (
@@ -30,8 +30,8 @@ ANY_EPOCH = -1
 
 def alter(view: View, request: AlterPartitionRequest) -> Decision[AlterPartitionResponse]:
     """Decide AlterPartition v2-3; see `Controller.alter_partitions`."""
-    leader = known(view.image, request.broker_id, request.broker_epoch).node_id
-    changes = Changes(view)
+    leader = registration_of(view.image, request.broker_id, request.broker_epoch).node_id
+    changes = PartitionChanges(view)
     live = frozenset(view.image.live_brokers())
     topics = []
     for wanted in request.topics:
@@ -54,7 +54,7 @@ def alter(view: View, request: AlterPartitionRequest) -> Decision[AlterPartition
 
 def _alter_one(
     image: Image,
-    changes: Changes,
+    changes: PartitionChanges,
     topic: TopicImage,
     leader: NodeId,
     wanted: AlterPartitionRequestPartitionData,

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum.image import NO_LEADER, TopicImage
-from odradek.core.quorum.partitions import Changes, Electable
+from odradek.core.quorum.partitions import Electable, PartitionChanges
 from odradek.core.quorum.view import Decision, View
 from odradek.core.types import NodeId
 from odradek.core.wire.placement import (
@@ -34,7 +34,7 @@ def elect(view: View, request: ElectLeadersRequest) -> Decision[ElectLeadersResp
     else:
         wanted = [(topic.topic, topic.partitions) for topic in request.topic_partitions]
 
-    changes = Changes(view)
+    changes = PartitionChanges(view)
     live = frozenset(image.live_brokers())
     topics = []
     for name, numbers in wanted:
@@ -53,7 +53,7 @@ def elect(view: View, request: ElectLeadersRequest) -> Decision[ElectLeadersResp
 
 
 def _elect_one(
-    changes: Changes, topic: TopicImage | None, number: int, kind: int, live: frozenset[NodeId]
+    changes: PartitionChanges, topic: TopicImage | None, number: int, kind: int, live: frozenset[NodeId]
 ) -> tuple[ErrorCode, str | None]:
     """The result for one partition, for the response of ElectLeaders."""
     if topic is None or not 0 <= number < len(topic.partitions):
@@ -72,7 +72,7 @@ def _elect_one(
 def balance(view: View, preferred: bool) -> Decision[bool]:
     """Elect a leader for partitions without one; with `preferred`, also the preferred replica where another one leads.
     See `Controller.balance_leaders`."""
-    changes = Changes(view)
+    changes = PartitionChanges(view)
     live = frozenset(view.image.live_brokers())
     elected = 0
     for topic, number, old in view.image.partitions():

@@ -38,7 +38,8 @@ NEWEST: Final = 4
 
 
 SETTINGS_OF_KAFKA: Final = 2
-"""Settings of topics that the first release does not know (`config.topic.IDLE`), and an empty cleanup.policy."""
+"""Settings of topics that the first release does not know (`config.topic.WITHOUT_EFFECT`), and an empty cleanup.policy.
+"""
 
 COMPACTION: Final = 2
 """Compacted topics: logs with gaps between offsets, and segments that replace others."""

@@ -28,8 +28,8 @@ class Liveness:
         self._timeout = timeout_ms * MS
         self._sessions: dict[NodeId, BrokerSession] = {}
 
-    def heard(self, node_id: NodeId, epoch: int, now: Instant) -> None:
-        """The broker registered with `epoch`, or sent a heartbeat that was accepted."""
+    def renew(self, node_id: NodeId, epoch: int, now: Instant) -> None:
+        """Restart the session of a broker that registered with `epoch`, or sent a heartbeat that was accepted."""
         self._sessions.pop(node_id, None)
         self._sessions[node_id] = BrokerSession(epoch, now + self._timeout)
 

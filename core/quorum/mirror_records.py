@@ -98,27 +98,27 @@ class Mirrors:
     topics: dict[TopicId, MirrorRecord] = attrs.Factory(dict)
     partitions: dict[TopicId, dict[int, MirrorPartitionRecord]] = attrs.Factory(dict)
 
-    def partition(self, of: TopicPartition) -> MirrorPartitionRecord:
+    def partition(self, topic_partition: TopicPartition) -> MirrorPartitionRecord:
         """The record of a partition of a mirrored topic; one with the defaults if it has none yet."""
-        return self.partitions[of.topic_id].get(of.partition, _UNTOUCHED)
+        return self.partitions[topic_partition.topic_id].get(topic_partition.partition, _UNTOUCHED)
 
     def issues(self, producer_id: int) -> bool:
         """Whether this cluster has issued a producer id, or may issue it."""
         assert self.cluster is not None
         return 0 <= producer_id < self.cluster.low_ids or producer_id >> ID_RANGE_BITS == self.cluster.id_range
 
-    def apply(self, one: AnyMirrorRecord) -> None:
+    def apply(self, mirror_record: AnyMirrorRecord) -> None:
         """Apply one record."""
-        if isinstance(one, MirroringRecord):
-            self.cluster = one
-        elif isinstance(one, MirrorRecord):
-            self.topics[bytes(one.topic_id)] = one
-            self.partitions.setdefault(bytes(one.topic_id), {})
+        if isinstance(mirror_record, MirroringRecord):
+            self.cluster = mirror_record
+        elif isinstance(mirror_record, MirrorRecord):
+            self.topics[bytes(mirror_record.topic_id)] = mirror_record
+            self.partitions.setdefault(bytes(mirror_record.topic_id), {})
         else:
-            self.partitions[bytes(one.topic_id)][one.partition_index] = one
+            self.partitions[bytes(mirror_record.topic_id)][mirror_record.partition_index] = mirror_record
 
     def remove(self, topic_id: TopicId) -> None:
-        """A topic was deleted."""
+        """Remove the records of a deleted topic."""
         self.topics.pop(topic_id, None)
         self.partitions.pop(topic_id, None)
 
@@ -132,4 +132,6 @@ class Mirrors:
 
     def copy(self) -> "Mirrors":
         """An independent copy."""
-        return Mirrors(self.cluster, self.topics.copy(), {key: some.copy() for key, some in self.partitions.items()})
+        return Mirrors(
+            self.cluster, self.topics.copy(), {key: records.copy() for key, records in self.partitions.items()}
+        )

@@ -35,6 +35,6 @@ def collides(name: str) -> bool:
     return "." in name or "_" in name
 
 
-def unified(name: str) -> str:
-    """The name in metrics: two topics whose names are equal there collide."""
+def metric_name(name: str) -> str:
+    """Return a topic's name as metrics show it. Two topics collide if these names are equal."""
     return name.replace(".", "_")

@@ -2,8 +2,8 @@
 partition.
 
 A caller states the ISR and the replicas that it wants. `settled` derives the rest: the end of a reassignment (KIP-455),
-the eligible leader replicas (ELR, KIP-966), and the leader. `Changes` collects the results of one decision as metadata
-records. A replica is called whole if it has all committed records.
+the eligible leader replicas (ELR, KIP-966), and the leader. `PartitionChanges` collects the results of one decision as
+metadata records. A replica is called whole if it has all committed records.
 
 Invariants:
 
@@ -34,8 +34,8 @@ class Electable(Enum):
     UNCLEAN = "as ONLINE, else any replica that is up, though records may be lost"
 
 
-class Terms(NamedTuple):
-    """The terms are the settings of a topic that matter for its elections."""
+class ElectionSettings(NamedTuple):
+    """These are the settings of a topic that matter for its elections."""
 
     min_insync: int
     unclean: bool
@@ -44,25 +44,27 @@ class Terms(NamedTuple):
     """Whether replicas sync what they acknowledge, so that a replica is whole even after an unclean stop."""
 
 
-class Changes:
+class PartitionChanges:
     """This class collects the changes that one decision makes to partitions. It produces one record for each partition,
     however often the decision changed that partition."""
 
-    __slots__ = ("_after", "_plain", "_terms", "_view")
+    __slots__ = ("_after", "_default_settings", "_settings_by_topic", "_view")
 
     def __init__(self, view: View) -> None:
         self._view = view
         self._after: dict[tuple[TopicId, int], PartitionImage] = {}
-        self._terms: dict[TopicId, Terms] = {}
-        self._plain = terms_of({}, view.config)
+        self._settings_by_topic: dict[TopicId, ElectionSettings] = {}
+        self._default_settings = terms_of({}, view.config)
 
-    def terms(self, topic: TopicImage) -> Terms:
+    def election_settings(self, topic: TopicImage) -> ElectionSettings:
         """Return the settings of the topic that matter for elections."""
-        terms = self._terms.get(topic.topic_id)
-        if terms is None:
+        settings = self._settings_by_topic.get(topic.topic_id)
+        if settings is None:
             own = self._view.image.settings(TOPIC_RESOURCE, topic.name)
-            terms = self._terms[topic.topic_id] = terms_of(own, self._view.config) if own else self._plain
-        return terms
+            settings = self._settings_by_topic[topic.topic_id] = (
+                terms_of(own, self._view.config) if own else self._default_settings
+            )
+        return settings
 
     def label(self, topic: TopicImage, number: int, action: str, *witnesses: Any) -> None:
         """Record why a partition is about to change (see `view.DecisionAction`)."""
@@ -83,11 +85,11 @@ class Changes:
     ) -> PartitionImage:
         """Change a partition to the state `wanted`, as far as the rules allow (see `settled`). The result has the
         epochs that it will have in the image. Without an `election`, the topic's settings determine its kind."""
-        terms = self.terms(topic)
+        settings = self.election_settings(topic)
         old = self.partition(topic, number)
         if election is None:
-            election = Electable.UNCLEAN if terms.unclean else Electable.ONLINE
-        new = settled(old, wanted, terms.min_insync, live, election, lost)
+            election = Electable.UNCLEAN if settings.unclean else Electable.ONLINE
+        new = settled(old, wanted, settings.min_insync, live, election, lost)
         if new != old:
             first = topic.partitions[number]
             elected = new.leader_epoch > first.leader_epoch
@@ -132,13 +134,15 @@ class Changes:
         ]
 
 
-def terms_of(overrides: Mapping[str, str], config: BrokerConfig) -> Terms:
-    """Return the terms of a topic that has the settings `overrides`."""
+def terms_of(overrides: Mapping[str, str], config: BrokerConfig) -> ElectionSettings:
+    """Return the election settings of a topic that has the settings `overrides`."""
     settings = topic_config(overrides, config)
-    return Terms(settings.min_insync_replicas, settings.unclean_leader_election_enable, settings.durability == "sync")
+    return ElectionSettings(
+        settings.min_insync_replicas, settings.unclean_leader_election_enable, settings.durability == "sync"
+    )
 
 
-def released(view: View, records: Sequence[r.Metadata]) -> list[r.Metadata]:
+def changes_for_min_isr(view: View, records: Sequence[r.Metadata]) -> list[r.Metadata]:
     """Return the partition changes that must be written together with the changed settings in `records`.
 
     Where the ISR is large enough for a lower min.insync.replicas, the high watermark moves again, and no other replica
@@ -154,11 +158,11 @@ def released(view: View, records: Sequence[r.Metadata]) -> list[r.Metadata]:
         image.apply(record)
     own = str(view.config.node_id)
     config = with_dynamic(view.config, image.settings(BROKER_RESOURCE, ""), image.settings(BROKER_RESOURCE, own))
-    before, changes = Changes(view), Changes(view._replace(image=image, config=config))
+    before, changes = PartitionChanges(view), PartitionChanges(view._replace(image=image, config=config))
     live = frozenset(image.live_brokers())
     for topic, number, partition in image.partitions():
-        needed = min(changes.terms(topic).min_insync, len(partition.replicas))
-        if partition.isr and needed > before.terms(topic).min_insync:
+        needed = min(changes.election_settings(topic).min_insync, len(partition.replicas))
+        if partition.isr and needed > before.election_settings(topic).min_insync:
             changes.renew(topic, number)
         elif partition.isr and partition.elr:
             changes.label(topic, number, "Ease")

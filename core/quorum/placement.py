@@ -40,7 +40,7 @@ def _machine(broker: RegisteredBroker) -> int:
 class Placer:
     """A placer assigns the new partitions of one request, and counts each of them in the load of its brokers."""
 
-    __slots__ = ("_asleep", "_holds", "_leads", "_live", "_machines", "_rack_count", "_racks", "_rng")
+    __slots__ = ("_fenced", "_leader_counts", "_live", "_machines", "_rack_count", "_racks", "_replica_counts", "_rng")
 
     def __init__(self, image: Image, rng: Random) -> None:
         self._rng = rng
@@ -48,17 +48,18 @@ class Placer:
         fenced = [
             broker.node_id for broker in image.brokers.values() if broker.fenced and not broker.in_controlled_shutdown
         ]
-        self._asleep = frozenset(fenced)
+        self._fenced = frozenset(fenced)
         """The fenced brokers that are not shutting down. They can become followers, but not leaders."""
-        self._holds = image.holds.copy()
+        self._replica_counts = image.replica_counts.copy()
         """The number of replicas on each broker."""
-        self._leads = image.leads.copy()
+        self._leader_counts = image.preferred_leader_counts.copy()
         self._racks = {node_id: image.brokers[node_id].rack for node_id in (*self._live, *fenced)}
         self._rack_count = len(set(self._racks.values()))
         self._machines = {node_id: _machine(image.brokers[node_id]) for node_id in self._racks}
 
-    def place(self, count: int, factor: int, beside: Sequence[PartitionImage] = ()) -> list[PartitionImage]:
-        """`count` new partitions with `factor` replicas each, for a topic whose existing partitions are `beside`.
+    def place(self, count: int, factor: int, existing: Sequence[PartitionImage] = ()) -> list[PartitionImage]:
+        """Return `count` new partitions with `factor` replicas each, for a topic that already has the partitions
+        `existing`.
 
         Raises INVALID_REPLICATION_FACTOR if there are too few brokers.
         """
@@ -70,51 +71,56 @@ class Placer:
         if factor > (machines := len(set(self._machines.values()))):
             raise _unplaceable(factor, f"The brokers run on {machines} machine(s), and each replica needs its own.")
 
-        own_leads = _counted([partition.replicas[0] for partition in beside])
-        own_holds = _counted([node_id for partition in beside for node_id in partition.replicas])
-        leaders = sorted(self._drawn(self._live, self._leads), key=lambda broker_id: own_leads.get(broker_id, 0))
-        turns = deque(
-            sorted(self._drawn([*self._racks], self._holds), key=lambda broker_id: own_holds.get(broker_id, 0))
+        own_leads = _counted([partition.replicas[0] for partition in existing])
+        own_holds = _counted([node_id for partition in existing for node_id in partition.replicas])
+        leaders = sorted(
+            self._shuffled(self._live, self._leader_counts), key=lambda broker_id: own_leads.get(broker_id, 0)
+        )
+        rotation = deque(
+            sorted(
+                self._shuffled([*self._racks], self._replica_counts), key=lambda broker_id: own_holds.get(broker_id, 0)
+            )
         )
         placed = []
         for number in range(count):
             if number and number % len(leaders) == 0:
-                leaders = self._drawn(self._live, self._leads)
-            replicas = self._replicas(leaders[number % len(leaders)], factor, turns)
+                leaders = self._shuffled(self._live, self._leader_counts)
+            replicas = self._replicas(leaders[number % len(leaders)], factor, rotation)
             placed.append(_new_partition(replicas, self._live))
-            self._leads[replicas[0]] = self._leads.get(replicas[0], 0) + 1
+            self._leader_counts[replicas[0]] = self._leader_counts.get(replicas[0], 0) + 1
             for replica in replicas:
-                self._holds[replica] = self._holds.get(replica, 0) + 1
+                self._replica_counts[replica] = self._replica_counts.get(replica, 0) + 1
         return placed
 
-    def _drawn(self, nodes: Sequence[NodeId], load: Mapping[NodeId, int]) -> list[NodeId]:
+    def _shuffled(self, nodes: Sequence[NodeId], load: Mapping[NodeId, int]) -> list[NodeId]:
         """The brokers in random order, except that of each pair the one with less load is in the first half."""
         drawn = self._rng.sample(nodes, len(nodes))
         pairs = [sorted(drawn[at : at + 2], key=lambda node_id: load.get(node_id, 0)) for at in range(0, len(drawn), 2)]
         return [pair[0] for pair in pairs] + [pair[1] for pair in pairs if len(pair) == 2]
 
-    def _replicas(self, leader: NodeId, factor: int, turns: deque[NodeId]) -> list[NodeId]:
-        """The leader, and the next followers in turn, each on a rack with as few replicas as any.  Followers that were
-        skipped stay first in turn."""
+    def _replicas(self, leader: NodeId, factor: int, rotation: deque[NodeId]) -> list[NodeId]:
+        """Return the leader and the next followers of the rotation, each on a rack with as few replicas as any. Brokers
+        that were skipped stay at the front of the rotation."""
         followers: list[NodeId] = []
         used = {self._racks[leader]: 1}
         taken = [self._machines[leader]]
         while len(followers) < factor - 1:
-            chosen = self._follower(turns, taken, used)
-            turns.remove(chosen)
+            chosen = self._follower(rotation, taken, used)
+            rotation.remove(chosen)
             followers.append(chosen)
             taken.append(self._machines[chosen])
             used[self._racks[chosen]] = used.get(self._racks[chosen], 0) + 1
-        turns.extend(followers)
+        rotation.extend(followers)
         return [leader, *followers]
 
-    def _follower(self, turns: deque[NodeId], taken: list[int], used: dict[str | None, int]) -> NodeId:
-        """The first broker in turn of those on a free machine and on the least used rack; a live one if possible."""
+    def _follower(self, rotation: deque[NodeId], taken: list[int], used: dict[str | None, int]) -> NodeId:
+        """Return the first broker of the rotation that is on a free machine and on the least used rack; a live one if
+        possible."""
         ideal = (0 if len(used) < self._rack_count else min(used.values()), False)
         ranks = {}
-        for node_id in turns:
+        for node_id in rotation:
             if self._machines[node_id] not in taken:
-                ranks[node_id] = (used.get(self._racks[node_id], 0), node_id in self._asleep)
+                ranks[node_id] = (used.get(self._racks[node_id], 0), node_id in self._fenced)
                 if ranks[node_id] == ideal:
                     return node_id
         return min(ranks, key=ranks.__getitem__)

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from odradek.core.config.setting import shown
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum.image import PartitionImage, TopicImage
-from odradek.core.quorum.partitions import Changes, Electable
+from odradek.core.quorum.partitions import Electable, PartitionChanges
 from odradek.core.quorum.placement import check_assignment
 from odradek.core.quorum.view import Decision, View
 from odradek.core.types import NodeId
@@ -36,7 +36,7 @@ def alter(view: View, request: AlterPartitionReassignmentsRequest) -> Decision[A
             ErrorCode.POLICY_VIOLATION,
             f"{count} partitions are more than {view.limits.partitions_per_request}, the most of one request.",
         )
-    changes = Changes(view)
+    changes = PartitionChanges(view)
     live = frozenset(view.image.live_brokers())
     topics = []
     for wanted in request.topics:
@@ -70,7 +70,7 @@ def alter(view: View, request: AlterPartitionReassignmentsRequest) -> Decision[A
 
 def _alter_one(
     view: View,
-    changes: Changes,
+    changes: PartitionChanges,
     topic: TopicImage,
     target: ReassignablePartition,
     resizable: bool,
@@ -79,7 +79,7 @@ def _alter_one(
     old = changes.partition(topic, target.partition_index)
     if target.replicas is None:
         changes.label(topic, target.partition_index, "Cancel")
-        changes.change(topic, target.partition_index, _cancelled(old, changes.terms(topic).unclean), live)
+        changes.change(topic, target.partition_index, _cancelled(old, changes.election_settings(topic).unclean), live)
         return
     check_assignment(view.image.brokers, target.replicas, None)
     size = len([node for node in old.replicas if node not in old.removing])
@@ -124,7 +124,7 @@ def _cancelled(old: PartitionImage, unclean: bool) -> PartitionImage:
     return old._replace(replicas=replicas, isr=isr, adding=(), removing=())
 
 
-def under_way(view: View, request: ListPartitionReassignmentsRequest) -> ListPartitionReassignmentsResponse:
+def list_ongoing(view: View, request: ListPartitionReassignmentsRequest) -> ListPartitionReassignmentsResponse:
     """Answer ListPartitionReassignments v0: all reassignments, or those of the named partitions."""
     image = view.image
     wanted: list[tuple[str, Sequence[int]]]

@@ -22,14 +22,14 @@ from odradek.core.quorum import records as r
 from odradek.core.quorum.agreed import check_agreed, kept_when_replaced
 from odradek.core.quorum.describe import (
     DescribedSetting,
-    broker_row,
+    broker_setting_named,
     cluster_default,
     effective_broker,
     effective_topic,
 )
 from odradek.core.quorum.image import BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from odradek.core.quorum.names import why_invalid
-from odradek.core.quorum.partitions import released
+from odradek.core.quorum.partitions import changes_for_min_isr
 from odradek.core.quorum.topics import check_overrides, internal_settings
 from odradek.core.quorum.view import Decision, View
 from odradek.core.types import NodeId
@@ -132,9 +132,9 @@ def _alter(
             _check_resource(view, *key)
             overrides = new_overrides()
             if resource.resource_type == CLIENT_METRICS_RESOURCE:
-                subscription_changes.take(resource.resource_name, overrides)
+                subscription_changes.check(resource.resource_name, overrides)
             elif resource.resource_type == GROUP_RESOURCE:
-                groups.take(resource.resource_name, overrides)
+                groups.check(resource.resource_name, overrides)
             else:
                 _check_overrides(view, *key, overrides)
             if resource.resource_type == BROKER_RESOURCE:
@@ -144,12 +144,12 @@ def _alter(
             continue
         records += _difference(view, *key, overrides)
         outcomes[key] = Altered(ErrorCode.NONE, None, *key)
-    records += released(view, records)
+    records += changes_for_min_isr(view, records)
     return Decision(() if validate_only else tuple(records), tuple(outcomes.values()))
 
 
 def _replaced(view: View, resource: Replacement) -> dict[str, str]:
-    overrides = _beneath(view, resource.resource_type, resource.resource_name)
+    overrides = _base_settings(view, resource.resource_type, resource.resource_name)
     if (resource.resource_type, resource.resource_name) == (BROKER_RESOURCE, ""):
         overrides |= kept_when_replaced(view)
     overrides.update((config.name, config.value) for config in resource.configs if config.value is not None)
@@ -160,10 +160,10 @@ def _changed(view: View, resource: ResourceChange) -> dict[str, str]:
     overrides = dict(view.image.settings(resource.resource_type, resource.resource_name))
     for operation in resource.configs:
         _operate(view, resource.resource_type, overrides, operation)
-    return {**_beneath(view, resource.resource_type, resource.resource_name), **overrides}
+    return {**_base_settings(view, resource.resource_type, resource.resource_name), **overrides}
 
 
-def _beneath(view: View, kind: int, name: str) -> dict[str, str]:
+def _base_settings(view: View, kind: int, name: str) -> dict[str, str]:
     """The settings of the resource when no client sets any."""
     if kind != TOPIC_RESOURCE:
         return {}
@@ -224,9 +224,13 @@ def _operate(view: View, kind: int, overrides: dict[str, str], operation: Settin
         overrides[operation.name] = operation.value
         return
     definitions = (
-        subscriptions.rows() if kind == CLIENT_METRICS_RESOURCE else GROUP if kind == GROUP_RESOURCE else ACCEPTED
+        subscriptions.setting_definitions()
+        if kind == CLIENT_METRICS_RESOURCE
+        else GROUP
+        if kind == GROUP_RESOURCE
+        else ACCEPTED
     )
-    setting = broker_row(operation.name) if kind == BROKER_RESOURCE else definitions.get(operation.name)
+    setting = broker_setting_named(operation.name) if kind == BROKER_RESOURCE else definitions.get(operation.name)
     if setting is not None and setting.type not in (ConfigType.LIST, ConfigType.UNKNOWN):
         what = _OPERATIONS[operation.config_operation]
         raise Refused(ErrorCode.INVALID_CONFIG, f"Can't {what} to key {operation.name} because its type is not LIST.")
@@ -253,8 +257,8 @@ def _in_force(view: View, kind: int, name: str) -> str:
 
 
 def _check_overrides(view: View, kind: int, name: str, overrides: dict[str, str]) -> None:
-    """For topics the error is INVALID_CONFIG; for brokers Kafka uses INVALID_REQUEST, and clients rely on it
-    (KAFKA-13609)."""
+    """Raise `Refused` if a resource may not have these settings. For topics the error is INVALID_CONFIG; for brokers
+    Kafka uses INVALID_REQUEST, and clients rely on it (KAFKA-13609)."""
     if kind == TOPIC_RESOURCE:
         check_overrides(view, name, overrides)
         return
@@ -316,7 +320,8 @@ def describe(
 
 
 def _entries(view: View, wanted: DescribeConfigsResource) -> list[DescribedSetting]:
-    """An empty list of names means all settings, like null: Kafka's old clients send it."""
+    """Describe the requested settings of one resource. An empty list of names means all settings, like null: Kafka's
+    old clients send it."""
     kind, name = wanted.resource_type, wanted.resource_name
     names = frozenset(wanted.configuration_keys) if wanted.configuration_keys else None
     if kind == CLIENT_METRICS_RESOURCE:

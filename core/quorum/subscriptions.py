@@ -17,7 +17,7 @@ SUBSCRIPTIONS_MAX: Final = 100
 NAME_CHARS_MAX: Final = 255
 
 
-def rows() -> Mapping[str, Setting]:
+def setting_definitions() -> Mapping[str, Setting]:
     """The settings of a subscription."""
     from odradek.core.config.client_metrics import SUBSCRIPTION  # noqa: PLC0415 - start-up time
 
@@ -32,8 +32,9 @@ class SubscriptionChanges:
         self._changed = 0
         self._free = SUBSCRIPTIONS_MAX - len(image.subscriptions)
 
-    def take(self, name: str, texts: Mapping[str, str]) -> None:
-        """Refuse what cannot be stored, with Kafka's codes."""
+    def check(self, name: str, texts: Mapping[str, str]) -> None:
+        """Check the new settings of one subscription, and raise `Refused` with Kafka's error code if they cannot be
+        stored."""
         from odradek.core.config.client_metrics import subscription  # noqa: PLC0415 - start-up time
 
         level.require(self._image, level.CLIENT_METRICS, "A subscription to client metrics")
@@ -54,7 +55,7 @@ def describe(image: Image, name: str, wanted: Collection[str] | None) -> list[De
     """Describe the settings of a subscription. A subscription that does not exist has the defaults, as in Kafka."""
     check_name(name)
     texts, entries = image.settings(CLIENT_METRICS_RESOURCE, name), []
-    for key, setting in rows().items():
+    for key, setting in setting_definitions().items():
         if wanted is None or key in wanted:
             own = (Synonym(key, texts[key], DYNAMIC_CLIENT_METRICS_CONFIG),) if key in texts else ()
             _, value, source = own[0] if own else (key, setting.default, DEFAULT_CONFIG)

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from odradek.core.config.released import is_new
 from odradek.core.config.setting import ConfigError, shown
 from odradek.core.config.tiering import ENABLE, OF_TOPICS, check_untiered
-from odradek.core.config.topic import ACCEPTED, COMPACTION, IDLE, SEGMENT_BYTES_MIN
+from odradek.core.config.topic import ACCEPTED, COMPACTION, SEGMENT_BYTES_MIN, WITHOUT_EFFECT
 from odradek.core.configs import BrokerConfig, check_topic_settings
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum import level
@@ -25,7 +25,7 @@ from odradek.core.quorum.names import (
     SHARE_STATE_TOPIC,
     TRANSACTIONS_TOPIC,
     collides,
-    unified,
+    metric_name,
     why_invalid,
 )
 from odradek.core.quorum.placement import Placer, assigned
@@ -42,8 +42,8 @@ from odradek.core.wire.topics import (
 )
 
 FACTOR_MAX = 32_767
-_OF_KAFKA = (*IDLE, *(row.name for row in OF_TOPICS))
-"""The first release does not know these settings."""
+_NEWER_SETTINGS = (*WITHOUT_EFFECT, *(row.name for row in OF_TOPICS))
+"""The topic settings that the first release does not know."""
 
 
 class _Batch:
@@ -91,11 +91,11 @@ def _create_one(view: View, topic: CreatableTopic, batch: _Batch, validate_only:
     _check_name(view.image, topic.name, batch)
     overrides, configs = _overrides(view, topic, batch)
     partitions = _partitions_of_new(view, topic, batch.placer)
-    _check_room(view, len(partitions), batch, topic.name in INTERNAL_TOPICS)
+    _check_partition_limits(view, len(partitions), batch, topic.name in INTERNAL_TOPICS)
 
     batch.partitions += len(partitions)
     if collides(topic.name):
-        batch.names[unified(topic.name)] = topic.name
+        batch.names[metric_name(topic.name)] = topic.name
     topic_id = new_topic_id(view.rng, view.image.topics_by_id)
     batch.records.append(r.TopicRecord(name=topic.name, topic_id=topic_id))
     batch.records.extend(partition_record(topic_id, number, partition) for number, partition in enumerate(partitions))
@@ -123,7 +123,7 @@ def _check_name(image: Image, name: str, batch: _Batch) -> None:
     if why is not None:
         raise Refused(ErrorCode.INVALID_TOPIC_EXCEPTION, why)
     if collides(name):
-        key = unified(name)
+        key = metric_name(name)
         other = image.colliding.get(key) or batch.names.get(key)
         if other is not None:
             raise Refused(ErrorCode.INVALID_TOPIC_EXCEPTION, f"Topic '{name}' collides with existing topic: {other}")
@@ -177,7 +177,9 @@ def check_overrides(view: View, name: str, overrides: dict[str, str]) -> None:
         raise Refused(ErrorCode.INVALID_CONFIG, error.message) from None
     if config.remote_storage_enable:
         level.require(view.image, level.TIERED_STORAGE, f"{ENABLE}=true")
-    new = [key for key in overrides if key in _OF_KAFKA or (key == "cleanup.policy" and not overrides[key].strip())]
+    new = [
+        key for key in overrides if key in _NEWER_SETTINGS or (key == "cleanup.policy" and not overrides[key].strip())
+    ]
     if new:
         level.require(view.image, level.SETTINGS_OF_KAFKA, f"{new[0]}={shown(overrides[new[0]])} of a topic")
     for setting, value in overrides.items():
@@ -275,7 +277,7 @@ def _assigned_partitions(view: View, topic: CreatableTopic) -> list[PartitionIma
     return assigned(view.image, [chosen[number] for number in range(len(chosen))], None, 0)
 
 
-def _check_room(view: View, count: int, batch: _Batch, internal: bool = False) -> None:
+def _check_partition_limits(view: View, count: int, batch: _Batch, internal: bool = False) -> None:
     """Raise POLICY_VIOLATION if `count` more partitions exceed the limit of a request or of the cluster.
 
     Internal topics are exempt from the cluster's limit, so that other topics cannot block groups and transactions.
@@ -410,7 +412,7 @@ def _add_to_one(view: View, wanted: CreatePartitionsTopic, batch: _Batch) -> Non
             f"Attempted to add {added} additional partition(s), but only {len(wanted.assignments)} assignment(s) "
             f"were specified.",
         )
-    _check_room(view, added, batch)
+    _check_partition_limits(view, added, batch)
     factor = len(topic.partitions[0].replicas)
     if wanted.assignments is None:
         partitions = batch.placer.place(added, factor, topic.partitions)

@@ -67,7 +67,7 @@ class ElectionStored(NamedTuple):
 class Ballot:
     """A ballot holds the election state, writes it to the disk, and delays messages until it is durable."""
 
-    __slots__ = ("asked", "election", "held", "held_max", "number", "retry", "saved")
+    __slots__ = ("election", "held", "held_max", "number", "retry", "saved", "writing")
 
     def __init__(self, election: VoteState, held_max: int) -> None:
         self.election = election
@@ -76,7 +76,7 @@ class Ballot:
         """The sequence number of the current state. It grows with each change."""
         self.saved = 0
         """The sequence number of the newest durable state."""
-        self.asked = 0
+        self.writing = 0
         """The sequence number of the state that is being written; 0 if no write is in flight."""
         self.retry = False
         """Whether the file must be written again, because the disk was full."""
@@ -90,7 +90,7 @@ class Ballot:
         """Whether the current state survives a power failure."""
         return self.saved == self.number
 
-    def cast(self, election: VoteState, out: Out) -> None:
+    def set_state(self, election: VoteState, out: Out) -> None:
         """Enter a new state.  An epoch never falls, and within one epoch neither the vote nor the leader changes."""
         previous = self.election
         if election == previous:
@@ -100,22 +100,22 @@ class Ballot:
         assert election.epoch > previous.epoch or previous.leader in (NO_NODE, election.leader), (election, previous)
         self.election = election
         self.number += 1
-        if not self.asked:
+        if not self.writing:
             self.write(out)
 
     def write(self, out: Out) -> None:
         """Write the current state to the file.  One write at a time: later changes are in the next."""
-        self.asked = self.number
+        self.writing = self.number
         self.retry = False
         out.do(Replace(ELECTION_FILE, encode_election(self.election), ElectionStored(self.number)))
 
-    def say(self, message: Any, out: Out) -> None:
+    def send(self, message: Any, out: Out) -> None:
         """Send `message` as soon as every state that it may depend on is durable.
 
         Beyond `held_max` it is dropped with a note: the other node will retry.
         """
         if self.durable:
-            out.tell(message)
+            out.emit(message)
         elif len(self.held) < self.held_max:
             self.held.append((self.number, message))
         else:
@@ -128,14 +128,15 @@ class Ballot:
     def stored(self, token: ElectionStored, out: Out) -> None:
         """A state is durable: send the messages that waited for it, and write the next state if there is one."""
         self.saved = token.number
-        self.asked = 0
+        self.writing = 0
         while self.held and self.held[0][0] <= self.saved:
-            out.tell(self.held.popleft()[1])
+            out.emit(self.held.popleft()[1])
         if not self.durable:
             self.write(out)
 
     def not_stored(self, out: Out) -> None:
-        """The disk was full; the file has its old content.  `write` must be called again."""
-        self.asked = 0
+        """Record that the write failed on a full disk, so the file has its old content. `write` must be called
+        again."""
+        self.writing = 0
         self.retry = True
         out.note("quorum state not stored, the disk is full")

@@ -32,7 +32,7 @@ def describe(raft: Raft, request: q.DescribeQuorumRequest, now: Now) -> q.Descri
         observers = [key for key in leader.positions if not raft.voters.has(key) and key != own_key]
         if not raft.is_voter:
             observers.append(own_key)
-        part.high_watermark = raft.high
+        part.high_watermark = raft.high_watermark
         part.current_voters = tuple(_state(raft, leader, key, now) for key in voters)
         part.observers = tuple(_state(raft, leader, key, now) for key in sorted(observers))
     else:
@@ -73,7 +73,7 @@ def _state(raft: Raft, leader: RaftLeader, key: ReplicaKey, now: Now) -> q.Repli
     else:
         position = leader.position_of(key)
         end = NO_OFFSET if position is None else position.end
-        fetched = NO_TIMESTAMP if position is None else position.heard_wall
+        fetched = NO_TIMESTAMP if position is None else position.last_fetch_wall
         caught_up = NO_TIMESTAMP if position is None else position.caught_up_wall
     return q.ReplicaState(
         replica_id=key.id,

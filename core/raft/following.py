@@ -19,7 +19,7 @@ from odradek.core.raft import messages as m
 from odradek.core.raft.ports import LogCut, RaftLog, SnapshotId, Token
 from odradek.core.raft.roles import Download, Prospective, RaftFollower, Unattached
 from odradek.core.raft.voters import NO_NODE, Endpoint, Endpoints
-from odradek.core.raft.voting import Due, heard_of
+from odradek.core.raft.voting import Due, apply_leader_info
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
 from odradek.core.types import MS, NodeId, Now, Offset
 from odradek.core.wire import fetch as f
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from odradek.core.raft.raft import Raft
 
 
-LOSSES: Final = 5
+CONNECTION_FAILURES_MAX: Final = 5
 """How many connections to the leader must fail in a row before a follower assumes that it is dead."""
 
 
@@ -45,14 +45,14 @@ def act(raft: Raft, role: RaftFollower, now: Now, out: Out) -> Due:
         if raft.may_campaign:
             raft.prospect(now, out)
         else:
-            raft.unattach(raft.epoch, now, out)
+            raft.become_unattached(raft.epoch, now, out)
         return ()
     if raft.peers.idle(role.leader, now.mono):
         if role.update_at <= now.mono:
             role.update_at = now.mono + raft.config.update_voter_ms * MS
             if needs_update(raft):
                 body = m.update_voter_request(raft.cluster, raft.epoch, raft.me)
-                raft.ask(role.leader, role.endpoints, body, now, out)
+                raft.send_request(role.leader, role.endpoints, body, now, out)
                 return (role.deadline,)
         _ask_on(raft, role, now, out)
     return (role.deadline, role.update_at)
@@ -73,13 +73,13 @@ def _ask_on(raft: Raft, role: RaftFollower, now: Now, out: Out) -> None:
             size = config.snapshot_chunk_bytes
             position = download.position
             body = m.snapshot_request(raft.cluster, raft.key, raft.epoch, download.id, position, size)
-            raft.ask(role.leader, role.endpoints, body, now, out)
+            raft.send_request(role.leader, role.endpoints, body, now, out)
     elif flushed(raft.log):
         at = (raft.log.end, raft.log.last_epoch)
         wait = config.fetch_wait_ms
         size = config.fetch_bytes_max
-        fetch = m.fetch_request(raft.cluster, raft.key, raft.epoch, at, raft.high, wait, size)
-        raft.ask(role.leader, role.endpoints, fetch, now, out)
+        fetch = m.fetch_request(raft.cluster, raft.key, raft.epoch, at, raft.high_watermark, wait, size)
+        raft.send_request(role.leader, role.endpoints, fetch, now, out)
 
 
 def flushed(log: RaftLog) -> bool:
@@ -91,7 +91,7 @@ def flushed(log: RaftLog) -> bool:
     return log.durable == log.end
 
 
-def lost_sight(raft: Raft, token: Token, now: Now, out: Out) -> None:
+def connection_lost(raft: Raft, token: Token, now: Now, out: Out) -> None:
     """Handle a connection to a peer that closed or could not be opened.
 
     If the peer is the leader and this repeats, its process is dead, and there is no need to wait for the fetch timeout.
@@ -100,10 +100,10 @@ def lost_sight(raft: Raft, token: Token, now: Now, out: Out) -> None:
     role = raft.role
     if not isinstance(role, RaftFollower) or token.to != role.leader:
         return
-    role.losses += 1
-    if role.losses >= LOSSES:
-        role.heard = False
-        soon = now.mono + raft.rng.randrange(LOSSES * raft.config.retry_backoff_ms * MS + 1)
+    role.connection_failures += 1
+    if role.connection_failures >= CONNECTION_FAILURES_MAX:
+        role.leader_responded = False
+        soon = now.mono + raft.rng.randrange(CONNECTION_FAILURES_MAX * raft.config.retry_backoff_ms * MS + 1)
         if soon < role.deadline:
             out.note("the quorum's leader no longer runs", leader=role.leader, epoch=raft.epoch)
             role.deadline = soon
@@ -112,7 +112,7 @@ def lost_sight(raft: Raft, token: Token, now: Now, out: Out) -> None:
 # Responses to Fetch ---------------------------------------------------------------------------------------------------
 
 
-def fetched(raft: Raft, token: Token, response: f.FetchResponse, now: Now, out: Out) -> None:
+def on_fetch_response(raft: Raft, token: Token, response: f.FetchResponse, now: Now, out: Out) -> None:
     """Handle a Fetch response, from the leader or from a node that may know the leader."""
     part = m.only_partition(response) if response.error_code == ErrorCode.NONE else None
     if part is None:
@@ -120,13 +120,15 @@ def fetched(raft: Raft, token: Token, response: f.FetchResponse, now: Now, out: 
         return
     leader = part.current_leader or f.LeaderIdAndEpoch()
     endpoints = tuple(Endpoint("", e.host, e.port) for e in response.node_endpoints if e.node_id == leader.leader_id)
-    if heard_of(raft, token, part.error_code, NodeId(leader.leader_id), leader.leader_epoch, endpoints, now, out):
+    if apply_leader_info(
+        raft, token, part.error_code, NodeId(leader.leader_id), leader.leader_epoch, endpoints, now, out
+    ):
         return
     role = _following(raft, token, NodeId(leader.leader_id), endpoints, now, out)
     if role is None:
         return
-    role.heard = True
-    role.losses = 0
+    role.leader_responded = True
+    role.connection_failures = 0
     role.deadline = now.mono + raft.config.fetch_timeout_ms * MS
     diverging = part.diverging_epoch
     snapshot = part.snapshot_id
@@ -141,7 +143,7 @@ def fetched(raft: Raft, token: Token, response: f.FetchResponse, now: Now, out: 
         except (Refused, WireError) as refused:
             out.note("fetched metadata refused", why=str(refused), at=raft.log.end)
             raft.back_off(token, now)
-        role.told = part.high_watermark
+        role.leader_high_watermark = part.high_watermark
         _commit(raft, role, out)
 
 
@@ -150,7 +152,7 @@ def _commit(raft: Raft, role: RaftFollower, out: Out) -> None:
 
     A full disk may still undo an append that is not written, and then the same records are fetched again.
     """
-    raft.commit(min(role.told, raft.log.written), out)
+    raft.commit(min(role.leader_high_watermark, raft.log.written), out)
 
 
 def _following(
@@ -177,18 +179,18 @@ def truncate(raft: Raft, epoch: int, end: Offset, now: Now, out: Out) -> bool:
     to = min(our_end, end) if ours == epoch else our_end
     to = max(to, raft.log.start)
     if not may_cut(raft, to):
-        raise Broken(f"the leader's log diverges at {to}, and everything below {raft.high} is committed here")
+        raise Broken(f"the leader's log diverges at {to}, and everything below {raft.high_watermark} is committed here")
     if to >= raft.log.end or not raft.log.truncate(to, now, out):
         return False
     raft.history.cut(raft.log.end)
-    out.tell(LogCut(raft.log.end))
+    out.emit(LogCut(raft.log.end))
     out.note(METADATA_LOG_CUT, to=raft.log.end, epoch=epoch)
     return True
 
 
 def may_cut(raft: Raft, to: Offset) -> bool:
     """Return whether a truncation to `to` keeps all committed records. If not, the leader has lost data itself."""
-    return to >= raft.high
+    return to >= raft.high_watermark
 
 
 def _replicate(raft: Raft, data: object, now: Now, out: Out) -> None:
@@ -240,16 +242,21 @@ def whole_batches(view: memoryview, offset: Offset, epoch: int, newest: int) -> 
 # Snapshots ------------------------------------------------------------------------------------------------------------
 
 
-def _begin_download(raft: Raft, role: RaftFollower, of: SnapshotId, token: Token, now: Now, out: Out) -> None:
-    if of.end < 0 or of.epoch < 0 or of.end <= raft.high or raft.contains(of):
-        out.note("the leader offers a snapshot that is not needed", end=of.end, high=raft.high)
+def _begin_download(raft: Raft, role: RaftFollower, snapshot_id: SnapshotId, token: Token, now: Now, out: Out) -> None:
+    if (
+        snapshot_id.end < 0
+        or snapshot_id.epoch < 0
+        or snapshot_id.end <= raft.high_watermark
+        or raft.contains(snapshot_id)
+    ):
+        out.note("the leader offers a snapshot that is not needed", end=snapshot_id.end, high=raft.high_watermark)
         raft.back_off(token, now)
         return
-    role.download = Download(of)
-    out.note("fetching a metadata snapshot", end=of.end, epoch=of.epoch)
+    role.download = Download(snapshot_id)
+    out.note("fetching a metadata snapshot", end=snapshot_id.end, epoch=snapshot_id.epoch)
 
 
-def snapshot_fetched(raft: Raft, token: Token, response: s.FetchSnapshotResponse, now: Now, out: Out) -> None:
+def on_snapshot_response(raft: Raft, token: Token, response: s.FetchSnapshotResponse, now: Now, out: Out) -> None:
     """Handle a FetchSnapshot response, which has the next bytes of the snapshot or an error."""
     part = m.only_partition(response) if response.error_code == ErrorCode.NONE else None
     if part is None:
@@ -257,12 +264,14 @@ def snapshot_fetched(raft: Raft, token: Token, response: s.FetchSnapshotResponse
         return
     leader = part.current_leader or s.LeaderIdAndEpoch(leader_id=-1, leader_epoch=-1)
     endpoints = tuple(Endpoint("", e.host, e.port) for e in response.node_endpoints if e.node_id == leader.leader_id)
-    if heard_of(raft, token, part.error_code, NodeId(leader.leader_id), leader.leader_epoch, endpoints, now, out):
+    if apply_leader_info(
+        raft, token, part.error_code, NodeId(leader.leader_id), leader.leader_epoch, endpoints, now, out
+    ):
         return
     role = raft.role
     if not isinstance(role, RaftFollower) or token.to != role.leader or role.download is None:
         return
-    role.heard = True
+    role.leader_responded = True
     role.deadline = now.mono + raft.config.fetch_timeout_ms * MS
     download = role.download
     data = part.unaligned_records
@@ -285,21 +294,23 @@ def snapshot_fetched(raft: Raft, token: Token, response: s.FetchSnapshotResponse
             raft.snapshots.install(download.id, now, out)
         except Refused as refused:
             out.note("fetched metadata snapshot refused", why=str(refused), end=download.id.end)
-            begin_again(raft, role, now)
+            abandon_download(raft, role, now)
 
 
-def begin_again(raft: Raft, role: RaftFollower, now: Now) -> None:
+def abandon_download(raft: Raft, role: RaftFollower, now: Now) -> None:
     """Drop a complete snapshot that could not be used, and back off before the next attempt.
 
     The backoff is shorter than the fetch timeout, after which the leader would be considered dead.
     """
     role.download = None
-    raft.peers.rest(role.leader, now.mono + raft.config.fetch_timeout_ms * MS // 2)
+    raft.peers.back_off_until(role.leader, now.mono + raft.config.fetch_timeout_ms * MS // 2)
 
 
-def updated(raft: Raft, token: Token, response: q.UpdateRaftVoterResponse, now: Now, out: Out) -> None:
+def on_update_voter_response(raft: Raft, token: Token, response: q.UpdateRaftVoterResponse, now: Now, out: Out) -> None:
     """Handle an UpdateRaftVoter response. The request is sent again later if the voter set is still outdated."""
     leader = response.current_leader
     if leader is not None:
         endpoints = (Endpoint("", leader.host, leader.port),) if leader.host else ()
-        heard_of(raft, token, response.error_code, NodeId(leader.leader_id), leader.leader_epoch, endpoints, now, out)
+        apply_leader_info(
+            raft, token, response.error_code, NodeId(leader.leader_id), leader.leader_epoch, endpoints, now, out
+        )

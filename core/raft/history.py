@@ -45,7 +45,7 @@ class VoterHistory:
         """The current `kraft.version`. The voters can be changed from version 1 on."""
         return self.levels[-1][1]
 
-    def possible(self, high_watermark: Offset) -> tuple[VoterSet, ...]:
+    def possibly_in_force(self, high_watermark: Offset) -> tuple[VoterSet, ...]:
         """Return the voter sets that may be in force, given the high watermark that this replica knows.
 
         These are the newest set, and also the one before it while the newest may still be lost.  No older set matters,

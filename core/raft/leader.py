@@ -15,40 +15,48 @@ from odradek.core.types import NO_OFFSET, NO_TIMESTAMP, Instant, NodeId, Now, Of
 from odradek.core.wire.fetch import FetchPartition
 
 
-class Position:
-    """A position is the progress of one replica, as the leader sees it."""
+class ReplicaProgress:
+    """This is the progress of one replica, as the leader sees it."""
 
-    __slots__ = ("caught_up", "caught_up_wall", "end", "heard", "heard_wall", "high", "leader_end")
+    __slots__ = (
+        "caught_up_at",
+        "caught_up_wall",
+        "end",
+        "high_watermark",
+        "last_fetch_at",
+        "last_fetch_wall",
+        "leader_end",
+    )
 
     def __init__(self) -> None:
         self.end: Offset = NO_OFFSET
         """The offset of the replica's last fetch. Below it, its log equals the leader's and is durable
         (KAFKA-10533)."""
-        self.high: Offset = NO_OFFSET
+        self.high_watermark: Offset = NO_OFFSET
         """The high watermark that the replica knows: everything below is committed, and applied there (KIP-1166)."""
-        self.heard: Instant | None = None
+        self.last_fetch_at: Instant | None = None
         """When the replica last sent a Fetch or a FetchSnapshot; None if it never has."""
-        self.heard_wall: WallMs = NO_TIMESTAMP
-        """`heard` on the wall clock, for DescribeQuorum."""
-        self.caught_up: Instant | None = None
+        self.last_fetch_wall: WallMs = NO_TIMESTAMP
+        """The time of the last fetch on the wall clock, for DescribeQuorum."""
+        self.caught_up_at: Instant | None = None
         """When the replica last had everything in the leader's log; None if it never had."""
         self.caught_up_wall: WallMs = NO_TIMESTAMP
-        """`caught_up` on the wall clock, for DescribeQuorum."""
+        """The wall-clock time at which the replica was last caught up, for DescribeQuorum."""
         self.leader_end: Offset = NO_OFFSET
         """The end of the leader's log at the replica's last fetch."""
 
     def fetched(self, end: Offset, leader_end: Offset, now: Now) -> None:
-        """The replica fetches from `end`.  If this is where the leader's log ended at the previous fetch, it was caught
-        up then."""
+        """Record a fetch from offset `end`. If this is where the leader's log ended at the previous fetch, the replica
+        was caught up then."""
         if end >= leader_end:
-            self.caught_up, self.caught_up_wall = now.mono, now.wall
+            self.caught_up_at, self.caught_up_wall = now.mono, now.wall
         elif self.leader_end != NO_OFFSET and end >= self.leader_end:
-            self.caught_up, self.caught_up_wall = self.heard, self.heard_wall
+            self.caught_up_at, self.caught_up_wall = self.last_fetch_at, self.last_fetch_wall
         self.leader_end = leader_end
         self.end = end
 
     def alive(self, now: Now) -> None:
-        self.heard, self.heard_wall = now.mono, now.wall
+        self.last_fetch_at, self.last_fetch_wall = now.mono, now.wall
 
 
 class ParkedFetch(NamedTuple):
@@ -59,7 +67,7 @@ class ParkedFetch(NamedTuple):
     part: FetchPartition
     size: int
     """The bound on the bytes of records in the response."""
-    high: Offset
+    high_watermark: Offset
     """The high watermark that the fetching replica knows."""
     expires: Instant
 
@@ -67,10 +75,16 @@ class ParkedFetch(NamedTuple):
 class VoterChange:
     """This is an AddRaftVoter or RemoveRaftVoter request in progress."""
 
-    __slots__ = ("adds", "at_once", "endpoints", "expires", "key", "ticket", "upto")
+    __slots__ = ("adds", "endpoints", "expires", "key", "responds_before_commit", "ticket", "upto")
 
     def __init__(
-        self, adds: bool, key: ReplicaKey, endpoints: Endpoints, ticket: Any, expires: Instant, at_once: bool
+        self,
+        adds: bool,
+        key: ReplicaKey,
+        endpoints: Endpoints,
+        ticket: Any,
+        expires: Instant,
+        responds_before_commit: bool,
     ) -> None:
         self.adds = adds
         """True if the voter is being added, False if it is being removed."""
@@ -79,7 +93,7 @@ class VoterChange:
         self.ticket = ticket
         """The handle with which the response finds its request."""
         self.expires = expires
-        self.at_once = at_once
+        self.responds_before_commit = responds_before_commit
         """Whether to respond as soon as the record is appended, without waiting for its commit."""
         self.upto: Offset = NO_OFFSET
         """The end of the log after the record of the change; -1 before the record is appended."""
@@ -108,7 +122,7 @@ class RaftLeader:
         """The offset of the epoch's first record."""
         self.since: Instant = now.mono
         """When this replica became the leader."""
-        self.positions: dict[ReplicaKey, Position] = {}
+        self.positions: dict[ReplicaKey, ReplicaProgress] = {}
         """The progress of each voter and observer that has fetched."""
         self.parked: dict[ReplicaKey, ParkedFetch] = {}
         """The waiting fetch of each replica."""
@@ -122,7 +136,7 @@ class RaftLeader:
         self.wants_to_resign = False
         """Whether the leader must resign, because no majority fetches or because its own removal is committed."""
 
-    def heard_from(self, key: ReplicaKey, voters: VoterSet, session: Instant, now: Now) -> Position | None:
+    def record_fetch(self, key: ReplicaKey, voters: VoterSet, session: Instant, now: Now) -> ReplicaProgress | None:
         """Record a fetch of a replica, and return its position; None if there are too many observers to track it.
 
         To make space, observers are dropped that have not fetched for `session` nanoseconds.
@@ -134,17 +148,21 @@ class RaftLeader:
                 observers = sum(not voters.has(known) for known in self.positions)
                 if observers >= self.observers_max:
                     return None
-            position = self.positions[key] = Position()
+            position = self.positions[key] = ReplicaProgress()
         position.alive(now)
         return position
 
     def forget(self, voters: VoterSet, before: Instant) -> None:
         """Remove observers that have not fetched since `before`."""
         for key, position in list(self.positions.items()):
-            if not voters.has(key) and (position.heard is None or position.heard < before) and key not in self.parked:
+            if (
+                not voters.has(key)
+                and (position.last_fetch_at is None or position.last_fetch_at < before)
+                and key not in self.parked
+            ):
                 del self.positions[key]
 
-    def position_of(self, voter: ReplicaKey) -> Position | None:
+    def position_of(self, voter: ReplicaKey) -> ReplicaProgress | None:
         """The progress of a voter; None if it has never fetched.  A voter without a directory id in the set is found by
         its node id."""
         exact = self.positions.get(voter)
@@ -155,7 +173,7 @@ class RaftLeader:
                 return self.positions[key]
         return None
 
-    def of_voters(self, voters: VoterSet, me: ReplicaKey) -> list[Position | None]:
+    def progress_of_voters(self, voters: VoterSet, me: ReplicaKey) -> list[ReplicaProgress | None]:
         """The progress of the other voters."""
         return [self.position_of(voter.key) for voter in voters.voters if voter.key.id != me.id]
 
@@ -164,22 +182,24 @@ class RaftLeader:
 
         A leader that is being removed does not count itself (KIP-853).
         """
-        ends = [NO_OFFSET if position is None else position.end for position in self.of_voters(voters, me)]
+        ends = [NO_OFFSET if position is None else position.end for position in self.progress_of_voters(voters, me)]
         if voters.has(me):
             ends.append(durable)
         ends.sort()
         majority = voters.majority
         return ends[-majority] if len(ends) >= majority else NO_OFFSET
 
-    def majority_heard(self, voters: VoterSet, me: ReplicaKey, now: Instant) -> Instant | None:
+    def majority_fetched_at(self, voters: VoterSet, me: ReplicaKey, now: Instant) -> Instant | None:
         """Return the latest time since which a majority of the voters has fetched; None if this node alone is a
         majority.
 
         A voter that has not fetched yet counts with the time at which this leadership began.
         """
         times = [
-            self.since if position is None or position.heard is None else max(self.since, position.heard)
-            for position in self.of_voters(voters, me)
+            self.since
+            if position is None or position.last_fetch_at is None
+            else max(self.since, position.last_fetch_at)
+            for position in self.progress_of_voters(voters, me)
         ]
         majority = voters.majority
         if voters.has(me):

@@ -19,9 +19,9 @@ from odradek.core.raft import reconfig
 from odradek.core.raft.control import Control, KRaftVersionRecord, leader_change, voters_record
 from odradek.core.raft.history import BEFORE_THE_LOG
 from odradek.core.raft.leader import ParkedFetch, RaftLeader
-from odradek.core.raft.ports import Leading, SendAnswer, SnapshotId
+from odradek.core.raft.ports import Leading, SendResponse, SnapshotId
 from odradek.core.raft.voters import ReplicaKey
-from odradek.core.raft.voting import Due, foreign
+from odradek.core.raft.voting import Due, is_other_cluster
 from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now, Offset, made
 from odradek.core.wire import fetch as f
 from odradek.core.wire import snapshots as s
@@ -47,7 +47,7 @@ def begin(raft: Raft, leader: RaftLeader, granting: tuple[ReplicaKey, ...], now:
 
 def act(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> Due:
     """Do everything that is due as the leader, and return the times at which more will be due."""
-    majority_heard_at = leader.majority_heard(raft.voters, raft.key, now.mono)
+    majority_heard_at = leader.majority_fetched_at(raft.voters, raft.key, now.mono)
     timeout = raft.config.fetch_timeout_ms * MS * CHECK_QUORUM[0] // CHECK_QUORUM[1]
     resign_at = None if majority_heard_at is None else majority_heard_at + timeout
     if resign_at is not None and stale(resign_at, now):
@@ -56,15 +56,15 @@ def act(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> Due:
     advance(raft, leader, out)
     reconfig.committed(raft, leader, out)
     if leader.wants_to_resign:
-        raft.retire(now, out)
+        raft.become_resigned(now, out)
         return ()
     if not leader.announced and may_announce(raft, leader):
         leader.announced = True
-        out.tell(Leading(leader.epoch))
+        out.emit(Leading(leader.epoch))
     expires = reconfig.expire(raft, leader, now, out)
     serve_parked(raft, leader, now, out)
     waits = [parked.expires for parked in leader.parked.values()]
-    return (resign_at, expires, tell_voters(raft, leader, now, out), *waits)
+    return (resign_at, expires, announce_to_voters(raft, leader, now, out), *waits)
 
 
 def stale(resign_at: Instant, now: Now) -> bool:
@@ -73,8 +73,8 @@ def stale(resign_at: Instant, now: Now) -> bool:
 
 
 def advance(raft: Raft, leader: RaftLeader, out: Out) -> None:
-    """Move the high watermark."""
-    if raft.high >= raft.log.end:
+    """Advance the high watermark to what a majority has durably, if that includes a record of this epoch."""
+    if raft.high_watermark >= raft.log.end:
         return
     end = leader.majority_end(raft.voters, raft.key, raft.log.durable)
     if of_own_epoch(leader, end):
@@ -88,10 +88,10 @@ def of_own_epoch(leader: RaftLeader, end: Offset) -> bool:
 
 def may_announce(raft: Raft, leader: RaftLeader) -> bool:
     """Whether the controller has applied everything that was decided before this epoch (KAFKA-17333)."""
-    return raft.high > leader.start and raft.applied_to > leader.start
+    return raft.high_watermark > leader.start and raft.applied_to > leader.start
 
 
-def tell_voters(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> Instant | None:
+def announce_to_voters(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> Instant | None:
     """Send BeginQuorumEpoch to voters that do not fetch.  Returns when the next one is due."""
     interval = raft.config.fetch_timeout_ms * MS // 2
     next_due = None
@@ -101,11 +101,11 @@ def tell_voters(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> Instant |
             continue
         position = leader.position_of(voter.key)
         due = leader.begin_at.get(node, leader.since)
-        if position is not None and position.heard is not None:
-            due = max(due, position.heard + interval)
+        if position is not None and position.last_fetch_at is not None:
+            due = max(due, position.last_fetch_at + interval)
         if due <= now.mono and raft.peers.idle(node, now.mono):
-            body = m.begin_request(raft.cluster, raft.key.id, voter.key, raft.standing)
-            raft.ask(node, voter.endpoints, body, now, out)
+            body = m.begin_request(raft.cluster, raft.key.id, voter.key, raft.known_leader)
+            raft.send_request(node, voter.endpoints, body, now, out)
             due = leader.begin_at[node] = now.mono + interval
         next_due = due if next_due is None or due < next_due else next_due
     return next_due
@@ -115,7 +115,7 @@ def close(raft: Raft, leader: RaftLeader, out: Out) -> None:
     """End the leadership: waiting fetches get NOT_LEADER_OR_FOLLOWER, and a voter change in progress fails."""
     for parked in leader.parked.values():
         part = _data(error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER, high_watermark=NO_OFFSET)
-        raft.ballot.say(SendAnswer(parked.ticket, m.fetch_response(raft.standing, part)), out)
+        raft.ballot.send(SendResponse(parked.ticket, m.fetch_response(raft.known_leader, part)), out)
     leader.parked.clear()
     reconfig.abandon(raft, leader, out)
 
@@ -126,44 +126,44 @@ def close(raft: Raft, leader: RaftLeader, out: Out) -> None:
 def fetch(raft: Raft, request: f.FetchRequest, ticket: Any, now: Now, out: Out) -> None:
     """Respond to a Fetch request, or park it.
 
-    The errors are INCONSISTENT_CLUSTER_ID, INVALID_REQUEST, and those of `Raft.refuses`.
+    The errors are INCONSISTENT_CLUSTER_ID, INVALID_REQUEST, and those of `Raft.leadership_error`.
     """
     part = m.only_partition(request)
-    if foreign(raft, request.cluster_id) or part is None:
+    if is_other_cluster(raft, request.cluster_id) or part is None:
         code = ErrorCode.INVALID_REQUEST if part is None else ErrorCode.INCONSISTENT_CLUSTER_ID
-        raft.ballot.say(SendAnswer(ticket, f.FetchResponse(error_code=code)), out)
+        raft.ballot.send(SendResponse(ticket, f.FetchResponse(error_code=code)), out)
         return
     replica = request.replica_id if request.replica_state is None else request.replica_state.replica_id
     key = ReplicaKey(NodeId(replica), bytes(part.replica_directory_id))
-    code = _invalid(raft, part, request.max_wait_ms, key) or raft.refuses(part.current_leader_epoch)
+    code = _invalid(raft, part, request.max_wait_ms, key) or raft.leadership_error(part.current_leader_epoch)
     leader = raft.role
     if code or not isinstance(leader, RaftLeader):
         refusal = _data(error_code=code, high_watermark=NO_OFFSET)
-        raft.ballot.say(SendAnswer(ticket, m.fetch_response(raft.standing, refusal)), out)
+        raft.ballot.send(SendResponse(ticket, m.fetch_response(raft.known_leader, refusal)), out)
         return
 
     correction = _where(raft, part)
     if key.id >= 0:
         session = raft.config.observer_session_ms * MS
-        position = leader.heard_from(key, raft.voters, session, now)
+        position = leader.record_fetch(key, raft.voters, session, now)
         if position is not None and correction is None:
             position.fetched(part.fetch_offset, raft.log.end, now)
-            position.high = part.high_watermark
+            position.high_watermark = part.high_watermark
             advance(raft, leader, out)
     older = leader.parked.pop(key, None)
     if older is not None:
-        nothing = _data(high_watermark=raft.high, log_start_offset=raft.log.start, records=b"")
-        raft.ballot.say(SendAnswer(older.ticket, m.fetch_response(raft.standing, nothing)), out)
+        nothing = _data(high_watermark=raft.high_watermark, log_start_offset=raft.log.start, records=b"")
+        raft.ballot.send(SendResponse(older.ticket, m.fetch_response(raft.known_leader, nothing)), out)
     size = max(0, min(request.max_bytes, part.partition_max_bytes, raft.config.fetch_bytes_max))
     expires = now.mono + request.max_wait_ms * MS
     parked = made(ParkedFetch, (ticket, part, size, part.high_watermark, expires))
     if correction is not None:
-        raft.ballot.say(SendAnswer(ticket, m.fetch_response(raft.standing, correction)), out)
+        raft.ballot.send(SendResponse(ticket, m.fetch_response(raft.known_leader, correction)), out)
     elif not _serve(raft, parked, now, out):
         if len(leader.parked) < raft.limits.raft_observers:
             leader.parked[key] = parked
         else:
-            _answer_empty(raft, parked, out)
+            _respond_empty(raft, parked, out)
 
 
 def _invalid(raft: Raft, part: f.FetchPartition, wait_ms: int, key: ReplicaKey) -> ErrorCode:
@@ -183,7 +183,7 @@ def _where(raft: Raft, part: f.FetchPartition) -> f.PartitionData | None:
     """
     log = raft.log
     offset, epoch = part.fetch_offset, part.last_fetched_epoch
-    response = _data(high_watermark=raft.high, log_start_offset=log.start, records=b"")
+    response = _data(high_watermark=raft.high_watermark, log_start_offset=log.start, records=b"")
     known, end = log.end_offset_for(epoch)
     if offset < log.start or (offset == log.start > 0 and not _agrees_at_start(raft, epoch)):
         latest = raft.snapshots.latest
@@ -218,18 +218,18 @@ def _serve(raft: Raft, parked: ParkedFetch, now: Now, out: Out) -> bool:
     if offset < raft.log.written:
         records_read = raft.log.read(offset, parked.size, now, out)
         if records_read is not None:
-            part = _data(high_watermark=raft.high, log_start_offset=raft.log.start, records=records_read[0])
-            raft.ballot.say(SendAnswer(parked.ticket, m.fetch_response(raft.standing, part)), out)
+            part = _data(high_watermark=raft.high_watermark, log_start_offset=raft.log.start, records=records_read[0])
+            raft.ballot.send(SendResponse(parked.ticket, m.fetch_response(raft.known_leader, part)), out)
             return True
-    if raft.high > parked.high or parked.expires <= now.mono:
-        _answer_empty(raft, parked, out)
+    if raft.high_watermark > parked.high_watermark or parked.expires <= now.mono:
+        _respond_empty(raft, parked, out)
         return True
     return False
 
 
-def _answer_empty(raft: Raft, parked: ParkedFetch, out: Out) -> None:
-    part = _data(high_watermark=raft.high, log_start_offset=raft.log.start, records=b"")
-    raft.ballot.say(SendAnswer(parked.ticket, m.fetch_response(raft.standing, part)), out)
+def _respond_empty(raft: Raft, parked: ParkedFetch, out: Out) -> None:
+    part = _data(high_watermark=raft.high_watermark, log_start_offset=raft.log.start, records=b"")
+    raft.ballot.send(SendResponse(parked.ticket, m.fetch_response(raft.known_leader, part)), out)
 
 
 # FetchSnapshot --------------------------------------------------------------------------------------------------------
@@ -238,12 +238,12 @@ def _answer_empty(raft: Raft, parked: ParkedFetch, out: Out) -> None:
 def fetch_snapshot(raft: Raft, request: s.FetchSnapshotRequest, ticket: Any, now: Now, out: Out) -> None:
     """Respond to a FetchSnapshot request with the next bytes of the snapshot.
 
-    The errors are SNAPSHOT_NOT_FOUND, POSITION_OUT_OF_RANGE, and those of `Raft.refuses`.
+    The errors are SNAPSHOT_NOT_FOUND, POSITION_OUT_OF_RANGE, and those of `Raft.leadership_error`.
     """
     part = m.only_partition(request)
-    if foreign(raft, request.cluster_id) or part is None:
+    if is_other_cluster(raft, request.cluster_id) or part is None:
         code = ErrorCode.INVALID_REQUEST if part is None else ErrorCode.INCONSISTENT_CLUSTER_ID
-        raft.ballot.say(SendAnswer(ticket, s.FetchSnapshotResponse(error_code=code)), out)
+        raft.ballot.send(SendResponse(ticket, s.FetchSnapshotResponse(error_code=code)), out)
         return
     snapshot_id = SnapshotId(part.snapshot_id.end_offset, part.snapshot_id.epoch)
     response = s.FetchSnapshotResponsePartitionSnapshot(
@@ -252,7 +252,7 @@ def fetch_snapshot(raft: Raft, request: s.FetchSnapshotRequest, ticket: Any, now
         position=part.position,
         unaligned_records=b"",
     )
-    code = raft.refuses(part.current_leader_epoch)
+    code = raft.leadership_error(part.current_leader_epoch)
     size = raft.snapshots.size(snapshot_id) if code == ErrorCode.NONE else None
     if code == ErrorCode.NONE:
         if size is None:
@@ -264,8 +264,8 @@ def fetch_snapshot(raft: Raft, request: s.FetchSnapshotRequest, ticket: Any, now
     if code == ErrorCode.NONE and isinstance(leader, RaftLeader) and size is not None:
         key = ReplicaKey(NodeId(request.replica_id), bytes(part.replica_directory_id))
         if key.id >= 0 and key.id != raft.key.id:
-            leader.heard_from(key, raft.voters, raft.config.observer_session_ms * MS, now)
+            leader.record_fetch(key, raft.voters, raft.config.observer_session_ms * MS, now)
         chunk = max(1, min(request.max_bytes, raft.config.snapshot_chunk_bytes, size - part.position))
         response.size = size
         response.unaligned_records = raft.snapshots.slice(snapshot_id, part.position, chunk)
-    raft.ballot.say(SendAnswer(ticket, m.snapshot_response(raft.standing, response)), out)
+    raft.ballot.send(SendResponse(ticket, m.snapshot_response(raft.known_leader, response)), out)

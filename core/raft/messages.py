@@ -31,7 +31,7 @@ _fetched_topic = maker(f.FetchableTopicResponse)
 _leader = maker(f.LeaderIdAndEpoch)
 
 
-class Standing(NamedTuple):
+class KnownLeader(NamedTuple):
     """This is the current leader as this node knows it, with its epoch and its addresses. Every response reports it."""
 
     leader: NodeId
@@ -78,40 +78,40 @@ def vote_request(
     return q.VoteRequest(cluster_id=cluster, voter_id=voter.id, topics=(topic,))
 
 
-def vote_response(standing: Standing, code: ErrorCode, granted: bool) -> q.VoteResponse:
+def vote_response(known_leader: KnownLeader, code: ErrorCode, granted: bool) -> q.VoteResponse:
     part = q.VoteResponsePartitionData(
         partition_index=PARTITION,
         error_code=code,
-        leader_id=standing.leader,
-        leader_epoch=standing.epoch,
+        leader_id=known_leader.leader,
+        leader_epoch=known_leader.epoch,
         vote_granted=granted,
     )
     topic = q.VoteResponseTopicData(topic_name=TOPIC, partitions=(part,))
-    return q.VoteResponse(topics=(topic,), node_endpoints=_nodes(q.VoteResponseNodeEndpoint, standing))
+    return q.VoteResponse(topics=(topic,), node_endpoints=_nodes(q.VoteResponseNodeEndpoint, known_leader))
 
 
 # BeginQuorumEpoch, EndQuorumEpoch -------------------------------------------------------------------------------------
 
 
-def begin_request(cluster: str, me: NodeId, voter: ReplicaKey, standing: Standing) -> q.BeginQuorumEpochRequest:
+def begin_request(cluster: str, me: NodeId, voter: ReplicaKey, known_leader: KnownLeader) -> q.BeginQuorumEpochRequest:
     part = q.BeginQuorumEpochRequestPartitionData(
-        partition_index=PARTITION, voter_directory_id=voter.directory, leader_id=me, leader_epoch=standing.epoch
+        partition_index=PARTITION, voter_directory_id=voter.directory, leader_id=me, leader_epoch=known_leader.epoch
     )
     topic = q.BeginQuorumEpochRequestTopicData(topic_name=TOPIC, partitions=(part,))
     leader_endpoints = tuple(
-        q.BeginQuorumEpochRequestLeaderEndpoint(name=e.name, host=e.host, port=e.port) for e in standing.endpoints
+        q.BeginQuorumEpochRequestLeaderEndpoint(name=e.name, host=e.host, port=e.port) for e in known_leader.endpoints
     )
     return q.BeginQuorumEpochRequest(
         cluster_id=cluster, voter_id=voter.id, topics=(topic,), leader_endpoints=leader_endpoints
     )
 
 
-def begin_response(standing: Standing, code: ErrorCode) -> q.BeginQuorumEpochResponse:
+def begin_response(known_leader: KnownLeader, code: ErrorCode) -> q.BeginQuorumEpochResponse:
     part = q.BeginQuorumEpochResponsePartitionData(
-        partition_index=PARTITION, error_code=code, leader_id=standing.leader, leader_epoch=standing.epoch
+        partition_index=PARTITION, error_code=code, leader_id=known_leader.leader, leader_epoch=known_leader.epoch
     )
     topic = q.BeginQuorumEpochResponseTopicData(topic_name=TOPIC, partitions=(part,))
-    nodes = _nodes(q.BeginQuorumEpochResponseNodeEndpoint, standing)
+    nodes = _nodes(q.BeginQuorumEpochResponseNodeEndpoint, known_leader)
     return q.BeginQuorumEpochResponse(topics=(topic,), node_endpoints=nodes)
 
 
@@ -134,12 +134,12 @@ def end_request(
     return q.EndQuorumEpochRequest(cluster_id=cluster, topics=(topic,), leader_endpoints=leader_endpoints)
 
 
-def end_response(standing: Standing, code: ErrorCode) -> q.EndQuorumEpochResponse:
+def end_response(known_leader: KnownLeader, code: ErrorCode) -> q.EndQuorumEpochResponse:
     part = q.EndQuorumEpochResponsePartitionData(
-        partition_index=PARTITION, error_code=code, leader_id=standing.leader, leader_epoch=standing.epoch
+        partition_index=PARTITION, error_code=code, leader_id=known_leader.leader, leader_epoch=known_leader.epoch
     )
     topic = q.EndQuorumEpochResponseTopicData(topic_name=TOPIC, partitions=(part,))
-    nodes = _nodes(q.EndQuorumEpochResponseNodeEndpoint, standing)
+    nodes = _nodes(q.EndQuorumEpochResponseNodeEndpoint, known_leader)
     return q.EndQuorumEpochResponse(topics=(topic,), node_endpoints=nodes)
 
 
@@ -169,11 +169,11 @@ def fetch_request(
     )
 
 
-def fetch_response(standing: Standing, part: f.PartitionData) -> f.FetchResponse:
+def fetch_response(known_leader: KnownLeader, part: f.PartitionData) -> f.FetchResponse:
     """Build a Fetch response from `part`, and fill in the current leader."""
-    part.current_leader = _leader(leader_id=standing.leader, leader_epoch=standing.epoch)
+    part.current_leader = _leader(leader_id=known_leader.leader, leader_epoch=known_leader.epoch)
     topic = _fetched_topic(topic=TOPIC, topic_id=TOPIC_ID, partitions=(part,))
-    return _fetched(responses=(topic,), node_endpoints=_nodes(f.NodeEndpoint, standing))
+    return _fetched(responses=(topic,), node_endpoints=_nodes(f.NodeEndpoint, known_leader))
 
 
 def snapshot_request(
@@ -190,11 +190,13 @@ def snapshot_request(
     return s.FetchSnapshotRequest(cluster_id=cluster, replica_id=me.id, max_bytes=size, topics=(topic,))
 
 
-def snapshot_response(standing: Standing, part: s.FetchSnapshotResponsePartitionSnapshot) -> s.FetchSnapshotResponse:
+def snapshot_response(
+    known_leader: KnownLeader, part: s.FetchSnapshotResponsePartitionSnapshot
+) -> s.FetchSnapshotResponse:
     """Build a FetchSnapshot response from `part`, and fill in the current leader."""
-    part.current_leader = s.LeaderIdAndEpoch(leader_id=standing.leader, leader_epoch=standing.epoch)
+    part.current_leader = s.LeaderIdAndEpoch(leader_id=known_leader.leader, leader_epoch=known_leader.epoch)
     topic = s.FetchSnapshotResponseTopicSnapshot(name=TOPIC, partitions=(part,))
-    return s.FetchSnapshotResponse(topics=(topic,), node_endpoints=_nodes(s.NodeEndpoint, standing))
+    return s.FetchSnapshotResponse(topics=(topic,), node_endpoints=_nodes(s.NodeEndpoint, known_leader))
 
 
 # Voter changes --------------------------------------------------------------------------------------------------------
@@ -213,9 +215,9 @@ def update_voter_request(cluster: str, epoch: int, me: Voter) -> q.UpdateRaftVot
     )
 
 
-def update_voter_response(standing: Standing, code: ErrorCode) -> q.UpdateRaftVoterResponse:
-    host, port = (standing.endpoints[0].host, standing.endpoints[0].port) if standing.endpoints else ("", 0)
-    leader = q.CurrentLeader(leader_id=standing.leader, leader_epoch=standing.epoch, host=host, port=port)
+def update_voter_response(known_leader: KnownLeader, code: ErrorCode) -> q.UpdateRaftVoterResponse:
+    host, port = (known_leader.endpoints[0].host, known_leader.endpoints[0].port) if known_leader.endpoints else ("", 0)
+    leader = q.CurrentLeader(leader_id=known_leader.leader, leader_epoch=known_leader.epoch, host=host, port=port)
     return q.UpdateRaftVoterResponse(error_code=code, current_leader=leader)
 
 
@@ -224,9 +226,9 @@ def change_response(adds: bool, code: ErrorCode, why: str | None) -> q.AddRaftVo
     return kind(error_code=code, error_message=why)
 
 
-def _nodes(kind: type[Any], standing: Standing) -> tuple[Any, ...]:
+def _nodes(kind: type[Any], known_leader: KnownLeader) -> tuple[Any, ...]:
     """The address of the leader: its first listener, which is the one of the quorum."""
-    if standing.leader < 0 or not standing.endpoints:
+    if known_leader.leader < 0 or not known_leader.endpoints:
         return ()
-    first = standing.endpoints[0]
-    return (kind(node_id=standing.leader, host=first.host, port=first.port),)
+    first = known_leader.endpoints[0]
+    return (kind(node_id=known_leader.leader, host=first.host, port=first.port),)

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from odradek.core.raft.ports import Token
 from odradek.core.types import Instant, NodeId, made
 
-PATIENCE: Final = 50
+FAILURES_BEFORE_BACKOFF: Final = 50
 """The backoff begins to grow after this many consecutive requests without a response. They take about a second, in
 which nodes that start together find each other at once."""
 
@@ -30,64 +30,64 @@ class RequestInFlight(NamedTuple):
 class Peers:
     """This table has the request state of each peer: voters, bootstrap servers, and a voter that is being added."""
 
-    __slots__ = ("number", "retry", "unheard", "waiting")
+    __slots__ = ("failures", "in_flight", "number", "retry")
 
     def __init__(self) -> None:
         self.number = 0
         """The sequence number of the last request."""
-        self.waiting: dict[NodeId, RequestInFlight] = {}
+        self.in_flight: dict[NodeId, RequestInFlight] = {}
         """The request in flight to each peer."""
         self.retry: dict[NodeId, Instant] = {}
         """The end of the backoff for each peer."""
-        self.unheard: dict[NodeId, int] = {}
-        """For each peer, the number of requests without a response since its last one. It survives changes of role."""
+        self.failures: dict[NodeId, int] = {}
+        """The number of consecutive requests without a response, for each peer. It survives changes of role."""
 
     def idle(self, to: NodeId, now: Instant) -> bool:
         """Whether a request may be sent to `to` now."""
-        waiting = self.waiting.get(to)
+        waiting = self.in_flight.get(to)
         if waiting is not None and waiting.expires > now:
             return False
         return self.retry.get(to, now) <= now
 
-    def asked(self, to: NodeId, expires: Instant) -> Token:
+    def record_request(self, to: NodeId, expires: Instant) -> Token:
         """Record that a request is sent, and return its token."""
         self.number += 1
         token = made(Token, (to, self.number))
-        self.waiting[to] = made(RequestInFlight, (token, expires))
+        self.in_flight[to] = made(RequestInFlight, (token, expires))
         self.retry.pop(to, None)
         return token
 
     def expects(self, token: Token) -> bool:
         """Return whether the response for `token` is still awaited."""
-        waiting = self.waiting.get(token.to)
+        waiting = self.in_flight.get(token.to)
         return waiting is not None and waiting.token == token
 
     def lost(self, token: Token, now: Instant, pause: int) -> None:
         """Record that no response will come. The backoff is `pause` nanoseconds, and grows if the peer stays silent."""
-        unheard = self.unheard[token.to] = self.unheard.get(token.to, 0) + 1
-        self.waiting.pop(token.to, None)
-        self.rest(token.to, now + (pause << min(max(0, unheard - PATIENCE), DOUBLINGS)))
+        failures = self.failures[token.to] = self.failures.get(token.to, 0) + 1
+        self.in_flight.pop(token.to, None)
+        self.back_off_until(token.to, now + (pause << min(max(0, failures - FAILURES_BEFORE_BACKOFF), DOUBLINGS)))
 
     def settle(self, token: Token, retry: Instant | None = None) -> None:
         """Record that the response has arrived. If `retry` is given, no request is sent to the peer before then."""
-        self.unheard.pop(token.to, None)
-        self.waiting.pop(token.to, None)
+        self.failures.pop(token.to, None)
+        self.in_flight.pop(token.to, None)
         if retry is not None:
-            self.rest(token.to, retry)
+            self.back_off_until(token.to, retry)
 
-    def rest(self, to: NodeId, until: Instant) -> None:
+    def back_off_until(self, to: NodeId, until: Instant) -> None:
         """Send nothing to this peer before `until`."""
         self.retry[to] = until
 
     def reset(self) -> None:
         """Drop all requests: the role that sent them has ended."""
-        self.waiting.clear()
+        self.in_flight.clear()
         self.retry.clear()
 
     def deadline(self, now: Instant) -> Instant | None:
         """When the next peer becomes available that is not available now."""
         times = [*self.retry.values()]
-        for waiting in self.waiting.values():
+        for waiting in self.in_flight.values():
             times.append(waiting.expires)
         return earliest_after(now, times)
 

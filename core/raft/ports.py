@@ -71,7 +71,7 @@ class RaftLog(Protocol):
         """(Largest epoch <= `epoch`, its end offset); (-1, -1) when there is none (KIP-101, KIP-279)."""
 
     def begin_epoch(self, epoch: int) -> None:
-        """This node leads `epoch` from the end of the log on."""
+        """Record that this node leads `epoch` from the end of the log on."""
 
     def append(self, batch: bytearray, epoch: int, now: Now, out: Out) -> Offset:
         """As leader: append the batch with the next offsets and `epoch`.  Returns the new end.  May raise `Refused`."""
@@ -80,7 +80,7 @@ class RaftLog(Protocol):
         """As follower: append whole batches as the leader wrote them, the first at `end`.  May raise `Refused`."""
 
     def truncate(self, to: Offset, now: Now, out: Out) -> bool:
-        """Remove everything from `to` on.  False: a look-up is needed first; call again after `Raft.moved`."""
+        """Remove everything from `to` on. Returns False if a look-up is needed first; call again after `Raft.moved`."""
 
     def reset(self, at: SnapshotId, now: Now, out: Out) -> None:
         """Remove everything: the log is empty and begins at the end of the snapshot."""
@@ -99,16 +99,16 @@ class SnapshotStore(Protocol):
     def latest(self) -> SnapshotId | None:
         """The newest snapshot that is complete and durable."""
 
-    def size(self, of: SnapshotId) -> int | None:
+    def size(self, snapshot_id: SnapshotId) -> int | None:
         """Return the size of a snapshot in bytes; None if it is not on the disk."""
 
-    def slice(self, of: SnapshotId, position: int, size: int) -> Records:
+    def slice(self, snapshot_id: SnapshotId, position: int, size: int) -> Records:
         """Return at most `size` bytes of a snapshot, from `position` on."""
 
-    def receive(self, of: SnapshotId, position: int, data: memoryview, now: Now, out: Out) -> None:
+    def receive(self, snapshot_id: SnapshotId, position: int, data: memoryview, now: Now, out: Out) -> None:
         """Take the next bytes of a snapshot that is being fetched; position 0 begins a new one."""
 
-    def install(self, of: SnapshotId, now: Now, out: Out) -> None:
+    def install(self, snapshot_id: SnapshotId, now: Now, out: Out) -> None:
         """All bytes were received: check the snapshot (may raise `Refused`) and make it durable, then call
         `Raft.installed` or `Raft.not_installed`."""
 
@@ -117,7 +117,7 @@ class SnapshotStore(Protocol):
 
 
 class Token(NamedTuple):
-    """A token identifies a request. The owner passes it back to `Raft.answered` or `Raft.unanswered`."""
+    """A token identifies a request. The owner passes it back to `Raft.on_response` or `Raft.on_no_response`."""
 
     to: NodeId
     number: int
@@ -135,7 +135,7 @@ class SendRequest(NamedTuple):
     token: Token
 
 
-class SendAnswer(NamedTuple):
+class SendResponse(NamedTuple):
     """Send `body`, a response of the protocol, for the request with `ticket`."""
 
     ticket: Any
@@ -166,9 +166,9 @@ class LeadingEnded(NamedTuple):
 
 
 class Committed(NamedTuple):
-    """The high watermark has advanced to `high`: every record below it is committed."""
+    """The high watermark has advanced: every record below it is committed."""
 
-    high: Offset
+    high_watermark: Offset
 
 
 class LogCut(NamedTuple):

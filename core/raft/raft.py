@@ -25,7 +25,7 @@ from odradek.core.raft import following, leading, reconfig, voting
 from odradek.core.raft.ballot import Ballot, ElectionStored, VoteState
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.leader import RaftLeader
-from odradek.core.raft.messages import Standing
+from odradek.core.raft.messages import KnownLeader
 from odradek.core.raft.peers import Peers, earliest_after
 from odradek.core.raft.ports import (
     Committed,
@@ -65,7 +65,7 @@ class Raft:
     """This is the Raft state machine of one replica. Call `start` first.
 
     `me` is this replica with its addresses.  `history` and `election` come from the disk.  The `ticket` of an incoming
-    request is an opaque handle, which comes back with the response in `SendAnswer`.
+    request is an opaque handle, which comes back with the response in `SendResponse`.
     """
 
     __slots__ = (
@@ -75,7 +75,7 @@ class Raft:
         "cluster",
         "config",
         "deadline",
-        "high",
+        "high_watermark",
         "history",
         "key",
         "limits",
@@ -116,7 +116,7 @@ class Raft:
         self.bootstrap = bootstrap
         """The addresses at which to look for the leader, besides the voters (`controller.quorum.bootstrap.servers`)."""
         self.peers = Peers()
-        self.high: Offset = 0
+        self.high_watermark: Offset = 0
         """The high watermark: every record below it is committed."""
         self.applied_to: Offset = 0
         """The owner has applied every record below this offset."""
@@ -154,10 +154,12 @@ class Raft:
         one.  The reason: a leader that removed itself may be the only replica with the record of its removal, and then
         no other can win (Ongaro 2014, §4.2.2).  This also holds after a restart, when nothing is known to be committed.
         """
-        return not self.stopping and any(voters.has(self.key) for voters in self.history.possible(self.high))
+        return not self.stopping and any(
+            voters.has(self.key) for voters in self.history.possibly_in_force(self.high_watermark)
+        )
 
     @property
-    def standing(self) -> Standing:
+    def known_leader(self) -> KnownLeader:
         """The current leader with its epoch and addresses, as responses report it."""
         election = self.ballot.election
         if election.leader == self.key.id:
@@ -166,9 +168,9 @@ class Raft:
             endpoints = self.role.endpoints
         else:
             endpoints = self.voters.endpoints_of(election.leader)
-        return Standing(election.leader, election.epoch, endpoints)
+        return KnownLeader(election.leader, election.epoch, endpoints)
 
-    def refuses(self, epoch: int) -> ErrorCode:
+    def leadership_error(self, epoch: int) -> ErrorCode:
         """Return NONE if this node leads `epoch`; otherwise the error code with which to reject a request."""
         if epoch < self.epoch:
             return ErrorCode.FENCED_LEADER_EPOCH
@@ -192,9 +194,9 @@ class Raft:
             voters, level = self.history.at(snapshot.end)
             self.log.reset(snapshot, now, out)
             self.history.begin(snapshot.end, voters, level)
-        self.high = max(self.log.start, snapshot.end if snapshot is not None else 0)
+        self.high_watermark = max(self.log.start, snapshot.end if snapshot is not None else 0)
         if self.log.last_epoch > self.epoch:
-            self.ballot.cast(VoteState(self.log.last_epoch), out)
+            self.ballot.set_state(VoteState(self.log.last_epoch), out)
         self.role = voting.first_role(self, now)
         out.note("quorum started", epoch=self.epoch, role=self.role.name, voter=self.is_voter)
         self._drive(now, out)
@@ -210,20 +212,20 @@ class Raft:
         """The node stops: resign as leader, and do not run for election again."""
         self.stopping = True
         if isinstance(self.role, RaftLeader):
-            self.retire(now, out)
+            self.become_resigned(now, out)
         elif isinstance(self.role, Prospective | Candidate):
-            self.unattach(self.epoch, now, out)
+            self.become_unattached(self.epoch, now, out)
         self._drive(now, out)
 
     # Completions -------------------------------------------------------------------------------------------------
 
     def stored(self, token: ElectionStored, now: Now, out: Out) -> None:
-        """The election state is durable."""
+        """Continue, now that the election state is durable."""
         self.ballot.stored(token, out)
         self._drive(now, out)
 
     def not_stored(self, token: ElectionStored, now: Now, out: Out) -> None:
-        """The disk was too full for the election state."""
+        """Schedule another write of the election state, for which the disk was too full."""
         self.ballot.not_stored(out)
         self.retry_at = now.mono + self.limits.full_retry_ms * MS
         self._drive(now, out)
@@ -234,18 +236,18 @@ class Raft:
         self._drive(now, out)
 
     def undone(self, to: Offset, now: Now, out: Out) -> None:
-        """The disk was too full for the appends from offset `to` on.  No other node has seen them."""
+        """Roll back the appends from offset `to` on, for which the disk was too full. No other node has seen them."""
         self.history.cut(to)
-        out.tell(LogCut(to))
+        out.emit(LogCut(to))
         if isinstance(self.role, RaftLeader):
             reconfig.undone(self, self.role, to, out)
             if to <= self.role.start:
-                self.retire(now, out, self.patience(now))
+                self.become_resigned(now, out, self.random_timeout_at(now))
         elif isinstance(self.role, Prospective | Candidate):
             # It requested votes with a longer log, and must not lead with this one.
-            self.unattach(self.epoch, now, out)
+            self.become_unattached(self.epoch, now, out)
         elif isinstance(self.role, RaftFollower):
-            self.peers.rest(self.role.leader, now.mono + self.config.retry_backoff_ms * MS)
+            self.peers.back_off_until(self.role.leader, now.mono + self.config.retry_backoff_ms * MS)
         self._drive(now, out)
 
     def applied(self, upto: Offset, now: Now, out: Out) -> None:
@@ -257,22 +259,22 @@ class Raft:
         """A fetched snapshot is durable; `voters` is its voter set."""
         if isinstance(self.role, RaftFollower):
             self.role.download = None
-        if snapshot_id.end > self.high and not self.contains(snapshot_id):
+        if snapshot_id.end > self.high_watermark and not self.contains(snapshot_id):
             assert not isinstance(self.role, RaftLeader), "a leader's log has everything that is committed"
             self.log.reset(snapshot_id, now, out)
             self.history.begin(snapshot_id.end, voters, level)
-            out.tell(SnapshotInstalled(snapshot_id, voters))
+            out.emit(SnapshotInstalled(snapshot_id, voters))
             self.commit(snapshot_id.end, out)
         self._drive(now, out)
 
     def not_installed(self, snapshot_id: SnapshotId, why: str, now: Now, out: Out) -> None:
-        """The snapshot was damaged, or the disk was full."""
+        """Give up a fetched snapshot that was damaged, or for which the disk was too full."""
         out.note("fetched snapshot not installed", why=why, end=snapshot_id.end)
         if isinstance(self.role, RaftFollower):
-            following.begin_again(self, self.role, now)
+            following.abandon_download(self, self.role, now)
         self._drive(now, out)
 
-    # Requests: each is answered once, by `SendAnswer(ticket, …)` -------------------------------------------------
+    # Requests: each is answered once, by `SendResponse(ticket, …)` -------------------------------------------------
 
     def vote(self, request: q.VoteRequest, ticket: Any, now: Now, out: Out) -> None:
         voting.vote(self, request, ticket, now, out)
@@ -308,35 +310,36 @@ class Raft:
 
     # Responses ---------------------------------------------------------------------------------------------------
 
-    def answered(self, token: Token, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, token: Token, body: Any, now: Now, out: Out) -> None:
         """Handle the response to a `SendRequest`. It is ignored if it is no longer awaited."""
         if self.peers.expects(token):
             self.peers.settle(token)
             match body:
                 case f.FetchResponse():
-                    following.fetched(self, token, body, now, out)
+                    following.on_fetch_response(self, token, body, now, out)
                 case s.FetchSnapshotResponse():
-                    following.snapshot_fetched(self, token, body, now, out)
+                    following.on_snapshot_response(self, token, body, now, out)
                 case q.VoteResponse():
-                    voting.voted(self, token, body, now, out)
+                    voting.on_vote_response(self, token, body, now, out)
                 case q.BeginQuorumEpochResponse():
-                    voting.begun(self, token, body, now, out)
+                    voting.on_begin_epoch_response(self, token, body, now, out)
                 case q.EndQuorumEpochResponse():
-                    voting.ended(self, token, body, now, out)
+                    voting.on_end_epoch_response(self, token, body, now, out)
                 case q.UpdateRaftVoterResponse():
-                    following.updated(self, token, body, now, out)
+                    following.on_update_voter_response(self, token, body, now, out)
                 case ApiVersionsResponse():
                     reconfig.versions_known(self, token, body, now, out)
         self._drive(now, out)
 
-    def unanswered(self, token: Token, now: Now, out: Out, gone: bool = False) -> None:
-        """Handle a request that will get no response. `gone` says that the connection closed or could not be opened."""
+    def damage_unconfirmed(self, token: Token, now: Now, out: Out, disconnected: bool = False) -> None:
+        """Handle a request that will get no response. `disconnected` means that the connection closed or could not be
+        opened."""
         if self.peers.expects(token):
             self.peers.lost(token, now.mono, self.config.retry_backoff_ms * MS)
             reconfig.unreachable(self, token, out)
-            if gone:
+            if disconnected:
                 voting.unreachable(self, token)
-                following.lost_sight(self, token, now, out)
+                following.connection_lost(self, token, now, out)
         self._drive(now, out)
 
     # The controller ----------------------------------------------------------------------------------------------
@@ -355,12 +358,12 @@ class Raft:
     def resign(self, epoch: int, now: Now, out: Out) -> None:
         """Stop leading `epoch`; ignored if this node does not lead it."""
         if isinstance(self.role, RaftLeader) and epoch == self.epoch:
-            self.retire(now, out)
+            self.become_resigned(now, out)
         self._drive(now, out)
 
     # Roles -------------------------------------------------------------------------------------------------------
 
-    def unattach(self, epoch: int, now: Now, out: Out, voted: ReplicaKey | None = None) -> None:
+    def become_unattached(self, epoch: int, now: Now, out: Out, voted: ReplicaKey | None = None) -> None:
         """Wait for a leader, in a new epoch or after a vote in this one."""
         election = self.ballot.election
         if epoch > election.epoch:
@@ -385,13 +388,13 @@ class Raft:
 
     def prospect(self, now: Now, out: Out) -> None:
         """Become Prospective, and so begin a pre-vote. No durable state changes (KIP-996)."""
-        role = Prospective(self.patience(now))
+        role = Prospective(self.random_timeout_at(now))
         self._become(role, self.ballot.election, out)
-        self.back_itself(role.poll)
+        self.vote_for_self(role.poll)
 
-    def campaign(self, now: Now, out: Out) -> None:
+    def become_candidate(self, now: Now, out: Out) -> None:
         """Begin a new epoch, and request votes in it."""
-        role = Candidate(self.patience(now))
+        role = Candidate(self.random_timeout_at(now))
         self._become(role, VoteState(self.epoch + 1, NO_NODE, self.key), out)
 
     def lead(self, granting: tuple[ReplicaKey, ...], now: Now, out: Out) -> None:
@@ -403,9 +406,9 @@ class Raft:
             leading.begin(self, leader, granting, now, out)
         except Refused as refused:
             out.note("cannot lead the quorum, the log refuses appends", why=str(refused))
-            self.retire(now, out)
+            self.become_resigned(now, out)
 
-    def retire(self, now: Now, out: Out, until: Instant | None = None) -> None:
+    def become_resigned(self, now: Now, out: Out, until: Instant | None = None) -> None:
         """Resign, so that the replica with the longest log can take over.
 
         If this is the only voter, it runs for election again at once.  `until` sets a later time, for a leader that
@@ -417,11 +420,11 @@ class Raft:
         deadline = self.election_deadline(now) if until is None else until
         self._become(Resigned(deadline, successors, others), self.ballot.election, out)
 
-    def consider(self, leader: NodeId, epoch: int, endpoints: Endpoints, now: Now, out: Out) -> None:
+    def observe_leader(self, leader: NodeId, epoch: int, endpoints: Endpoints, now: Now, out: Out) -> None:
         """Change the role if necessary, because a message says that `leader` (-1 for none yet) leads `epoch`."""
         if epoch > self.epoch:
             if leader in (NO_NODE, self.key.id):
-                self.unattach(epoch, now, out)
+                self.become_unattached(epoch, now, out)
             else:
                 self.follow(leader, epoch, endpoints, now, out)
         elif epoch == self.epoch and leader not in (NO_NODE, self.key.id):
@@ -432,24 +435,24 @@ class Raft:
 
     def _become(self, role: Role, election: VoteState, out: Out) -> None:
         previous_role = self.role
-        previous_leader = self.standing
+        previous_leader = self.known_leader
         assert type(role) in MAY_BECOME[type(previous_role)], (previous_role, role)
         self.role = role
         self.peers.reset()
         self.ballot.withdraw(SendRequest)  # A candidate that gave up before its vote was durable requests no votes.
-        self.ballot.cast(election, out)
+        self.ballot.set_state(election, out)
         if isinstance(previous_role, RaftLeader):
             leading.close(self, previous_role, out)
             if previous_role.announced:
-                out.tell(LeadingEnded(previous_role.epoch))
-        endpoints = self.standing.endpoints
+                out.emit(LeadingEnded(previous_role.epoch))
+        endpoints = self.known_leader.endpoints
         if (previous_leader.leader, previous_leader.epoch) != (election.leader, election.epoch) or (
             endpoints and not previous_leader.endpoints
         ):
-            out.tell(LeaderKnown(election.leader, election.epoch, endpoints))
+            out.emit(LeaderKnown(election.leader, election.epoch, endpoints))
         out.note(QUORUM_ROLE, role=role.name, epoch=election.epoch, leader=election.leader)
 
-    def back_itself(self, poll: Poll) -> None:
+    def vote_for_self(self, poll: Poll) -> None:
         """Count this replica's vote for itself.  A replica that is being removed has no vote."""
         if self.is_voter:
             poll.count(self.my_voter_key(), True)
@@ -461,19 +464,19 @@ class Raft:
 
     def election_deadline(self, now: Now) -> Instant:
         """When to run for election unless a leader is known by then; the only voter runs at once."""
-        return now.mono if self.voters.ids == (self.key.id,) and self.is_voter else self.patience(now)
+        return now.mono if self.voters.ids == (self.key.id,) and self.is_voter else self.random_timeout_at(now)
 
-    def patience(self, now: Now) -> Instant:
+    def random_timeout_at(self, now: Now) -> Instant:
         """Return the end of a randomized election timeout, so that two replicas do not always run at the same time."""
         base = self.config.election_timeout_ms
         return now.mono + (base + self.rng.randrange(base + 1)) * MS
 
     # Doing what is due -------------------------------------------------------------------------------------------
 
-    def ask(self, to: NodeId, endpoints: Endpoints, body: Any, now: Now, out: Out) -> Token:
+    def send_request(self, to: NodeId, endpoints: Endpoints, body: Any, now: Now, out: Out) -> Token:
         """Send a request to a peer without a request in flight."""
-        token = self.peers.asked(to, now.mono + self.config.request_timeout_ms * MS)
-        self.ballot.say(made(SendRequest, (to, endpoints, body, token)), out)
+        token = self.peers.record_request(to, now.mono + self.config.request_timeout_ms * MS)
+        self.ballot.send(made(SendRequest, (to, endpoints, body, token)), out)
         return token
 
     def back_off(self, token: Token, now: Now) -> None:
@@ -482,10 +485,10 @@ class Raft:
 
     def commit(self, high_watermark: Offset, out: Out) -> None:
         """Advance the high watermark, and emit `Committed`. A value that is not higher is ignored."""
-        if high_watermark > self.high:
+        if high_watermark > self.high_watermark:
             assert high_watermark <= self.log.end, (high_watermark, self.log.end)
-            self.high = high_watermark
-            out.tell(Committed(high_watermark))
+            self.high_watermark = high_watermark
+            out.emit(Committed(high_watermark))
 
     def _drive(self, now: Now, out: Out) -> None:
         for _ in range(ROLE_CHANGES_MAX):

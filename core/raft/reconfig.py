@@ -17,9 +17,9 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.raft.control import Control, build_control, read_control, voters_record
 from odradek.core.raft.leader import RaftLeader, VoterChange
 from odradek.core.raft.messages import change_response, update_voter_response
-from odradek.core.raft.ports import SendAnswer, Token
+from odradek.core.raft.ports import SendResponse, Token
 from odradek.core.raft.voters import NO_DIRECTORY, Endpoint, Endpoints, ReplicaKey, Voter, VoterSet
-from odradek.core.raft.voting import foreign
+from odradek.core.raft.voting import is_other_cluster
 from odradek.core.types import MS, NO_OFFSET, Instant, NodeId, Now, Offset
 from odradek.core.wire import quorum as q
 from odradek.core.wire.versions import ApiVersionsRequest, ApiVersionsResponse
@@ -28,11 +28,11 @@ if TYPE_CHECKING:
     from odradek.core.raft.raft import Raft
 
 FEATURE: Final = "kraft.version"
-SOFTWARE: Final = ApiVersionsRequest(client_software_name="odradek", client_software_version="quorum")
+VERSIONS_REQUEST: Final = ApiVersionsRequest(client_software_name="odradek", client_software_version="quorum")
 """The ApiVersions request with which the leader learns the `kraft.version` range of a future voter."""
 
 
-def ready(raft: Raft) -> RaftLeader:
+def leader_ready_for_change(raft: Raft) -> RaftLeader:
     """The leader's state, if the voters may be changed now.  Raises `Refused` with the reason if not."""
     leader = raft.role
     if not isinstance(leader, RaftLeader):
@@ -48,12 +48,12 @@ def ready(raft: Raft) -> RaftLeader:
 
 def own_epoch_committed(raft: Raft, leader: RaftLeader) -> bool:
     """Whether every change that an earlier leader began is either committed or lost."""
-    return raft.high > leader.start
+    return raft.high_watermark > leader.start
 
 
 def one_at_a_time(raft: Raft, leader: RaftLeader) -> bool:
     """Whether no change is in progress."""
-    return leader.change is None and raft.history.current_at < raft.high
+    return leader.change is None and raft.history.current_at < raft.high_watermark
 
 
 def write(raft: Raft, leader: RaftLeader, voters: VoterSet, now: Now, out: Out) -> Offset:
@@ -84,18 +84,18 @@ def add(raft: Raft, request: q.AddRaftVoterRequest, ticket: Any, now: Now, out: 
     endpoints = tuple(Endpoint(e.name, e.host, e.port) for e in request.listeners)
     try:
         _check(raft, request.cluster_id, key, endpoints)
-        leader = ready(raft)
+        leader = leader_ready_for_change(raft)
         if raft.voters.of(key.id) is not None:
             raise Refused(ErrorCode.DUPLICATE_VOTER, f"node {key.id} is a voter already; remove it first")
         if not raft.peers.idle(key.id, now.mono):
             raise Refused(ErrorCode.REQUEST_TIMED_OUT, f"node {key.id} has another request in flight, try again")
     except Refused as refused:
-        _answer(raft, ticket, True, refused.code, refused.message, out)
+        _respond(raft, ticket, True, refused.code, refused.message, out)
         return
 
     wait = request.timeout_ms if request.timeout_ms > 0 else raft.config.request_timeout_ms
     leader.change = VoterChange(True, key, endpoints, ticket, now.mono + wait * MS, not request.ack_when_committed)
-    raft.ask(key.id, endpoints, SOFTWARE, now, out)
+    raft.send_request(key.id, endpoints, VERSIONS_REQUEST, now, out)
 
 
 def versions_known(raft: Raft, token: Token, response: ApiVersionsResponse, now: Now, out: Out) -> None:
@@ -121,7 +121,7 @@ def versions_known(raft: Raft, token: Token, response: ApiVersionsResponse, now:
         finish(
             raft, leader, ErrorCode.INVALID_REQUEST, f"it supports only {FEATURE} {version_min} to {version_max}", out
         )
-    elif position is None or position.caught_up is None or position.caught_up <= recent:
+    elif position is None or position.caught_up_at is None or position.caught_up_at <= recent:
         finish(raft, leader, ErrorCode.REQUEST_TIMED_OUT, "it has not caught up with the log yet", out)
     else:
         try:
@@ -130,7 +130,7 @@ def versions_known(raft: Raft, token: Token, response: ApiVersionsResponse, now:
         except Refused as refused:
             finish(raft, leader, refused.code, refused.message, out)
             return
-        if change.at_once:
+        if change.responds_before_commit:
             finish(raft, leader, ErrorCode.NONE, None, out)
 
 
@@ -152,7 +152,7 @@ def remove(raft: Raft, request: q.RemoveRaftVoterRequest, ticket: Any, now: Now,
     key = ReplicaKey(NodeId(request.voter_id), bytes(request.voter_directory_id))
     try:
         _check(raft, request.cluster_id, key, None)
-        leader = ready(raft)
+        leader = leader_ready_for_change(raft)
         voters = raft.voters.removing(key)
         if voters is None:
             raise Refused(
@@ -160,7 +160,7 @@ def remove(raft: Raft, request: q.RemoveRaftVoterRequest, ticket: Any, now: Now,
             )
         upto = write(raft, leader, voters, now, out)
     except Refused as refused:
-        _answer(raft, ticket, False, refused.code, refused.message, out)
+        _respond(raft, ticket, False, refused.code, refused.message, out)
         return
 
     expires = now.mono + raft.config.request_timeout_ms * MS
@@ -177,10 +177,10 @@ def update(raft: Raft, request: q.UpdateRaftVoterRequest, ticket: Any, now: Now,
     code = ErrorCode.NONE
     try:
         _check(raft, request.cluster_id, key, endpoints)
-        stale = raft.refuses(request.current_leader_epoch)
+        stale = raft.leadership_error(request.current_leader_epoch)
         if stale != ErrorCode.NONE:
             raise Refused(stale)
-        leader = ready(raft)
+        leader = leader_ready_for_change(raft)
         if not 0 <= version_min <= raft.history.level <= version_max:
             raise Refused(ErrorCode.INVALID_REQUEST)
         voters = raft.voters.updating(Voter(key, endpoints, (version_min, version_max)))
@@ -190,11 +190,11 @@ def update(raft: Raft, request: q.UpdateRaftVoterRequest, ticket: Any, now: Now,
             write(raft, leader, voters, now, out)
     except Refused as refused:
         code = refused.code
-    raft.ballot.say(SendAnswer(ticket, update_voter_response(raft.standing, code)), out)
+    raft.ballot.send(SendResponse(ticket, update_voter_response(raft.known_leader, code)), out)
 
 
 def _check(raft: Raft, cluster: str | None, key: ReplicaKey, endpoints: Endpoints | None) -> None:
-    if foreign(raft, cluster):
+    if is_other_cluster(raft, cluster):
         raise Refused(ErrorCode.INCONSISTENT_CLUSTER_ID, f"this is cluster {raft.cluster}")
     if key.id < 0 or key.directory == NO_DIRECTORY:
         raise Refused(ErrorCode.INVALID_REQUEST, "a voter is named by its node id and its directory id")
@@ -208,9 +208,9 @@ def _check(raft: Raft, cluster: str | None, key: ReplicaKey, endpoints: Endpoint
 def committed(raft: Raft, leader: RaftLeader, out: Out) -> None:
     """Finish the change if the high watermark has passed it, and let a leader resign whose removal is committed."""
     change = leader.change
-    if change is not None and NO_OFFSET != change.upto <= raft.high:
+    if change is not None and NO_OFFSET != change.upto <= raft.high_watermark:
         finish(raft, leader, ErrorCode.NONE, None, out)
-    if not raft.is_voter and raft.history.current_at < raft.high:
+    if not raft.is_voter and raft.history.current_at < raft.high_watermark:
         leader.wants_to_resign = True
 
 
@@ -242,8 +242,8 @@ def finish(raft: Raft, leader: RaftLeader, code: ErrorCode, why: str | None, out
     change = leader.change
     assert change is not None
     leader.change = None
-    _answer(raft, change.ticket, change.adds, code, why, out)
+    _respond(raft, change.ticket, change.adds, code, why, out)
 
 
-def _answer(raft: Raft, ticket: Any, adds: bool, code: ErrorCode, why: str | None, out: Out) -> None:
-    raft.ballot.say(SendAnswer(ticket, change_response(adds, code, why)), out)
+def _respond(raft: Raft, ticket: Any, adds: bool, code: ErrorCode, why: str | None, out: Out) -> None:
+    raft.ballot.send(SendResponse(ticket, change_response(adds, code, why)), out)

@@ -47,8 +47,8 @@ class Download:
 
     __slots__ = ("id", "installing", "position")
 
-    def __init__(self, of: SnapshotId) -> None:
-        self.id = of
+    def __init__(self, snapshot_id: SnapshotId) -> None:
+        self.id = snapshot_id
         self.position = 0
         """The number of bytes that have arrived."""
         self.installing = False
@@ -58,45 +58,54 @@ class Download:
 class RaftFollower:
     """A follower fetches from `leader`, which must respond before `deadline`."""
 
-    __slots__ = ("deadline", "download", "endpoints", "heard", "leader", "losses", "told", "update_at")
+    __slots__ = (
+        "connection_failures",
+        "deadline",
+        "download",
+        "endpoints",
+        "leader",
+        "leader_high_watermark",
+        "leader_responded",
+        "update_at",
+    )
     name: ClassVar = "Follower"
 
     def __init__(self, leader: NodeId, endpoints: Endpoints, deadline: Instant, update_at: Instant) -> None:
         self.leader = leader
         self.endpoints = endpoints
         self.deadline = deadline
-        self.heard = False
+        self.leader_responded = False
         """Whether the leader has responded to a fetch. While this holds, the replica rejects pre-votes (KIP-996)."""
-        self.losses = 0
+        self.connection_failures = 0
         """The number of connections to the leader that closed or could not be opened since its last response."""
         self.download: Download | None = None
         self.update_at = update_at
         """When to check next whether an UpdateRaftVoter request is needed."""
-        self.told: Offset = 0
+        self.leader_high_watermark: Offset = 0
         """The last high watermark that the leader sent."""
 
 
 class Poll:
     """A poll is the tally of one election or pre-vote: which voters granted, rejected, or could not be reached."""
 
-    __slots__ = ("away", "granted", "rejected")
+    __slots__ = ("granted", "rejected", "unreachable")
 
     def __init__(self) -> None:
         self.granted: dict[ReplicaKey, None] = {}
         self.rejected: dict[ReplicaKey, None] = {}
-        self.away: dict[ReplicaKey, None] = {}
+        self.unreachable: dict[ReplicaKey, None] = {}
         """The voters that could not be reached. The request is sent to them again, and they may still respond."""
 
     def count(self, voter: ReplicaKey, granted: bool) -> None:
         """Count the response of a voter. Only its first response counts."""
-        if self.open(voter):
-            self.away.pop(voter, None)
+        if self.is_pending(voter):
+            self.unreachable.pop(voter, None)
             (self.granted if granted else self.rejected)[voter] = None
 
-    def miss(self, voter: ReplicaKey) -> None:
+    def mark_unreachable(self, voter: ReplicaKey) -> None:
         """The voter could not be reached."""
-        if self.open(voter):
-            self.away[voter] = None
+        if self.is_pending(voter):
+            self.unreachable[voter] = None
 
     def won(self, voters: VoterSet) -> bool:
         return len(self.granted) >= voters.majority
@@ -109,14 +118,14 @@ class Poll:
         the whole election timeout.  While no voter has rejected, the poll waits, because nodes that start together
         become reachable one after the other.
         """
-        return bool(self.away and self.rejected)
+        return bool(self.unreachable and self.rejected)
 
     def lost(self, voters: VoterSet) -> bool:
         """Whether a majority is no longer possible."""
-        gone = len(self.rejected) + (len(self.away) if self.split else 0)
+        gone = len(self.rejected) + (len(self.unreachable) if self.split else 0)
         return len(voters.voters) - gone < voters.majority
 
-    def open(self, voter: ReplicaKey) -> bool:
+    def is_pending(self, voter: ReplicaKey) -> bool:
         """Return whether the voter has not responded yet."""
         return voter not in self.granted and voter not in self.rejected
 
@@ -148,14 +157,14 @@ class Candidate:
 class Resigned:
     """A resigned replica has led this epoch, and no longer does. It sends EndQuorumEpoch until `deadline`."""
 
-    __slots__ = ("deadline", "successors", "unheard")
+    __slots__ = ("deadline", "successors", "unacknowledged")
     name: ClassVar = "Resigned"
 
     def __init__(self, deadline: Instant, successors: tuple[ReplicaKey, ...], voters: tuple[NodeId, ...]) -> None:
         self.deadline = deadline
         self.successors = successors
         """The preferred successors, the best first."""
-        self.unheard: dict[NodeId, None] = dict.fromkeys(voters)
+        self.unacknowledged: dict[NodeId, None] = dict.fromkeys(voters)
         """The voters that have not responded to EndQuorumEpoch yet."""
 
 

@@ -17,7 +17,7 @@ from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
 from odradek.core.raft import messages as m
 from odradek.core.raft.leader import RaftLeader
-from odradek.core.raft.ports import SendAnswer, Token
+from odradek.core.raft.ports import SendResponse, Token
 from odradek.core.raft.roles import Candidate, Poll, Prospective, RaftFollower, Resigned, Role, Unattached
 from odradek.core.raft.voters import NO_DIRECTORY, NO_NODE, Endpoint, Endpoints, ReplicaKey
 from odradek.core.types import MS, Instant, NodeId, Now, Offset
@@ -62,22 +62,22 @@ def act_unattached(raft: Raft, role: Unattached, now: Now, out: Out) -> Due:
 def act_prospective(raft: Raft, role: Prospective, now: Now, out: Out) -> Due:
     """Run for election if a majority would vote for this replica."""
     if role.poll.won(raft.voters):
-        raft.campaign(now, out)
+        raft.become_candidate(now, out)
     elif role.poll.lost(raft.voters) or role.deadline <= now.mono:
-        raft.unattach(raft.epoch, now, out)
+        raft.become_unattached(raft.epoch, now, out)
         if role.poll.split:
             # Another voter has not noticed yet that the leader is dead, but will soon.
             assert isinstance(raft.role, Unattached)
             raft.role.deadline = min(raft.role.deadline, _backoff(raft, now))
     else:
-        _ask_for_votes(raft, role.poll, True, now, out)
+        _request_votes(raft, role.poll, True, now, out)
     return (role.deadline,)
 
 
 def act_candidate(raft: Raft, role: Candidate, now: Now, out: Out) -> Due:
     """Lead when a majority has voted for this replica; its own vote counts when it is durable."""
     if raft.ballot.durable:
-        raft.back_itself(role.poll)
+        raft.vote_for_self(role.poll)
     if role.poll.won(raft.voters):
         raft.lead(tuple(role.poll.granted), now, out)
     elif role.backoff is not None:
@@ -87,7 +87,7 @@ def act_candidate(raft: Raft, role: Candidate, now: Now, out: Out) -> Due:
         role.backoff = _backoff(raft, now)
         return (role.backoff,)
     else:
-        _ask_for_votes(raft, role.poll, False, now, out)
+        _request_votes(raft, role.poll, False, now, out)
     return (role.deadline, role.backoff)
 
 
@@ -99,18 +99,18 @@ def _backoff(raft: Raft, now: Now) -> Instant:
 def act_resigned(raft: Raft, role: Resigned, now: Now, out: Out) -> Due:
     """Send EndQuorumEpoch to the voters. After the deadline, enter a new epoch, so that no node fetches from here."""
     if role.deadline <= now.mono and not raft.stopping:
-        raft.unattach(raft.epoch + 1, now, out)
+        raft.become_unattached(raft.epoch + 1, now, out)
         return ()
-    for node in list(role.unheard):
+    for node in list(role.unacknowledged):
         if raft.peers.idle(node, now.mono):
             body = m.end_request(raft.cluster, raft.key.id, raft.epoch, role.successors, raft.me.endpoints)
-            raft.ask(node, raft.voters.endpoints_of(node), body, now, out)
+            raft.send_request(node, raft.voters.endpoints_of(node), body, now, out)
     return (role.deadline,)
 
 
 def look_for_leader(raft: Raft, now: Now, out: Out) -> None:
     """Send a fetch to find the leader: to one node at a time, a voter or a bootstrap server."""
-    if any(waiting.expires > now.mono for waiting in raft.peers.waiting.values()):
+    if any(waiting.expires > now.mono for waiting in raft.peers.in_flight.values()):
         return
     nodes = [(node, raft.voters.endpoints_of(node)) for node in raft.voters.ids if node != raft.key.id]
     nodes += [(NodeId(-2 - number), (endpoint,)) for number, endpoint in enumerate(raft.bootstrap)]
@@ -119,15 +119,21 @@ def look_for_leader(raft: Raft, now: Now, out: Out) -> None:
         to, endpoints = idle[raft.rng.randrange(len(idle))]
         at = (raft.log.end, raft.log.last_epoch)
         size = raft.config.fetch_bytes_max
-        raft.ask(to, endpoints, m.fetch_request(raft.cluster, raft.key, raft.epoch, at, raft.high, 0, size), now, out)
+        raft.send_request(
+            to,
+            endpoints,
+            m.fetch_request(raft.cluster, raft.key, raft.epoch, at, raft.high_watermark, 0, size),
+            now,
+            out,
+        )
 
 
-def _ask_for_votes(raft: Raft, poll: Poll, pre: bool, now: Now, out: Out) -> None:
+def _request_votes(raft: Raft, poll: Poll, pre: bool, now: Now, out: Out) -> None:
     last = (raft.log.last_epoch, raft.log.end)
     for voter in raft.voters.voters:
-        if poll.open(voter.key) and voter.key.id != raft.key.id and raft.peers.idle(voter.key.id, now.mono):
+        if poll.is_pending(voter.key) and voter.key.id != raft.key.id and raft.peers.idle(voter.key.id, now.mono):
             body = m.vote_request(raft.cluster, raft.key, voter.key, raft.epoch, last, pre)
-            raft.ask(voter.key.id, voter.endpoints, body, now, out)
+            raft.send_request(voter.key.id, voter.endpoints, body, now, out)
 
 
 # Requests -------------------------------------------------------------------------------------------------------------
@@ -139,11 +145,13 @@ def vote(raft: Raft, request: q.VoteRequest, ticket: Any, now: Now, out: Out) ->
     The errors are INCONSISTENT_CLUSTER_ID, INVALID_REQUEST, FENCED_LEADER_EPOCH and INVALID_VOTER_KEY.
     """
     part = m.only_partition(request)
-    if foreign(raft, request.cluster_id) or part is None:
-        raft.ballot.say(SendAnswer(ticket, q.VoteResponse(error_code=_top_level(raft, request.cluster_id))), out)
+    if is_other_cluster(raft, request.cluster_id) or part is None:
+        raft.ballot.send(
+            SendResponse(ticket, q.VoteResponse(error_code=_top_level_error(raft, request.cluster_id))), out
+        )
         return
     code, granted = _vote(raft, request.voter_id, part, now, out)
-    raft.ballot.say(SendAnswer(ticket, m.vote_response(raft.standing, code, granted)), out)
+    raft.ballot.send(SendResponse(ticket, m.vote_response(raft.known_leader, code, granted)), out)
 
 
 def _vote(raft: Raft, voter: int, part: q.VoteRequestPartitionData, now: Now, out: Out) -> tuple[ErrorCode, bool]:
@@ -158,12 +166,12 @@ def _vote(raft: Raft, voter: int, part: q.VoteRequestPartitionData, now: Now, ou
     candidate = ReplicaKey(NodeId(part.replica_id), bytes(part.replica_directory_id))
     current = up_to_date(part.last_offset_epoch, part.last_offset, max(0, raft.log.last_epoch), raft.log.end)
     if part.replica_epoch > raft.epoch:
-        raft.unattach(part.replica_epoch, now, out)
+        raft.become_unattached(part.replica_epoch, now, out)
     if part.pre_vote:
         return ErrorCode.NONE, current and would_vote(raft)
     granted = current and can_vote(raft, candidate)
     if granted and raft.ballot.election.voted is None:
-        raft.unattach(raft.epoch, now, out, voted=candidate)
+        raft.become_unattached(raft.epoch, now, out, voted=candidate)
     return ErrorCode.NONE, granted
 
 
@@ -182,15 +190,15 @@ def would_vote(raft: Raft) -> bool:
     """Return whether to grant a pre-vote: not while this node leads, or fetches from a leader that responds."""
     if isinstance(raft.role, RaftLeader):
         return False
-    return not (isinstance(raft.role, RaftFollower) and raft.role.heard)
+    return not (isinstance(raft.role, RaftFollower) and raft.role.leader_responded)
 
 
 def begin_epoch(raft: Raft, request: q.BeginQuorumEpochRequest, ticket: Any, now: Now, out: Out) -> None:
     """Handle a BeginQuorumEpoch request, with which a leader announces its epoch."""
     part = m.only_partition(request)
-    if foreign(raft, request.cluster_id) or part is None:
-        code = _top_level(raft, request.cluster_id)
-        raft.ballot.say(SendAnswer(ticket, q.BeginQuorumEpochResponse(error_code=code)), out)
+    if is_other_cluster(raft, request.cluster_id) or part is None:
+        code = _top_level_error(raft, request.cluster_id)
+        raft.ballot.send(SendResponse(ticket, q.BeginQuorumEpochResponse(error_code=code)), out)
         return
     code = ErrorCode.NONE
     if part.leader_id < 0 or part.leader_id == raft.key.id:
@@ -202,7 +210,7 @@ def begin_epoch(raft: Raft, request: q.BeginQuorumEpochRequest, ticket: Any, now
     else:
         endpoints = tuple(Endpoint(e.name, e.host, e.port) for e in request.leader_endpoints)
         _leader_announced(raft, NodeId(part.leader_id), part.leader_epoch, endpoints, now, out)
-    raft.ballot.say(SendAnswer(ticket, m.begin_response(raft.standing, code)), out)
+    raft.ballot.send(SendResponse(ticket, m.begin_response(raft.known_leader, code)), out)
 
 
 def _leader_announced(raft: Raft, leader: NodeId, epoch: int, endpoints: Endpoints, now: Now, out: Out) -> None:
@@ -211,15 +219,15 @@ def _leader_announced(raft: Raft, leader: NodeId, epoch: int, endpoints: Endpoin
         if isinstance(raft.role, Unattached | Prospective):
             raft.follow(leader, epoch, endpoints, now, out)
     else:
-        raft.consider(leader, epoch, endpoints, now, out)
+        raft.observe_leader(leader, epoch, endpoints, now, out)
 
 
 def end_epoch(raft: Raft, request: q.EndQuorumEpochRequest, ticket: Any, now: Now, out: Out) -> None:
     """Handle an EndQuorumEpoch request, with which a leader resigns and names its successors, the best first."""
     part = m.only_partition(request)
-    if foreign(raft, request.cluster_id) or part is None:
-        code = _top_level(raft, request.cluster_id)
-        raft.ballot.say(SendAnswer(ticket, q.EndQuorumEpochResponse(error_code=code)), out)
+    if is_other_cluster(raft, request.cluster_id) or part is None:
+        code = _top_level_error(raft, request.cluster_id)
+        raft.ballot.send(SendResponse(ticket, q.EndQuorumEpochResponse(error_code=code)), out)
         return
     code = ErrorCode.NONE
     if part.leader_id < 0 or part.leader_id == raft.key.id:
@@ -228,15 +236,15 @@ def end_epoch(raft: Raft, request: q.EndQuorumEpochRequest, ticket: Any, now: No
         code = ErrorCode.FENCED_LEADER_EPOCH
     else:
         endpoints = tuple(Endpoint(e.name, e.host, e.port) for e in request.leader_endpoints)
-        raft.consider(NodeId(part.leader_id), part.leader_epoch, endpoints, now, out)
+        raft.observe_leader(NodeId(part.leader_id), part.leader_epoch, endpoints, now, out)
         role = raft.role
         if isinstance(role, RaftFollower) and role.leader == part.leader_id:
-            role.heard = False
-            role.deadline = min(role.deadline, now.mono + _turn(raft, part))
-    raft.ballot.say(SendAnswer(ticket, m.end_response(raft.standing, code)), out)
+            role.leader_responded = False
+            role.deadline = min(role.deadline, now.mono + _successor_delay_ns(raft, part))
+    raft.ballot.send(SendResponse(ticket, m.end_response(raft.known_leader, code)), out)
 
 
-def _turn(raft: Raft, part: q.EndQuorumEpochRequestPartitionData) -> Instant:
+def _successor_delay_ns(raft: Raft, part: q.EndQuorumEpochRequestPartitionData) -> Instant:
     """Return how many nanoseconds to wait before running for election after the leader has resigned.
 
     The first successor does not wait, and each later one waits twice as long as the one before.
@@ -257,7 +265,7 @@ def _turn(raft: Raft, part: q.EndQuorumEpochRequestPartitionData) -> Instant:
 # Responses ------------------------------------------------------------------------------------------------------------
 
 
-def voted(raft: Raft, token: Token, response: q.VoteResponse, now: Now, out: Out) -> None:
+def on_vote_response(raft: Raft, token: Token, response: q.VoteResponse, now: Now, out: Out) -> None:
     """Handle a Vote response."""
     part = m.only_partition(response) if response.error_code == ErrorCode.NONE else None
     if part is None:
@@ -271,7 +279,7 @@ def voted(raft: Raft, token: Token, response: q.VoteResponse, now: Now, out: Out
             role.poll.count(voter.key, False)
         return
     endpoints = tuple(Endpoint("", e.host, e.port) for e in response.node_endpoints if e.node_id == part.leader_id)
-    if heard_of(raft, token, part.error_code, NodeId(part.leader_id), part.leader_epoch, endpoints, now, out):
+    if apply_leader_info(raft, token, part.error_code, NodeId(part.leader_id), part.leader_epoch, endpoints, now, out):
         return
     if isinstance(role, Prospective | Candidate) and role is raft.role and voter is not None:
         role.poll.count(voter.key, part.vote_granted)
@@ -283,29 +291,29 @@ def unreachable(raft: Raft, token: Token) -> None:
     role = raft.role
     voter = raft.voters.of(token.to)
     if isinstance(role, Prospective | Candidate) and voter is not None:
-        role.poll.miss(voter.key)
+        role.poll.mark_unreachable(voter.key)
 
 
-def begun(raft: Raft, token: Token, response: q.BeginQuorumEpochResponse, now: Now, out: Out) -> None:
+def on_begin_epoch_response(raft: Raft, token: Token, response: q.BeginQuorumEpochResponse, now: Now, out: Out) -> None:
     """Handle a BeginQuorumEpoch response. Only a higher epoch matters: a voter shows that it follows by fetching."""
     part = m.only_partition(response) if response.error_code == ErrorCode.NONE else None
     if part is None:
         raft.back_off(token, now)
         return
     endpoints = tuple(Endpoint("", e.host, e.port) for e in response.node_endpoints if e.node_id == part.leader_id)
-    heard_of(raft, token, part.error_code, NodeId(part.leader_id), part.leader_epoch, endpoints, now, out)
+    apply_leader_info(raft, token, part.error_code, NodeId(part.leader_id), part.leader_epoch, endpoints, now, out)
 
 
-def ended(raft: Raft, token: Token, response: q.EndQuorumEpochResponse, now: Now, out: Out) -> None:
+def on_end_epoch_response(raft: Raft, token: Token, response: q.EndQuorumEpochResponse, now: Now, out: Out) -> None:
     """Handle an EndQuorumEpoch response."""
     part = m.only_partition(response) if response.error_code == ErrorCode.NONE else None
     if part is None:
         raft.back_off(token, now)
         return
     if isinstance(raft.role, Resigned):
-        raft.role.unheard.pop(token.to, None)
+        raft.role.unacknowledged.pop(token.to, None)
     endpoints = tuple(Endpoint("", e.host, e.port) for e in response.node_endpoints if e.node_id == part.leader_id)
-    heard_of(raft, token, part.error_code, NodeId(part.leader_id), part.leader_epoch, endpoints, now, out)
+    apply_leader_info(raft, token, part.error_code, NodeId(part.leader_id), part.leader_epoch, endpoints, now, out)
 
 
 _STALE = (
@@ -315,7 +323,7 @@ _STALE = (
 )
 
 
-def heard_of(
+def apply_leader_info(
     raft: Raft, token: Token, code: int, leader: NodeId, epoch: int, endpoints: Endpoints, now: Now, out: Out
 ) -> bool:
     """Apply what any response says about the leader and the epoch.
@@ -330,11 +338,11 @@ def heard_of(
         if known and isinstance(raft.role, Unattached) and not raft.may_campaign:
             # An observer had given up its leader, and learns that it still leads.
             raft.follow(leader, epoch, endpoints, now, out)
-        raft.consider(leader, epoch, endpoints, now, out)
+        raft.observe_leader(leader, epoch, endpoints, now, out)
         raft.back_off(token, now)
         return True
     if leader != NO_NODE and raft.leader == NO_NODE:
-        raft.consider(leader, epoch, endpoints, now, out)
+        raft.observe_leader(leader, epoch, endpoints, now, out)
     if code != ErrorCode.NONE:
         raft.back_off(token, now)
         return code not in (ErrorCode.SNAPSHOT_NOT_FOUND, ErrorCode.POSITION_OUT_OF_RANGE)
@@ -344,13 +352,13 @@ def heard_of(
 # Checks of requests ---------------------------------------------------------------------------------------------------
 
 
-def foreign(raft: Raft, cluster: str | None) -> bool:
+def is_other_cluster(raft: Raft, cluster: str | None) -> bool:
     """Whether a request comes from another cluster."""
     return cluster is not None and cluster != raft.cluster
 
 
-def _top_level(raft: Raft, cluster: str | None) -> ErrorCode:
-    return ErrorCode.INCONSISTENT_CLUSTER_ID if foreign(raft, cluster) else ErrorCode.INVALID_REQUEST
+def _top_level_error(raft: Raft, cluster: str | None) -> ErrorCode:
+    return ErrorCode.INCONSISTENT_CLUSTER_ID if is_other_cluster(raft, cluster) else ErrorCode.INVALID_REQUEST
 
 
 def meant_for(raft: Raft, voter: int, directory: bytes) -> bool:

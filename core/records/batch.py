@@ -70,7 +70,7 @@ CREATE_TIME: Final = 0
 LOG_APPEND_TIME: Final = 1
 
 SEQUENCES: Final = 1 << 31
-"""Sequence numbers wrap to 0 after 2^31 - 1."""
+"""The number of sequence numbers: they wrap to 0 after 2^31 - 1."""
 
 
 class Header(NamedTuple):

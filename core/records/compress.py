@@ -268,7 +268,8 @@ def _unlz4(data: Buffer, cap: int) -> Sliced[bytearray]:
 
 
 def _lz4(data: Buffer, level: int | None) -> bytes:
-    """A frame of independent blocks of 64 KiB without the content's size: Java's reader accepts no other."""
+    """Compress into one LZ4 frame of independent 64 KiB blocks without the content size, because Java's reader accepts
+    no other."""
     from lz4.frame import compress  # noqa: PLC0415 (lazy)
 
     packed: bytes = compress(data, store_size=False, **_lz4_options(level))

@@ -190,7 +190,8 @@ def _each(body: bytes | bytearray, header: Header) -> Iterator[Record]:
 
 
 def _blob(body: Buffer, at: int, stop: int, index: int) -> tuple[bytes | None, int]:
-    """A length and that many bytes; a length of -1 means null."""
+    """Read a length and that many bytes, and return the bytes and the position after them. A length of -1 means
+    null."""
     length, at = get_varint(body, at)
     if length == -1:
         return None, at

@@ -162,7 +162,7 @@ def is_filler(header: Header) -> bool:
 
 
 def is_thinned(header: Header) -> bool:
-    """Whether records were removed.  A client's batch has a record for each of its offsets."""
+    """Whether compaction has removed records from the batch. A client's batch has a record for each of its offsets."""
     return header.count <= header.last_offset_delta
 
 
@@ -181,7 +181,8 @@ def any_thinned(batches: Buffer) -> bool:
 
 
 def is_purged(batch: Buffer, header: Header, unpacked_bytes_max: int) -> bool:
-    """Whether a tombstone or a marker has expired here.  True also if the records cannot be read."""
+    """Whether compaction has removed an expired tombstone or marker from the batch. It is also True if the records
+    cannot be read."""
     if not header.has_delete_horizon or not is_thinned(header):
         return False
     try:

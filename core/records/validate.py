@@ -87,7 +87,7 @@ class Rules:
     """Largest record in a compressed batch: `max.decompressed.message.bytes`.  Only a walk checks it."""
 
     timestamp_type: int = CREATE_TIME
-    """`message.timestamp.type`."""
+    """The topic's `message.timestamp.type`: CREATE_TIME or LOG_APPEND_TIME."""
 
     before_max_ms: int = NO_LIMIT_MS
     """`message.timestamp.before.max.ms`: how old a record may be (KIP-937)."""
@@ -313,7 +313,8 @@ def _check_producer(header: Header) -> None:
 
 
 def walk_needed(header: Header, rules: Rules, now_ms: WallMs) -> bool:
-    """Whether a rule needs single records, or the header suggests that one of them breaks a rule."""
+    """Whether the records of a batch must be read one by one: a rule needs them, or the header suggests that one of
+    them breaks a rule."""
     if rules.walk or rules.keys_required:
         return True
     if rules.target is not None and rules.target != header.compression:

@@ -196,7 +196,8 @@ def _careful(state: RecordWalk, headers_max: int) -> Sliced[RecordLayout]:
 
 
 def _behind(body: Buffer, fixed_from: int, at: int, index: int, fixed: Spans) -> int:
-    """The position after a key or a value.  The caller compares it with the record's end."""
+    """Return the position after the key or value whose length is at `at`, and add the span up to the end of that length
+    to `fixed`. The caller compares the position with the record's end."""
     if at < len(body) and not (byte := body[at]) & 0x81:
         fixed.append((fixed_from, at + 1))
         return at + 1 + (byte >> 1)
@@ -297,7 +298,8 @@ def _pass_times(state: RecordWalk, body: bytes | bytearray, positions: range, st
 
 
 def _behind_plain_headers(body: Buffer, at: int) -> int:
-    """The position after a few headers with short ASCII keys.  For others it is `_BEYOND` or more, or IndexError."""
+    """Return the position after a few headers with short ASCII keys. For other headers it returns `_BEYOND` or more, or
+    raises IndexError."""
     count = _LOW[body[at]]
     if count > HEADERS_LEARNED_MAX or body[at] > 0x7F:
         return _BEYOND

@@ -17,12 +17,13 @@ RECORDS_MAX: Final = 100_000
 UNPACKED_BYTES_MAX: Final = 16 << 20
 """A larger batch is not searched for tombstones: it counts as one whose tombstones have expired."""
 
-ANSWER_WORK_MAX: Final = 5_000
+RESPONSE_WORK_MAX: Final = 5_000
 """The budget of work (see `work`) for the batches of one response. Further batches are left to the next fetch."""
 
 
 def continuing(batches: memoryview, end: Offset) -> memoryview:
-    """The batches for a log that ends at `end`.  If that is inside a filler, the filler begins there."""
+    """Return the batches as they continue a log that ends at `end`. If `end` is inside a leading filler, the filler is
+    shortened to begin there."""
     header = parse(batches)
     if not (thin.is_filler(header) and header.base_offset < end < header.next_offset and check_crc(batches)):
         return batches
@@ -30,11 +31,11 @@ def continuing(batches: memoryview, end: Offset) -> memoryview:
     return memoryview(shorter + batches[header.size :])
 
 
-def affordable(batches: memoryview) -> memoryview:
+def within_work_budget(batches: memoryview) -> memoryview:
     """The first batches, at least one, in which `lacks_deletions` can look without a long pause."""
     work = 0
     for at, header in scan(batches):
-        if work > ANSWER_WORK_MAX:
+        if work > RESPONSE_WORK_MAX:
             return batches[:at]
         if _may_be_purged(header):
             packed = batches[at + HEADER_BYTES : at + header.size]

@@ -7,7 +7,7 @@ import attrs
 from odradek.core.limits import MIB, Limits
 from odradek.core.types import MS, Instant
 
-FIRST_REST_MS: Final = 20
+FIRST_BACKOFF_MS: Final = 20
 """The backoff after a first error. It doubles with each further error, up to `ReplicaConfig.backoff_ms`."""
 
 
@@ -32,9 +32,9 @@ class ReplicaConfig:
     timeout_ms: int = 30_000
     """`replica.socket.timeout.ms`: a response that takes longer counts as lost."""
     batches_per_step: int = Limits().replica_batches_per_step
-    """Batches of a response after which a follower leaves its other partitions to the next step."""
+    """The number of batches of one response after which a follower leaves the remaining partitions to the next step."""
 
-    def rest(self, errors: int) -> Instant:
+    def backoff_ns(self, errors: int) -> Instant:
         """How long to pause after this many errors in a row, in nanoseconds.  The first pauses are short, since a new
         leader may learn of its election a moment after its followers."""
-        return min(FIRST_REST_MS << min(errors, 16), self.backoff_ms) * MS
+        return min(FIRST_BACKOFF_MS << min(errors, 16), self.backoff_ms) * MS

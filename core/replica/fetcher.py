@@ -13,8 +13,8 @@ from typing import Any, Protocol
 from odradek.core.base.machine import Out
 from odradek.core.base.timers import Timers
 from odradek.core.errors import ErrorCode
+from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.follower import Follower
-from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.subscription import BEGIN, NO_SESSION, PartitionRequest, Subscription
 from odradek.core.types import MS, Instant, Now, TopicPartition, made
 from odradek.core.wire.fetch import FetchResponse, PartitionData
@@ -26,23 +26,24 @@ SESSION_LOST = (
 )
 
 
-class ReplicaAsker(Protocol):
+class ReplicaRequester(Protocol):
     """The sender of a request to another node."""
 
-    def answered(self, body: Any, now: Now, out: Out) -> None: ...
-    def unanswered(self, why: object, now: Now, out: Out) -> None: ...
+    def on_response(self, body: Any, now: Now, out: Out) -> None: ...
+    def damage_unconfirmed(self, why: object, now: Now, out: Out) -> None: ...
 
 
 class NodeLink(Protocol):
     """Sends requests to one node."""
 
-    def ask(self, body: Any, timeout_ms: int, asker: ReplicaAsker, now: Now, out: Out) -> None:
-        """Send a request.  Exactly one of the two methods of `asker` is called, once, and never before this returns."""
+    def send_request(self, body: Any, timeout_ms: int, requester: ReplicaRequester, now: Now, out: Out) -> None:
+        """Send a request. Exactly one of the two methods of `requester` is called, once, and never before this
+        returns."""
 
 
-def asked_by(follower: Follower, told: PartitionRequest) -> bool:
-    """Whether the position `told` was sent by this follower, and not by its predecessor in an older epoch."""
-    return told.follower is follower
+def asked_by(follower: Follower, sent: PartitionRequest) -> bool:
+    """Whether the position `sent` came from this follower, and not from its predecessor in an older epoch."""
+    return sent.follower is follower
 
 
 class Fetcher:
@@ -50,36 +51,36 @@ class Fetcher:
     follower."""
 
     __slots__ = (
-        "_asking",
+        "_awaiting_write",
+        "_backoff_until",
         "_changed",
+        "_context",
         "_errors",
-        "_heard",
+        "_fetches_completed",
         "_held_until",
-        "_member",
+        "_link",
         "_pause_ends",
         "_pauses",
-        "_rests_until",
-        "_settling",
         "_subscription",
-        "_untaken",
+        "_unprocessed",
         "_wakes_at",
         "deadline",
         "followers",
     )
 
-    def __init__(self, member: ReplicaContext, asking: NodeLink) -> None:
+    def __init__(self, context: ReplicaContext, link: NodeLink) -> None:
         self.followers: dict[TopicPartition, Follower] = {}
-        self._member = member
-        self._asking = asking
+        self._context = context
+        self._link = link
         self._subscription = Subscription()
         self._changed: dict[TopicPartition, None] = {}
         """Partitions whose position may have changed since the last fetch."""
-        self._settling: dict[TopicPartition, None] = {}
+        self._awaiting_write: dict[TopicPartition, None] = {}
         """Partitions whose new records are not safe yet.  The next fetch waits for them, for a short time: it could not
         include their positions before."""
         self._held_until: Instant = 0
-        """The time at which the next fetch stops waiting for the partitions in `_settling`."""
-        self._rests_until: Instant = 0
+        """The time at which the next fetch stops waiting for the partitions in `_awaiting_write`."""
+        self._backoff_until: Instant = 0
         """The end of the backoff after a fetch that failed as a whole."""
         self._errors = 0
         self._pauses = Timers()
@@ -90,9 +91,9 @@ class Fetcher:
         """When the next fetch no longer waits."""
         self.deadline: Instant | None = None
         """When `wake` must be called next; None for never."""
-        self._untaken: deque[tuple[TopicPartition, PartitionData]] = deque()
+        self._unprocessed: deque[tuple[TopicPartition, PartitionData]] = deque()
         """The partitions of the last response that wait for the next step."""
-        self._heard = 0
+        self._fetches_completed = 0
         """The number of fetches that have ended, with or without a response. They end in the order of their sending."""
 
     # What is followed --------------------------------------------------------------------------------------------
@@ -105,7 +106,7 @@ class Fetcher:
     def leave(self, partition: TopicPartition) -> None:
         """Stop following a partition. Responses for it are ignored from now on."""
         self.followers.pop(partition, None)
-        self._settling.pop(partition, None)
+        self._awaiting_write.pop(partition, None)
         self._pauses.cancel(partition)
         self._pauses_changed()
         self._changed[partition] = None
@@ -113,20 +114,20 @@ class Fetcher:
     def moved(self, follower: Follower, now: Now, out: Out) -> None:
         """More of a partition's log is written or durable, the log was cut, or it can be appended to again."""
         if follower.position(now.mono) is not None:
-            self._settling.pop(follower.partition, None)
+            self._awaiting_write.pop(follower.partition, None)
             self._changed[follower.partition] = None
-            self.go_on(now, out)
+            self.fetch_if_due(now, out)
 
     # Fetching ----------------------------------------------------------------------------------------------------
 
-    def go_on(self, now: Now, out: Out) -> None:
+    def fetch_if_due(self, now: Now, out: Out) -> None:
         """Send the next fetch if it is due."""
         subscription = self._subscription
         if (
-            (subscription.sent > self._heard and not self._may_hurry(now.mono))
-            or self._rests_until > now.mono
-            or self._untaken
-            or (self._settling and self._held_until > now.mono)
+            (subscription.sent > self._fetches_completed and not self._may_send_second_fetch(now.mono))
+            or self._backoff_until > now.mono
+            or self._unprocessed
+            or (self._awaiting_write and self._held_until > now.mono)
         ):
             return
         self._wakes_at, self.deadline = None, self._pause_ends
@@ -136,16 +137,18 @@ class Fetcher:
             if follower is None or position is None:
                 subscription.drop(partition)
             else:
-                subscription.tell(follower, position)
+                subscription.set_position(follower, position)
         self._changed.clear()
-        self._settling.clear()
-        if not subscription.told:
+        self._awaiting_write.clear()
+        if not subscription.positions:
             return
 
-        config = self._member.config
-        self._asking.ask(subscription.request(self._member), config.fetch_wait_ms + config.timeout_ms, self, now, out)
+        config = self._context.config
+        self._link.send_request(
+            subscription.request(self._context), config.fetch_wait_ms + config.timeout_ms, self, now, out
+        )
 
-    def _may_hurry(self, now: Instant) -> bool:
+    def _may_send_second_fetch(self, now: Instant) -> bool:
         """Whether to send a second fetch while one is in flight.
 
         The leader may hold the first for `replica.fetch.wait.max.ms` when nothing is produced. Two changes must not
@@ -153,10 +156,10 @@ class Fetcher:
         moved because records were deleted.
         """
         subscription = self._subscription
-        if subscription.epoch == BEGIN or subscription.sent - self._heard > 1:
+        if subscription.epoch == BEGIN or subscription.sent - self._fetches_completed > 1:
             return False
         for partition in self._changed:
-            follower, sent = self.followers.get(partition), subscription.told.get(partition)
+            follower, sent = self.followers.get(partition), subscription.positions.get(partition)
             if follower is None:
                 continue
             position = follower.position(now)
@@ -168,57 +171,58 @@ class Fetcher:
                 return True
         return False
 
-    def answered(self, body: FetchResponse, now: Now, out: Out) -> None:
+    def on_response(self, body: FetchResponse, now: Now, out: Out) -> None:
         """Handle the leader's response."""
-        self._take_some(None, now, out)
-        self._heard += 1
+        self._process_some(None, now, out)
+        self._fetches_completed += 1
         if body.error_code:
             self._refused(ErrorCode(body.error_code), now, out)
             return
         self._errors = 0
         if body.session_id == NO_SESSION and not self._subscription.sessionless:
             out.note("the leader keeps no fetch session, partitions take turns", level="debug")
-        self._subscription.answered(body.session_id)
+        self._subscription.session_confirmed(body.session_id)
         for topic in body.responses:
             topic_id = bytes(topic.topic_id)
             for data in topic.partitions:
-                self._untaken.append((made(TopicPartition, (topic_id, data.partition_index)), data))
+                self._unprocessed.append((made(TopicPartition, (topic_id, data.partition_index)), data))
         self._continue(now, out)
 
-    def _take_some(self, most: int | None, now: Now, out: Out) -> None:
-        """Take the partitions of the last response until they have caused `most` effects: one for each batch."""
-        untaken, before = self._untaken, len(out.effects)
-        while untaken and (most is None or len(out.effects) - before < most):
-            self._take(*untaken.popleft(), now, out)
+    def _process_some(self, effects_max: int | None, now: Now, out: Out) -> None:
+        """Process the partitions of the last response until they have caused `effects_max` effects, one for each
+        batch."""
+        unprocessed, before = self._unprocessed, len(out.effects)
+        while unprocessed and (effects_max is None or len(out.effects) - before < effects_max):
+            self._process_partition(*unprocessed.popleft(), now, out)
 
     def _continue(self, now: Now, out: Out) -> None:
         """A response of very many small batches takes several steps, and the next fetch waits for the last."""
-        self._take_some(self._member.config.batches_per_step, now, out)
-        if self._untaken:
+        self._process_some(self._context.config.batches_per_step, now, out)
+        if self._unprocessed:
             self._wake_at(now.mono)
             return
-        if self._settling:
-            self._held_until = now.mono + self._member.config.fetch_wait_ms * MS
+        if self._awaiting_write:
+            self._held_until = now.mono + self._context.config.fetch_wait_ms * MS
             self._wake_at(self._held_until)
-        self.go_on(now, out)
+        self.fetch_if_due(now, out)
 
-    def _take(self, partition: TopicPartition, data: PartitionData, now: Now, out: Out) -> None:
+    def _process_partition(self, partition: TopicPartition, data: PartitionData, now: Now, out: Out) -> None:
         """Handle the response for one partition. It is ignored if the fetch was sent for the follower of an older
         epoch, or with another position."""
-        sent = self._subscription.told.get(partition)
+        sent = self._subscription.positions.get(partition)
         follower = self.followers.get(partition)
-        if sent is None or follower is None or sent.since > self._heard or not asked_by(follower, sent):
+        if sent is None or follower is None or sent.since > self._fetches_completed or not asked_by(follower, sent):
             return
-        follower.answered(sent.position, data, now, out)
+        follower.on_response(sent.position, data, now, out)
         position = follower.position(now.mono)
         if position == sent.position:
             return
         self._changed[partition] = None
-        if follower.rests_until > now.mono:
-            self._pauses.set(partition, follower.rests_until)
+        if follower.backoff_until > now.mono:
+            self._pauses.set(partition, follower.backoff_until)
             self._pauses_changed()
         elif data.records and position is None:  # With two fetches in flight, the second may bring the same again.
-            self._settling[partition] = None
+            self._awaiting_write[partition] = None
 
     def _refused(self, code: ErrorCode, now: Now, out: Out) -> None:
         """The leader rejected the whole fetch.  If it no longer has the session, a new one begins at once."""
@@ -226,25 +230,25 @@ class Fetcher:
         was_incremental = self._subscription.epoch != BEGIN
         self._subscription.lost()
         if code in SESSION_LOST and was_incremental:
-            self.go_on(now, out)
+            self.fetch_if_due(now, out)
         else:
-            self._rest(now)
+            self._back_off(now)
 
-    def unanswered(self, why: object, now: Now, out: Out) -> None:
+    def damage_unconfirmed(self, why: object, now: Now, out: Out) -> None:
         """The connection closed, or no response arrived in time: it is unknown whether the leader received the
         fetch."""
         out.note("replica fetch not answered", why=why)
-        self._take_some(None, now, out)
-        self._heard += 1
+        self._process_some(None, now, out)
+        self._fetches_completed += 1
         self._subscription.lost()
-        self._rest(now)
+        self._back_off(now)
 
     # Time --------------------------------------------------------------------------------------------------------
 
-    def _rest(self, now: Now) -> None:
-        self._rests_until = now.mono + self._member.config.rest(self._errors)
+    def _back_off(self, now: Now) -> None:
+        self._backoff_until = now.mono + self._context.config.backoff_ns(self._errors)
         self._errors += 1
-        self._wake_at(self._rests_until)
+        self._wake_at(self._backoff_until)
 
     def _wake_at(self, when: Instant | None) -> None:
         self._wakes_at, other = when, self._pause_ends
@@ -261,7 +265,7 @@ class Fetcher:
         if self._wakes_at is not None and self._wakes_at <= now.mono:
             self._wakes_at = None
         self._pauses_changed()
-        if self._untaken:
+        if self._unprocessed:
             self._continue(now, out)
         else:
-            self.go_on(now, out)
+            self.fetch_if_due(now, out)

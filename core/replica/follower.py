@@ -20,7 +20,7 @@ from odradek.core.log.tier import continues, may_restart_at, may_restart_at_tier
 from odradek.core.records import thin
 from odradek.core.records.batch import HEADER_BYTES, parse
 from odradek.core.replica import compacted
-from odradek.core.replica.member import ReplicaContext
+from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.throttle import Throttle
 from odradek.core.replica.view import ReadListener
 from odradek.core.types import NO_EPOCH, Instant, Now, Offset, TopicPartition
@@ -41,6 +41,7 @@ class Follower:
     """A follower replicates one partition in one leader epoch. After an election there is a new object."""
 
     __slots__ = (
+        "_append_refused",
         "_copying",
         "_errors",
         "_kept",
@@ -48,57 +49,57 @@ class Follower:
         "_probe",
         "_reads",
         "_start_to_follow",
-        "_turned_down",
+        "backoff_until",
+        "context",
         "copied_before",
         "cut_to",
+        "damage_unconfirmed",
         "electable",
         "emptying_announced",
         "epoch",
         "failure",
         "fenced",
-        "high",
+        "high_watermark",
         "keep_records",
-        "leader_high",
+        "leader_high_watermark",
         "listeners",
         "log",
-        "member",
         "missed_tombstones",
         "name",
         "partition",
-        "rests_until",
         "throttle",
-        "unanswered",
         "unclean_epoch",
     )
 
     def __init__(
-        self, partition: TopicPartition, name: str, log: Log, epoch: int, member: ReplicaContext, reads: Reads
+        self, partition: TopicPartition, name: str, log: Log, epoch: int, context: ReplicaContext, reads: Reads
     ) -> None:
         self.partition = partition
         self.name = name
         self.log = log
         self.epoch = epoch
-        self.member = member
-        self.high: Offset = log.start
+        self.context = context
+        self.high_watermark: Offset = log.start
         """The high watermark as far as it is known and written here. Consumers may read up to it (KIP-392)."""
-        self.leader_high: Offset = log.start
+        self.leader_high_watermark: Offset = log.start
         """The high watermark in the leader's last response while the logs agreed."""
         self.failure: ErrorCode | None = None
         self.throttle: Throttle | None = None
-        """Set when the topic's settings name this replica: it waits for the throttle while it is not in sync."""
+        """The replication throttle, if the topic's settings name this replica. It applies while the replica is not in
+        sync."""
         self.fenced = False
         """The leader has a newer epoch: nothing more is fetched in this one."""
         self.electable = True
         """Whether the metadata has this replica in the ISR or the ELR."""
-        self.emptying_announced = not member.announces_emptying
+        self.emptying_announced = not context.announces_emptying
         """The controller knows that this log is about to be deleted and copied again, so the replica will not win an
         election against one that has kept its log."""
         self.missed_tombstones = False
         """The log lacks tombstones that expired at the leader. It is emptied after `emptying_announced`."""
-        self.unanswered = True
-        """The leader has not answered a report of damage in this epoch.  It may have asked for an ISR with this
-        replica, or may never serve: a broker that has lost its disk stays eligible until it registers."""
-        self.rests_until: Instant = 0
+        self.damage_unconfirmed = True
+        """Whether the leader has yet to respond to a report of damage in this epoch. Until then it may have proposed an
+        ISR with this replica, or may never serve: a broker that has lost its disk stays eligible until it registers."""
+        self.backoff_until: Instant = 0
         self._leader_start: Offset = log.start
         """Where a damaged log would begin when it is replicated again."""
         self._start_to_follow: Offset = 0
@@ -109,23 +110,25 @@ class Follower:
         self._copying = False
         """The log was empty in this epoch, and has not caught up with the leader since.  Meanwhile the leader lets no
         tombstone or marker expire that this log still needs (`Progress.copying`)."""
-        self._turned_down = False
+        self._append_refused = False
         """The log refused records of the leader, and a note has reported it."""
         self.copied_before = NO_EPOCH
-        """Batches of lower leader epochs came from a mirror: they may lack records before they are committed."""
+        """Batches with a leader epoch below this one came from a mirror, so they may lack records before they are
+        committed."""
         self.cut_to: Offset | None = None
         """The offset at which the log is to be cut, while its position in the file is being looked up."""
         self._probe: Probe | None = None
         self.unclean_epoch = NO_EPOCH
-        """Records of earlier epochs may be committed although the leader lacks them."""
+        """The leader epoch of the last unclean election. Records of earlier epochs may be committed although the leader
+        lacks them."""
         self.keep_records: Callable[[Follower, Now, Out], None] | None = None
         """Sets aside the records from `cut_to` on, and then calls `records_kept`."""
         self._kept = False
         """Whether `keep_records` has finished for the present `cut_to`."""
 
     def start(self, now: Now, out: Out, high: Offset = 0) -> None:
-        """Begin to follow.  `high` is the high watermark that this node knew before, as leader or follower."""
-        self.high = self.leader_high = max(self.log.start, min(high, self.log.written))
+        """Begin to follow. `high` is the one that this node knew before, as leader or follower."""
+        self.high_watermark = self.leader_high_watermark = max(self.log.start, min(high, self.log.written))
 
     # What to ask for ---------------------------------------------------------------------------------------------
 
@@ -135,17 +138,17 @@ class Follower:
         A fetch from an offset is a promise: everything below it is as safe here as the topic's durability requires.
         """
         log = self.log
-        if self.fenced or self.rests_until > now:
+        if self.fenced or self.backoff_until > now:
             return None
         if log.quarantined:
-            return self._wish(self._leader_start, self._leader_start, NO_EPOCH, 0)
+            return self._build_position(self._leader_start, self._leader_start, NO_EPOCH, 0)
         if self.failure is not None or self.cut_to is not None or not log.steady or log.acked_end < log.end:
             return None
         # A follower that requests no bytes leaves the ISR, and still gets the other fields of the answer.
-        size = 0 if self.member.full else self.member.config.fetch_bytes
-        return self._wish(log.end, log.kept_earliest, log.latest_epoch, size)
+        size = 0 if self.context.disk_full else self.context.config.fetch_bytes
+        return self._build_position(log.end, log.kept_earliest, log.latest_epoch, size)
 
-    def _wish(self, offset: Offset, start: Offset, last_epoch: int, max_bytes: int) -> FetchPartition:
+    def _build_position(self, offset: Offset, start: Offset, last_epoch: int, max_bytes: int) -> FetchPartition:
         """Build a fetch position. While readers wait here for committed records, it names the known high watermark, so
         that the leader responds at once when there is a higher one (KIP-1166). Otherwise the leader sends the high
         watermark with the next records."""
@@ -156,31 +159,34 @@ class Follower:
             last_fetched_epoch=last_epoch,
             log_start_offset=start,
             partition_max_bytes=max_bytes,
-            high_watermark=self.leader_high if self.listeners else INT64_MAX,
+            high_watermark=self.leader_high_watermark if self.listeners else INT64_MAX,
         )
 
-    def stands_at(self, asked: FetchPartition) -> bool:
-        """Whether the log is still as it was when the position `asked` was sent (KAFKA-13207)."""
+    def stands_at(self, requested: FetchPartition) -> bool:
+        """Whether the log is still as it was when the position `requested` was sent (KAFKA-13207)."""
         log = self.log
-        return (asked.fetch_offset, asked.last_fetched_epoch) == (log.end, log.latest_epoch) and self.cut_to is None
+        return (requested.fetch_offset, requested.last_fetched_epoch) == (
+            log.end,
+            log.latest_epoch,
+        ) and self.cut_to is None
 
     # Answers -----------------------------------------------------------------------------------------------------
 
-    def answered(self, asked: FetchPartition, data: PartitionData, now: Now, out: Out) -> None:
-        """Handle the leader's response to a fetch of the position `asked`. An outdated response changes nothing."""
+    def on_response(self, requested: FetchPartition, data: PartitionData, now: Now, out: Out) -> None:
+        """Handle the leader's response to a fetch of the position `requested`. An outdated response changes nothing."""
         if self.log.quarantined:
             if data.log_start_offset >= 0:
                 self._leader_start = data.log_start_offset
             self.fenced = data.error_code == ErrorCode.FENCED_LEADER_EPOCH
-            self._rest(now)
-            if not data.error_code and reports_loss(asked):
-                self.unanswered = False
+            self._back_off(now)
+            if not data.error_code and reports_loss(requested):
+                self.damage_unconfirmed = False
             if not self.log.closed and self.is_ready_to_recopy(now):
-                self.mend(now, out)
+                self.recopy(now, out)
             return
         if self.log.closed:
             return
-        if self.failure is not None or not self.stands_at(asked):
+        if self.failure is not None or not self.stands_at(requested):
             out.note("stale answer to a replica's fetch", topic=self.name, partition=self.partition.partition)
             return
         if data.error_code:
@@ -188,18 +194,18 @@ class Follower:
             return
         if data.diverging_epoch is not None:
             self._errors = 0
-            self._parted(data.diverging_epoch, now, out)
+            self._diverged(data.diverging_epoch, now, out)
             return
-        if asked.last_fetched_epoch == NO_EPOCH:
+        if requested.last_fetched_epoch == NO_EPOCH:
             self._copying = True
         if data.records:
             if not self._append(data, now, out):
                 return
             if self.throttle is not None:
-                self._pay(self.throttle, len(data.records), data.high_watermark, now)
-            self._turned_down = False
+                self._charge_throttle(self.throttle, len(data.records), data.high_watermark, now)
+            self._append_refused = False
         self._errors = 0
-        self.leader_high = data.high_watermark
+        self.leader_high_watermark = data.high_watermark
         # The high watermark of a new leader may lie before what it has compacted; its first own record does not.
         if self.log.end >= data.high_watermark and self.log.latest_epoch == self.epoch:
             self._copying = False
@@ -218,19 +224,19 @@ class Follower:
 
     def moved(self, out: Out) -> None:
         """More of the log is written, or a higher high watermark of the leader is known: readers may continue."""
-        if self.leader_high <= self.high and self.log.start <= self.high:
+        if self.leader_high_watermark <= self.high_watermark and self.log.start <= self.high_watermark:
             return
-        high_watermark = max(self.log.start, min(self.leader_high, self.log.written))
-        if high_watermark > self.high:
-            self.high = self.log.committed = high_watermark
+        high_watermark = max(self.log.start, min(self.leader_high_watermark, self.log.written))
+        if high_watermark > self.high_watermark:
+            self.high_watermark = self.log.committed = high_watermark
             self.poke(out)
 
-    def _pay(self, throttle: Throttle, size: int, high: Offset, now: Now) -> None:
+    def _charge_throttle(self, throttle: Throttle, size: int, high_watermark: Offset, now: Now) -> None:
         """Count records for the throttle.  A follower that still lacks committed records waits until the throttle is
         free."""
         throttle.record(size, now.mono)
-        if self.log.end < high:
-            self.rests_until = throttle.free_at
+        if self.log.end < high_watermark:
+            self.backoff_until = throttle.free_at
 
     def _append(self, data: PartitionData, now: Now, out: Out) -> bool:
         """Append the leader's batches; returns whether the log accepted them."""
@@ -240,7 +246,7 @@ class Follower:
         buffer = memoryview(records)
         if thin.any_thinned(buffer):
             buffer = compacted.continuing(buffer, log.end)
-            buffer = buffer if self._copying else compacted.affordable(buffer)
+            buffer = buffer if self._copying else compacted.within_work_budget(buffer)
             if not self._copying and compacted.lacks_deletions(buffer):
                 self._copy_again(data.log_start_offset, now, out)
                 return False
@@ -256,11 +262,11 @@ class Follower:
                     log.reset(first, now, out)
             log.append_as_follower(buffer, now, out)
         except Refused as refused:
-            if not self._turned_down:
-                self._turned_down = True
+            if not self._append_refused:
+                self._append_refused = True
                 number = self.partition.partition
                 out.note("records of the leader not appended", topic=self.name, partition=number, why=str(refused))
-            self._rest(now)
+            self._back_off(now)
             self.undone(now, out)
             return False
         return True
@@ -269,8 +275,8 @@ class Follower:
         """The log lacks tombstones that have expired at the leader: empty it, once the controller knows."""
         self.missed_tombstones = not self.emptying_announced
         if self.missed_tombstones:
-            out.tell(ReplicaDamaged(self.partition))
-            self._rest(now)
+            out.emit(ReplicaDamaged(self.partition))
+            self._back_off(now)
             return
         out.note(REPLICA_MISSED_TOMBSTONES, topic=self.name, log=self.log.name)
         self._begin_at(start, now, out)
@@ -278,8 +284,8 @@ class Follower:
     def undone(self, now: Now, out: Out) -> None:
         """Records of the leader were not written, and are fetched again.  If the log was emptied for a batch in whose
         middle it starts, it begins at that start again."""
-        if self.log.end < self.high:
-            self._begin_at(self.high, now, out)
+        if self.log.end < self.high_watermark:
+            self._begin_at(self.high_watermark, now, out)
 
     # Errors ------------------------------------------------------------------------------------------------------
 
@@ -293,14 +299,14 @@ class Follower:
                 if may_restart_at_tiered_end(self.log, now):
                     self._begin_at(self.log.tier.end, now, out)
                 else:
-                    self._rest(now)
+                    self._back_off(now)
                 return
             self.log.truncate(self.log.end, now, out)  # The leader knows no epoch without records, or a newer tier.
         out.note(REPLICA_FETCH_REFUSED, topic=self.name, partition=self.partition.partition, code=code.name)
         if code is ErrorCode.FENCED_LEADER_EPOCH:
             self.fenced = True
         else:
-            self._rest(now)
+            self._back_off(now)
 
     def _is_elsewhere(self, start: Offset) -> bool:
         """Whether the leader's log, which begins at `start`, does not continue this log; or this log is empty and
@@ -308,8 +314,8 @@ class Follower:
         log = self.log
         return log.end < start or log.start == log.end != start >= 0
 
-    def _rest(self, now: Now) -> None:
-        self.rests_until = now.mono + self.member.config.rest(self._errors)
+    def _back_off(self, now: Now) -> None:
+        self.backoff_until = now.mono + self.context.config.backoff_ns(self._errors)
         self._errors += 1
 
     def _begin_at(self, start: Offset, now: Now, out: Out) -> None:
@@ -317,16 +323,21 @@ class Follower:
         out.note("log of a replica reset", log=self.log.name, end=self.log.end, start=start)
         self.log.reset(start, now, out)
         self.missed_tombstones = False
-        self.high = self.leader_high = start
+        self.high_watermark = self.leader_high_watermark = start
         if self.log.remote is not None:
             self.log.remote.want_producers(self.log)
 
     # Damage ------------------------------------------------------------------------------------------------------
 
     @property
-    def may_mend(self) -> bool:
+    def may_recopy(self) -> bool:
         """Whether the log is damaged, and neither the controller nor the leader counts on it."""
-        return self.emptying_announced and bool(self.log.quarantined) and not self.electable and not self.unanswered
+        return (
+            self.emptying_announced
+            and bool(self.log.quarantined)
+            and not self.electable
+            and not self.damage_unconfirmed
+        )
 
     @property
     def waits_for_controller(self) -> bool:
@@ -340,27 +351,29 @@ class Follower:
         return self.log.tier is not None and self._leader_start > self.log.tier.end
 
     def is_ready_to_recopy(self, now: Now) -> bool:
-        """Whether `mend` may be called.  The intact part of a damaged log may be the last copy of uploaded records."""
-        return self.may_mend and may_restart_at(self.log, self._leader_start, now)
+        """Whether `recopy` may be called. The intact part of a damaged log may be the last copy of uploaded records."""
+        return self.may_recopy and may_restart_at(self.log, self._leader_start, now)
 
-    def mend(self, now: Now, out: Out) -> None:
+    def recopy(self, now: Now, out: Out) -> None:
         """No other replica depends on the damaged log any more: delete it, and replicate from the leader's start."""
-        self.unanswered = True
+        self.damage_unconfirmed = True
         self.failure = None
         self.cut_to = None
         self._errors = 0
-        self.rests_until = 0
+        self.backoff_until = 0
         number = self.partition.partition
         out.note(REPLICA_COPIED_AGAIN, level="warning", topic=self.name, partition=number)
         self._begin_at(self._leader_start, now, out)
 
     # Cutting -----------------------------------------------------------------------------------------------------
 
-    def _parted(self, theirs: EpochEndOffset, now: Now, out: Out) -> None:
-        """The logs diverge: the leader's last epoch not above our last one is `theirs`.  Cut to the last offset at
-        which both may agree, and fetch again.  If our log then ends in an epoch that the leader does not have, there is
-        another round (KIP-279)."""
-        self.cut_to = self.log.common_end(theirs.epoch, theirs.end_offset)
+    def _diverged(self, leader_epoch_end: EpochEndOffset, now: Now, out: Out) -> None:
+        """Truncate a diverging log to the last offset at which both logs may agree, and fetch again.
+
+        `leader_epoch_end` is the leader's last epoch that is not above this log's last one.  If this log then ends in
+        an epoch that the leader does not have, there is another round (KIP-279).
+        """
+        self.cut_to = self.log.common_end(leader_epoch_end.epoch, leader_epoch_end.end_offset)
         self._kept = False
         self._cut(now, out)
 
@@ -368,7 +381,7 @@ class Follower:
         """Whether the records from `first` on may have been committed. The high watermark alone does not decide this:
         it lags, and a restart forgets it. But a leader that was elected cleanly has every committed record."""
         log = self.log
-        return first < log.end and (first < self.high or 0 <= log.epochs.at(first) < self.unclean_epoch)
+        return first < log.end and (first < self.high_watermark or 0 <= log.epochs.at(first) < self.unclean_epoch)
 
     def records_kept(self, now: Now, out: Out) -> None:
         """The loss is recorded, and the records are set aside as far as possible: cut them."""
@@ -385,7 +398,7 @@ class Follower:
             return
         thinned_end = log.cleaned.thinned_end
         copied = 0 <= log.epochs.at(thinned_end - 1) < self.copied_before
-        if thinned_end and to < max(log.cleaned.end if copied else thinned_end, self.high):
+        if thinned_end and to < max(log.cleaned.end if copied else thinned_end, self.high_watermark):
             # Committed records are lost.  Compaction may have removed older ones for them, which count again now.
             self.cut_to = None
             self._begin_at(min(to, log.start), now, out)
@@ -397,10 +410,10 @@ class Follower:
             return
 
         self.cut_to = None
-        level = "warning" if to < self.high else "info"
-        out.note(REPLICA_CUT, level=level, log=log.name, end=log.end, to=to, high=self.high)
+        level = "warning" if to < self.high_watermark else "info"
+        out.note(REPLICA_CUT, level=level, log=log.name, end=log.end, to=to, high=self.high_watermark)
         log.truncate(to, now, out)
-        self.high = self.leader_high = max(log.start, min(self.high, log.end))
+        self.high_watermark = self.leader_high_watermark = max(log.start, min(self.high_watermark, log.end))
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
         """A part of the log was read, to find where batches begin."""
@@ -435,6 +448,6 @@ class Follower:
         self.listeners.pop(listener, None)
 
 
-def reports_loss(asked: FetchPartition) -> bool:
+def reports_loss(requested: FetchPartition) -> bool:
     """Whether this is the fetch of a follower with a damaged log: it names no last epoch, and requests no bytes."""
-    return not asked.partition_max_bytes and asked.last_fetched_epoch == NO_EPOCH
+    return not requested.partition_max_bytes and requested.last_fetched_epoch == NO_EPOCH

@@ -8,10 +8,10 @@ Invariant: the high watermark waits for every replica that the controller may el
 
 from typing import Protocol
 
-from odradek.core.base.facts import InSync
+from odradek.core.base.facts import IsrMember
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.replica.member import ReplicaContext
+from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.progress import NEVER, Progress
 from odradek.core.replica.view import ReadListener
 from odradek.core.types import MS, Instant, NodeId, Offset, TopicPartition
@@ -33,21 +33,33 @@ class PartitionState(Protocol):
 class Followers:
     """This class holds the progress of the followers of one leader, in one leader epoch."""
 
-    __slots__ = ("asked", "begun", "by_node", "end", "isr", "listeners", "member", "partition", "waited")
+    __slots__ = (
+        "awaited",
+        "by_node",
+        "context",
+        "end",
+        "epoch_start_offset",
+        "isr",
+        "listeners",
+        "partition",
+        "proposed_isr",
+    )
 
-    def __init__(self, partition: TopicPartition, member: ReplicaContext, begun: Offset, written: Offset) -> None:
+    def __init__(
+        self, partition: TopicPartition, context: ReplicaContext, epoch_start_offset: Offset, written: Offset
+    ) -> None:
         self.partition = partition
-        self.member = member
-        self.begun = begun
+        self.context = context
+        self.epoch_start_offset = epoch_start_offset
         """The leader's log end when this object was created, including the appends in flight."""
         self.end = written
         """The end of the written part of the leader's log when the listeners were last notified."""
         self.by_node: dict[NodeId, Progress] = {}
         self.isr: tuple[NodeId, ...] = ()
         """The ISR that the controller committed."""
-        self.asked: tuple[NodeId, ...] = ()
+        self.proposed_isr: tuple[NodeId, ...] = ()
         """The ISR that was requested from the controller; empty when no request is open."""
-        self.waited: tuple[Progress, ...] = ()
+        self.awaited: tuple[Progress, ...] = ()
         """The followers whose ends bound the high watermark."""
         self.listeners: dict[ReadListener, None] = {}
         """The waiting fetches of replicas. They listen here and not at the leader, because replicas also read records
@@ -55,56 +67,61 @@ class Followers:
 
     # The metadata ------------------------------------------------------------------------------------------------
 
-    def take(self, replicas: tuple[NodeId, ...], isr: tuple[NodeId, ...], now: Instant) -> None:
+    def apply_metadata(self, replicas: tuple[NodeId, ...], isr: tuple[NodeId, ...], now: Instant) -> None:
         """Apply the replicas and the ISR of the committed metadata.  This settles an open request for another ISR."""
         known = self.by_node
         self.by_node = {
             node: known.get(node) or Progress(node, now if node in isr else NEVER)
             for node in replicas
-            if node != self.member.id
+            if node != self.context.id
         }
         self.isr = isr
-        self.asked = ()
+        self.proposed_isr = ()
         self.weigh(now)
 
-    def counts(self, node: NodeId) -> bool:
+    def in_maximal_isr(self, node: NodeId) -> bool:
         """Whether a replica is in the maximal ISR."""
-        return node in self.isr or node in self.asked
+        return node in self.isr or node in self.proposed_isr
 
     def weigh(self, now: Instant) -> None:
         """Determine for which followers the high watermark waits: the maximal ISR, and those that are about to join it.
         Without the latter, a follower that is always slightly behind a busy leader could never join.  A follower that
         is not allowed to join is left out: otherwise nothing would be committed until it counts as lagging
         (KAFKA-15021)."""
-        since = now - self.member.config.lag_ms * MS
-        self.waited = tuple(
+        since = now - self.context.config.lag_ms * MS
+        self.awaited = tuple(
             [
                 follower
                 for follower in self.by_node.values()
-                if self.counts(follower.node) or self._near(follower, since)
+                if self.in_maximal_isr(follower.node) or self._near(follower, since)
             ]
         )
 
-    def _near(self, one: Progress, since: Instant) -> bool:
-        return one.takes and one.caught_up >= since and self.member.may_join(one.node, one.broker_epoch)
+    def _near(self, follower: Progress, since: Instant) -> bool:
+        return (
+            follower.accepts_records
+            and follower.caught_up_at >= since
+            and self.context.may_join(follower.node, follower.broker_epoch)
+        )
 
     # Progress ----------------------------------------------------------------------------------------------------
 
-    def bound(self, high: Offset) -> Offset:
-        """Return the smallest of `high` and the log ends of the followers that the high watermark waits for."""
-        for follower in self.waited:
-            high = follower.end if follower.end < high else high
-        return high
+    def bound(self, high_watermark: Offset) -> Offset:
+        """Return the smallest of `high_watermark` and the log ends of the followers that the high watermark waits
+        for."""
+        for follower in self.awaited:
+            high_watermark = follower.end if follower.end < high_watermark else high_watermark
+        return high_watermark
 
-    def low(self, low: Offset, short: bool) -> Offset:
-        """The smallest of `low` and the log starts of the followers on live brokers, in sync or not (Kafka's
+    def low_watermark(self, low: Offset, under_min_isr: bool) -> Offset:
+        """Return the smallest of `low` and the log starts of the followers on live brokers, in sync or not (Kafka's
         `lowWatermarkIfLeader`).
 
-        `short`: the ISR is smaller than `min.insync.replicas`.  Then the followers of all brokers count: a replica that
-        has left the ISR may be elected when it returns (KIP-966), with records that were deleted meanwhile.
+        With `under_min_isr`, the followers of all brokers count: a replica that has left the ISR may be elected when it
+        returns (KIP-966), with records that were deleted meanwhile.
         """
         for follower in self.by_node.values():
-            if follower.start < low and (short or self.member.is_live(follower.node)):
+            if follower.start < low and (under_min_isr or self.context.is_live(follower.node)):
                 low = follower.start
         return low
 
@@ -115,10 +132,10 @@ class Followers:
         self.end = end
         self.poke(out)
 
-    def committed(self, high: Offset, out: Out) -> None:
+    def committed(self, high_watermark: Offset, out: Out) -> None:
         """The high watermark moved: notify the listeners if a follower has readers that wait for it."""
         for follower in self.by_node.values():
-            if follower.high < high:
+            if follower.high_watermark < high_watermark:
                 self.poke(out)
                 return
 
@@ -131,43 +148,47 @@ class Followers:
         follower = self.by_node.get(node)
         if follower is None:
             raise Refused(ErrorCode.UNKNOWN_LEADER_EPOCH, f"broker {node} has no replica")
-        if broker_epoch < follower.broker_epoch or self.member.replaced(node, broker_epoch):
+        if broker_epoch < follower.broker_epoch or self.context.replaced(node, broker_epoch):
             raise Refused(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"broker {node} has registered again")
         return follower
 
     # The ISR -----------------------------------------------------------------------------------------------------
 
-    def proper(self, high: Offset, start: Offset, now: Instant) -> tuple[NodeId, ...]:
+    def target_isr(self, high_watermark: Offset, start: Offset, now: Instant) -> tuple[NodeId, ...]:
         """The ISR as it should be: its members that keep up, and the followers that have caught up.  These must also
         have deleted everything before `start`: otherwise their election would restore deleted records."""
-        since = now - self.member.config.lag_ms * MS
+        since = now - self.context.config.lag_ms * MS
         keeping_up = [
-            follower for follower in self.by_node.values() if follower.takes and not follower.lags(self.end, since)
+            follower
+            for follower in self.by_node.values()
+            if follower.accepts_records and not follower.lags(self.end, since)
         ]
-        staying = [follower.node for follower in keeping_up if self._is_whole(follower, high)]
+        staying = [follower.node for follower in keeping_up if self._has_its_log(follower, high_watermark)]
         outside = [follower for follower in keeping_up if follower.node not in self.isr and follower.start >= start]
-        joining = [follower.node for follower in outside if self._belongs(follower, high)]
-        return (*[node for node in self.isr if node == self.member.id or node in staying], *joining)
+        joining = [follower.node for follower in outside if self._belongs(follower, high_watermark)]
+        return (*[node for node in self.isr if node == self.context.id or node in staying], *joining)
 
-    def _is_whole(self, one: Progress, high: Offset) -> bool:
+    def _has_its_log(self, follower: Progress, high_watermark: Offset) -> bool:
         """Whether a member of the ISR still has its log: it has lost it if it fetches from below the high watermark."""
-        return one.end >= high or one.broker_epoch < 0
+        return follower.end >= high_watermark or follower.broker_epoch < 0
 
-    def _belongs(self, one: Progress, high: Offset) -> bool:
+    def _belongs(self, follower: Progress, high_watermark: Offset) -> bool:
         """Whether a follower outside of the ISR has everything that is committed: all below the high watermark, and all
         that the leader had when its epoch began, since the leader's high watermark may lag then (KAFKA-7128)."""
-        return one.end >= max(high, self.begun) and self.member.may_join(one.node, one.broker_epoch)
+        return follower.end >= max(high_watermark, self.epoch_start_offset) and self.context.may_join(
+            follower.node, follower.broker_epoch
+        )
 
-    def ask(self, isr: tuple[NodeId, ...], now: Instant) -> tuple[InSync, ...]:
+    def send_request(self, isr: tuple[NodeId, ...], now: Instant) -> tuple[IsrMember, ...]:
         """Note that this ISR was requested from the controller; returns its replicas with their broker epochs."""
-        assert not self.asked, "one ISR change is open at a time"
-        self.asked = isr
+        assert not self.proposed_isr, "one ISR change is open at a time"
+        self.proposed_isr = isr
         self.weigh(now)
-        return tuple([self._named(node) for node in isr])
+        return tuple([self._isr_member(node) for node in isr])
 
-    def _named(self, node: NodeId) -> InSync:
-        member = self.member
-        return InSync(node, member.epoch if node == member.id else self.by_node[node].broker_epoch)
+    def _isr_member(self, node: NodeId) -> IsrMember:
+        context = self.context
+        return IsrMember(node, context.epoch if node == context.id else self.by_node[node].broker_epoch)
 
     # Listening ---------------------------------------------------------------------------------------------------
 

@@ -6,28 +6,28 @@ Invariant: a partition is followed on one leader at a time.
 from collections.abc import Callable
 
 from odradek.core.base.machine import Out
+from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.fetcher import Fetcher, NodeLink
 from odradek.core.replica.follower import Follower
-from odradek.core.replica.member import ReplicaContext
 from odradek.core.types import Instant, NodeId, Now, TopicPartition
 
 
 class Following:
     """This class holds one fetcher for each node that this node has followed a partition on.
 
-    `way_to` returns the link to a node; it is called once, when the first partition is followed on that node. A fetcher
-    is kept when it has no partitions left: a new one would have to wait for the response to the last fetch of the old
-    one.
+    `link_to` returns the link to a node; it is called once, when the first partition is followed on that node. A
+    fetcher is kept when it has no partitions left: a new one would have to wait for the response to the last fetch of
+    the old one.
     """
 
-    __slots__ = ("_fetchers", "_member", "_restless", "_way_to", "by_partition")
+    __slots__ = ("_context", "_fetch_due", "_fetchers", "_link_to", "by_partition")
 
-    def __init__(self, member: ReplicaContext, way_to: Callable[[NodeId], NodeLink]) -> None:
+    def __init__(self, context: ReplicaContext, link_to: Callable[[NodeId], NodeLink]) -> None:
         self.by_partition: dict[TopicPartition, tuple[NodeId, Follower]] = {}
-        self._member = member
-        self._way_to = way_to
+        self._context = context
+        self._link_to = link_to
         self._fetchers: dict[NodeId, Fetcher] = {}
-        self._restless: dict[NodeId, None] = {}
+        self._fetch_due: dict[NodeId, None] = {}
         """The leaders whose fetchers got a new partition in this step; `settle` sends their fetches."""
 
     def follow(self, follower: Follower, leader: NodeId) -> None:
@@ -35,10 +35,10 @@ class Following:
         self.leave(follower.partition)
         fetcher = self._fetchers.get(leader)
         if fetcher is None:
-            fetcher = self._fetchers[leader] = Fetcher(self._member, self._way_to(leader))
+            fetcher = self._fetchers[leader] = Fetcher(self._context, self._link_to(leader))
         fetcher.follow(follower)
         self.by_partition[follower.partition] = (leader, follower)
-        self._restless[leader] = None
+        self._fetch_due[leader] = None
 
     def leave(self, partition: TopicPartition) -> None:
         """Stop following a partition; one that was not followed is ignored."""
@@ -56,9 +56,9 @@ class Following:
 
     def settle(self, now: Now, out: Out) -> None:
         """Send the fetches that are due.  Call it once at the end of each step that began to follow a partition."""
-        for leader in self._restless:
-            self._fetchers[leader].go_on(now, out)
-        self._restless.clear()
+        for leader in self._fetch_due:
+            self._fetchers[leader].fetch_if_due(now, out)
+        self._fetch_due.clear()
 
     def earliest(self, due: Instant | None) -> Instant | None:
         """The earlier of `due` and the time at which `wake` must be called next; None for never."""

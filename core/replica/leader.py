@@ -11,7 +11,7 @@ durability, a power failure loses none of them.
 from collections.abc import Callable, Iterable
 from typing import NamedTuple, Protocol
 
-from odradek.core.base.facts import HighMoved, IsrWanted
+from odradek.core.base.facts import HighWatermarkMoved, IsrProposed
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import ISR_CHANGE_REFUSED, ISR_CHANGE_REQUESTED
 from odradek.core.errors import ErrorCode, Refused
@@ -20,18 +20,18 @@ from odradek.core.log.log import Log
 from odradek.core.log.tier import is_out_of_reach
 from odradek.core.records.batch import parse
 from odradek.core.records.build import Record, build
+from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.followers import Followers, PartitionState
-from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.progress import Clock, Progress
 from odradek.core.replica.throttle import Throttle
 from odradek.core.replica.view import ReadListener, check, divergence
 from odradek.core.types import NO_EPOCH, NO_PRODUCER, Instant, NodeId, Now, Offset, TopicPartition
 from odradek.core.wire.fetch import FetchPartition
 
-UNDONE = (ErrorCode.INELIGIBLE_REPLICA, ErrorCode.OPERATION_NOT_ATTEMPTED)
+ISR_UNCHANGED_ERRORS = (ErrorCode.INELIGIBLE_REPLICA, ErrorCode.OPERATION_NOT_ATTEMPTED)
 """The controller's errors that mean that the partition is unchanged, and the requested ISR will never be committed."""
 
-OUTDATED = (
+STALE_METADATA_ERRORS = (
     ErrorCode.FENCED_LEADER_EPOCH,
     ErrorCode.INVALID_REQUEST,
     ErrorCode.INVALID_UPDATE_VERSION,
@@ -75,29 +75,29 @@ class Leader:
     """A leader serves one partition in one leader epoch. After an election there is a new object."""
 
     __slots__ = (
-        "begun_at",
+        "context",
         "epoch",
+        "epoch_start_offset",
         "failure",
         "followers",
-        "for_durable",
-        "for_high",
-        "for_low",
-        "for_written",
-        "high",
+        "high_watermark",
+        "high_watermark_waits",
         "isr",
+        "leading_since",
         "listeners",
         "log",
-        "member",
+        "low_watermark_waits",
         "min_isr",
         "name",
         "partition",
         "partition_epoch",
         "replicas",
-        "short",
-        "since",
+        "reports_high_watermark",
         "start_guard",
-        "tells",
+        "sync_waits",
         "throttle",
+        "under_min_isr",
+        "write_waits",
     )
 
     def __init__(
@@ -106,69 +106,71 @@ class Leader:
         name: str,
         log: Log,
         state: PartitionState,
-        member: ReplicaContext,
+        context: ReplicaContext,
         min_isr: int = 1,
     ) -> None:
         self.partition = partition
         self.name = name
         self.log = log
-        self.member = member
+        self.context = context
         self.epoch = state.leader_epoch
         self.partition_epoch = state.partition_epoch
         self.replicas = state.replicas
         self.isr = state.isr
         """The ISR that the controller committed."""
         self.min_isr = min_isr
-        self.short = False
+        self.under_min_isr = False
         """Whether the ISR is smaller than `min.insync.replicas`, or than the number of replicas if that is smaller.
         Then nothing is committed (KIP-966), and `acks=all` must be rejected."""
         self.followers: Followers | None = None
-        """None as long as this node has had the only replica."""
-        self.high: Offset = log.start
+        """The progress of the followers; None as long as this node has had the only replica."""
+        self.high_watermark: Offset = log.start
         """The high watermark: the smallest log end among the replicas that may be elected. With a single replica it is
         the end of what is written, or of what is durable under `sync`."""
-        self.begun_at: Offset = log.start
+        self.epoch_start_offset: Offset = log.start
         """Where the log ended when this epoch began."""
-        self.since: Instant = 0
+        self.leading_since: Instant = 0
         """When this node began to lead in this epoch."""
-        self.tells = False
-        """Whether to report each change of `high` as a fact: a machine keeps its state in this log."""
+        self.reports_high_watermark = False
+        """Whether to emit a fact for each change of the high watermark, because a machine keeps its state in this
+        log."""
         self.throttle: Throttle | None = None
-        """Set when the topic's settings name this replica: followers that are not in sync wait for it."""
+        """The replication throttle, if the topic's settings name this replica. Followers that are not in sync wait for
+        it."""
         self.start_guard: StartGuard | None = None
         self.failure: ErrorCode | None = None
-        self.for_high: list[Wait] = []
-        self.for_written: list[Wait] = []
-        self.for_durable: list[Wait] = []
+        self.high_watermark_waits: list[Wait] = []
+        self.write_waits: list[Wait] = []
+        self.sync_waits: list[Wait] = []
         """Waits for a sync of committed records, which the waiter has requested, in ascending order of offsets."""
-        self.for_low: list[Wait] = []
+        self.low_watermark_waits: list[Wait] = []
         """Waits for a higher low watermark (DeleteRecords), in no order."""
         self.listeners: dict[ReadListener, None] = {}
 
     # Metadata ----------------------------------------------------------------------------------------------------
 
     def start(self, now: Now, out: Out, high: Offset = 0) -> None:
-        """Begin to lead.  `high` is the high watermark that this node knew as a follower.
+        """Begin to lead. `high` is the one that this node knew as a follower.
 
-        With a single replica, everything in the log counts that is as safe as its durability promises.  With others,
-        records beyond `high` count again once the whole ISR has fetched them.
+        With a single replica, everything in the log is committed that is as safe as its durability promises.  With more
+        replicas, records beyond `high` are committed once the whole ISR has fetched them.
         """
         log = self.log
         self._begin_epoch()
-        self.begun_at, self.since = log.end, now.mono
-        alone = self.replicas == (self.member.id,)
-        self.high = log.committed = max(log.start, log.acked_end if alone else min(high, log.acked_end))
+        self.epoch_start_offset, self.leading_since = log.end, now.mono
+        alone = self.replicas == (self.context.id,)
+        self.high_watermark = log.committed = max(log.start, log.acked_end if alone else min(high, log.acked_end))
         self._assigned(now, out)
 
     @property
     def is_committing(self) -> bool:
         """Whether some records are not committed yet, and will be soon as far as is known here."""
-        return self.high < self.log.end and not self.short and self.failure is None
+        return self.high_watermark < self.log.end and not self.under_min_isr and self.failure is None
 
     @property
     def catching_up(self) -> bool:
-        """Whether an earlier leader may have committed records beyond `high` (KIP-207)."""
-        return self.high < self.begun_at
+        """Whether an earlier leader may have committed records beyond this leader's high watermark (KIP-207)."""
+        return self.high_watermark < self.epoch_start_offset
 
     def _begin_epoch(self) -> None:
         """Begin this leader's epoch in the log.  Followers may have records of an epoch that this log does not have:
@@ -185,28 +187,28 @@ class Leader:
 
         self.partition_epoch = state.partition_epoch
         self.replicas = state.replicas
-        self.member.count_change(self.isr, state.isr)
+        self.context.count_change(self.isr, state.isr)
         self.isr = state.isr
         self._settled(now, out)
 
     def configure(self, min_isr: int, out: Out) -> None:
-        """The topic's `min.insync.replicas` or its durability has changed."""
+        """Apply a change of the topic's `min.insync.replicas` or of its durability."""
         self.min_isr = min_isr
         self._judge(out)
         self.moved(out)
 
-    def require(self, min_isr: int, out: Out) -> None:
+    def set_min_isr(self, min_isr: int, out: Out) -> None:
         """Call `configure`, but only if `min_isr` differs from the current value."""
         if min_isr != self.min_isr:
             self.configure(min_isr, out)
 
     def _assigned(self, now: Now, out: Out) -> None:
-        if self.followers is None and self.replicas != (self.member.id,):
-            self.followers = Followers(self.partition, self.member, self.log.end, self.log.written)
+        if self.followers is None and self.replicas != (self.context.id,):
+            self.followers = Followers(self.partition, self.context, self.log.end, self.log.written)
             if self.log.written < self.log.end:
                 out.note("replication begins with appends in flight", level="debug", log=self.log.name)
         if self.followers is not None:
-            self.followers.take(self.replicas, self.isr, now.mono)
+            self.followers.apply_metadata(self.replicas, self.isr, now.mono)
         self._judge(out)
         self.moved(out)
         self.deleted(out)
@@ -218,15 +220,18 @@ class Leader:
         self.review(now, out)
 
     @property
-    def _least(self) -> int:
-        """If a partition has fewer replicas than `min.insync.replicas`, Kafka uses the number of replicas."""
+    def _effective_min_isr(self) -> int:
+        """The ISR size that commits need: `min.insync.replicas`, or the number of replicas if that is smaller, as in
+        Kafka."""
         return min(self.min_isr, len(self.replicas))
 
     def _judge(self, out: Out) -> None:
-        self.short = len(self.isr) < self._least
-        if self.short:
+        self.under_min_isr = len(self.isr) < self._effective_min_isr
+        if self.under_min_isr:
             # The records are written and may still be committed; the client decides whether to send them again.
-            self._lose(self.for_high, lambda wait: True, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND, out)
+            self._fail_waits(
+                self.high_watermark_waits, lambda wait: True, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND, out
+            )
 
     # Records -----------------------------------------------------------------------------------------------------
 
@@ -235,25 +240,25 @@ class Leader:
         waits."""
         log = self.log
         high_watermark = log.acked_end
-        while self.for_written and self.for_written[0].upto <= log.written:
-            wait = self.for_written.pop(0)
+        while self.write_waits and self.write_waits[0].upto <= log.written:
+            wait = self.write_waits.pop(0)
             wait.waiter.reached(wait.number, out)
-        while self.for_durable and self.for_durable[0].upto <= log.durable:
-            wait = self.for_durable.pop(0)
+        while self.sync_waits and self.sync_waits[0].upto <= log.durable:
+            wait = self.sync_waits.pop(0)
             wait.waiter.reached(wait.number, out)
         followers = self.followers
         if followers is not None:
-            high_watermark = self.high if self.short else followers.bound(high_watermark)
-        if high_watermark > self.high:
-            self.high = log.committed = high_watermark
-            promised = self.member.promised
+            high_watermark = self.high_watermark if self.under_min_isr else followers.bound(high_watermark)
+        if high_watermark > self.high_watermark:
+            self.high_watermark = log.committed = high_watermark
+            promised = self.context.promised
             if promised and self in promised and promised[self] <= high_watermark:
                 del promised[self]
-            while self.for_high and self.for_high[0].upto <= high_watermark:
-                wait = self.for_high.pop(0)
+            while self.high_watermark_waits and self.high_watermark_waits[0].upto <= high_watermark:
+                wait = self.high_watermark_waits.pop(0)
                 wait.waiter.reached(wait.number, out)
-            if self.tells:
-                out.facts.append(HighMoved(self.partition, high_watermark))
+            if self.reports_high_watermark:
+                out.facts.append(HighWatermarkMoved(self.partition, high_watermark))
             if self.listeners:
                 for listener in list(self.listeners):
                     listener.poke(self.partition, out)
@@ -290,44 +295,44 @@ class Leader:
             if wait.upto <= log.written:
                 wait.waiter.reached(wait.number, out)
             else:
-                _insert(self.for_written, wait)
-        elif wait.upto <= self.high:
+                _insert(self.write_waits, wait)
+        elif wait.upto <= self.high_watermark:
             wait.waiter.reached(wait.number, out)
-        elif not self.for_high or self.for_high[-1][0] <= wait[0]:
-            self.for_high.append(wait)
+        elif not self.high_watermark_waits or self.high_watermark_waits[-1][0] <= wait[0]:
+            self.high_watermark_waits.append(wait)
         else:
-            _insert(self.for_high, wait)
+            _insert(self.high_watermark_waits, wait)
 
     def promise(self, upto: Offset) -> None:
         """Record that a client gets an acknowledgement for the records below `upto` before they are committed. Its next
         fetch waits for them."""
-        promised = self.member.promised
-        if upto > promised.get(self, self.high):
+        promised = self.context.promised
+        if upto > promised.get(self, self.high_watermark):
             promised[self] = upto
 
     def cut(self, base: Offset, out: Out) -> None:
         """Records from `base` on were removed (the disk is full): the waits for them fail."""
         self._begin_epoch()
-        self.begun_at = min(self.begun_at, base)
+        self.epoch_start_offset = min(self.epoch_start_offset, base)
         if self.followers is not None:
-            self.followers.begun = min(self.followers.begun, base)
-        if self.member.promised.pop(self, None) is not None:
+            self.followers.epoch_start_offset = min(self.followers.epoch_start_offset, base)
+        if self.context.promised.pop(self, None) is not None:
             self.promise(base)
-        for queue in (self.for_written, self.for_high):
-            self._lose(queue, lambda wait: wait.upto > base, ErrorCode.KAFKA_STORAGE_ERROR, out)
+        for queue in (self.write_waits, self.high_watermark_waits):
+            self._fail_waits(queue, lambda wait: wait.upto > base, ErrorCode.KAFKA_STORAGE_ERROR, out)
 
     def fail(self, code: ErrorCode, out: Out) -> None:
         """Stop serving: the log is damaged, its directory has failed, the topic was deleted, or another node leads
         (NOT_LEADER_OR_FOLLOWER)."""
         self.failure = code
-        self.member.promised.pop(self, None)
-        for queue in (self.for_written, self.for_high, self.for_low, self.for_durable):
-            self._lose(queue, lambda wait: True, code, out)
+        self.context.promised.pop(self, None)
+        for queue in (self.write_waits, self.high_watermark_waits, self.low_watermark_waits, self.sync_waits):
+            self._fail_waits(queue, lambda wait: True, code, out)
         self.poke(out)
 
-    def _lose(self, queue: list[Wait], gone: Callable[[Wait], bool], code: ErrorCode, out: Out) -> None:
-        kept = [wait for wait in queue if not gone(wait)]
-        lost = [wait for wait in queue if gone(wait)]
+    def _fail_waits(self, queue: list[Wait], should_fail: Callable[[Wait], bool], code: ErrorCode, out: Out) -> None:
+        kept = [wait for wait in queue if not should_fail(wait)]
+        lost = [wait for wait in queue if should_fail(wait)]
         queue.clear()
         queue.extend(kept)
         for wait in lost:
@@ -336,36 +341,37 @@ class Leader:
     # Deleting ----------------------------------------------------------------------------------------------------
 
     @property
-    def low(self) -> Offset:
+    def low_watermark(self) -> Offset:
         """The low watermark (KIP-107): no live broker serves records below it, also not after a power failure or an
         election."""
         low = self.log.kept_earliest
-        return low if self.followers is None else self.followers.low(low, self.short)
+        return low if self.followers is None else self.followers.low_watermark(low, self.under_min_isr)
 
     def others_begin_at(self, start: Offset) -> bool:
         """Whether no other live broker has records below `start`.  Then only this node's own disk may still lag
         behind."""
-        return self.followers is None or self.followers.low(start, self.short) >= start
+        return self.followers is None or self.followers.low_watermark(start, self.under_min_isr) >= start
 
     def wait_deleted(self, wait: Wait, out: Out) -> None:
         """Call `wait.waiter.reached` when the low watermark has reached `wait.upto`."""
-        self.for_low.append(wait)
+        self.low_watermark_waits.append(wait)
         self.deleted(out)
 
     def deleted(self, out: Out) -> None:
-        """The low watermark may be higher than before: a replica deleted records, or its broker no longer counts."""
-        if not self.for_low:
+        """Release the waits that the low watermark has reached. Call it when a replica has deleted records, or its
+        broker no longer counts."""
+        if not self.low_watermark_waits:
             return
-        low = self.low
-        ready = [wait for wait in self.for_low if wait.upto <= low]
-        self.for_low = [wait for wait in self.for_low if wait.upto > low]
+        low = self.low_watermark
+        ready = [wait for wait in self.low_watermark_waits if wait.upto <= low]
+        self.low_watermark_waits = [wait for wait in self.low_watermark_waits if wait.upto > low]
         for wait in ready:
             wait.waiter.reached(wait.number, out)
 
-    def unwait(self, waiter: Waiter) -> None:
+    def cancel_waits(self, waiter: Waiter) -> None:
         """Remove the waits of this waiter; an unknown waiter is ignored."""
-        self.for_high = [wait for wait in self.for_high if wait.waiter is not waiter]
-        self.for_low = [wait for wait in self.for_low if wait.waiter is not waiter]
+        self.high_watermark_waits = [wait for wait in self.high_watermark_waits if wait.waiter is not waiter]
+        self.low_watermark_waits = [wait for wait in self.low_watermark_waits if wait.waiter is not waiter]
 
     def write(
         self,
@@ -397,15 +403,18 @@ class Leader:
         return self.followers.admit(node, broker_epoch)
 
     def fetched(
-        self, node: NodeId, broker_epoch: int, asked: FetchPartition, session: Clock | None, now: Now, out: Out
+        self, node: NodeId, broker_epoch: int, position: FetchPartition, session: Clock | None, now: Now, out: Out
     ) -> Progress:
-        """A replica fetches, which reports its progress.  The progress counts if its log agrees with this one up to
-        there.  Returns the state of the follower.  Raises `Refused` like `admit`, with nothing changed."""
-        follower = self.admit(node, broker_epoch, asked.current_leader_epoch)
-        end = asked.fetch_offset
-        if not self.log.start <= end <= self.log.end or divergence(self.log, end, asked.last_fetched_epoch) is not None:
+        """Record the progress that a replica's fetch reports, if its log agrees with this one up to the fetch offset.
+        Returns the state of the follower. Raises `Refused` like `admit`, with nothing changed."""
+        follower = self.admit(node, broker_epoch, position.current_leader_epoch)
+        end = position.fetch_offset
+        if (
+            not self.log.start <= end <= self.log.end
+            or divergence(self.log, end, position.last_fetched_epoch) is not None
+        ):
             return follower
-        if self.log.tier is not None and is_out_of_reach(self.log, end, asked.last_fetched_epoch):
+        if self.log.tier is not None and is_out_of_reach(self.log, end, position.last_fetched_epoch):
             return follower
 
         followers = self.followers
@@ -415,14 +424,16 @@ class Leader:
             followers.poke(out)
         follower.broker_epoch = broker_epoch
         follower.session = session
-        follower.high = asked.high_watermark
-        follower.takes = asked.partition_max_bytes > 0
-        last_epoch = asked.last_fetched_epoch
-        follower.copying = end < self.high or last_epoch == NO_EPOCH or (follower.copying and last_epoch != self.epoch)
-        follower.fetched(end, asked.log_start_offset, followers.end, now.mono)
+        follower.high_watermark = position.high_watermark
+        follower.accepts_records = position.partition_max_bytes > 0
+        last_epoch = position.last_fetched_epoch
+        follower.copying = (
+            end < self.high_watermark or last_epoch == NO_EPOCH or (follower.copying and last_epoch != self.epoch)
+        )
+        follower.fetched(end, position.log_start_offset, followers.end, now.mono)
         self.deleted(out)
-        has_log = end >= self.high or asked.last_fetched_epoch != NO_EPOCH
-        if followers.counts(node) and has_log and follower.takes:
+        has_log = end >= self.high_watermark or position.last_fetched_epoch != NO_EPOCH
+        if followers.in_maximal_isr(node) and has_log and follower.accepts_records:
             self.moved(out)
         else:
             self.review(now, out)
@@ -438,58 +449,60 @@ class Leader:
         self.deleted(out)
         if self.failure is not None:
             others = self._others(self.isr)
-            if self.failure is ErrorCode.KAFKA_STORAGE_ERROR and others and not followers.asked:
-                self._want(others, followers, now, out)
+            if self.failure is ErrorCode.KAFKA_STORAGE_ERROR and others and not followers.proposed_isr:
+                self._propose_isr(others, followers, now, out)
             return
-        target_isr = followers.proper(self.high, self.log.kept_earliest, now.mono)
-        if self.member.full and len(self._others(target_isr)) >= max(1, self._least):
+        target_isr = followers.target_isr(self.high_watermark, self.log.kept_earliest, now.mono)
+        if self.context.disk_full and len(self._others(target_isr)) >= max(1, self._effective_min_isr):
             target_isr = self._others(target_isr)
-        if followers.asked or target_isr == self.isr:
+        if followers.proposed_isr or target_isr == self.isr:
             followers.weigh(now.mono)
         else:
-            self._want(target_isr, followers, now, out)
+            self._propose_isr(target_isr, followers, now, out)
         self.moved(out)
 
     def _others(self, isr: tuple[NodeId, ...]) -> tuple[NodeId, ...]:
-        return tuple([node for node in isr if node != self.member.id])
+        return tuple([node for node in isr if node != self.context.id])
 
-    def _want(self, isr: tuple[NodeId, ...], followers: Followers, now: Now, out: Out) -> None:
-        wanted = IsrWanted(self.partition, self.epoch, self.partition_epoch, followers.ask(isr, now.mono))
-        out.tell(wanted)
+    def _propose_isr(self, isr: tuple[NodeId, ...], followers: Followers, now: Now, out: Out) -> None:
+        proposal = IsrProposed(self.partition, self.epoch, self.partition_epoch, followers.send_request(isr, now.mono))
+        out.emit(proposal)
         out.note(ISR_CHANGE_REQUESTED, topic=self.name, partition=self.partition.partition, isr=self.isr, wanted=isr)
 
-    def isr_settled(self, wanted: IsrWanted, isr: tuple[NodeId, ...], partition_epoch: int, now: Now, out: Out) -> None:
+    def isr_settled(
+        self, proposal: IsrProposed, isr: tuple[NodeId, ...], partition_epoch: int, now: Now, out: Out
+    ) -> None:
         """The controller committed the requested ISR, or found it in place: this is now the ISR, in this partition
         epoch."""
-        if self._awaits(wanted):
+        if self._awaits(proposal):
             self.partition_epoch = partition_epoch
-            self.member.count_change(self.isr, isr)
+            self.context.count_change(self.isr, isr)
             self.isr = isr
             self._settled(now, out)
 
-    def isr_refused(self, wanted: IsrWanted, code: ErrorCode, now: Now, out: Out) -> None:
+    def isr_refused(self, proposal: IsrProposed, code: ErrorCode, now: Now, out: Out) -> None:
         """The controller rejected the change.  The maximal ISR stays in force until it is certain that the change
         was not made and never will be.  If that is unknown, newer metadata settles it, or the same request is sent
         again."""
-        if not self._awaits(wanted):
+        if not self._awaits(proposal):
             return
         out.note(ISR_CHANGE_REFUSED, topic=self.name, partition=self.partition.partition, code=code.name)
-        if code in UNDONE:
+        if code in ISR_UNCHANGED_ERRORS:
             self._assigned(now, out)
-        elif code not in OUTDATED:
-            out.tell(wanted)
+        elif code not in STALE_METADATA_ERRORS:
+            out.emit(proposal)
 
-    def _awaits(self, wanted: IsrWanted) -> bool:
+    def _awaits(self, proposal: IsrProposed) -> bool:
         """Whether a response is about the current state of this leader; newer metadata may have arrived first."""
         return (
             self.followers is not None
-            and bool(self.followers.asked)
-            and (wanted.leader_epoch, wanted.partition_epoch) == (self.epoch, self.partition_epoch)
+            and bool(self.followers.proposed_isr)
+            and (proposal.leader_epoch, proposal.partition_epoch) == (self.epoch, self.partition_epoch)
         )
 
 
 def _insert(queue: list[Wait], wait: Wait) -> None:
-    """Keep the order of offsets: only the first of a queue is looked at when a mark moves."""
+    """Insert a wait in the order of offsets, because only the first of a queue is checked when a watermark moves."""
     at = len(queue)
     while at and queue[at - 1].upto > wait.upto:
         at -= 1

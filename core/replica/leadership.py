@@ -26,14 +26,14 @@ from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchResponse,
 RETRY_MS: Final = 100
 """The request to a replica that has not responded is repeated after this time."""
 
-ANSWER_MS: Final = 2_000
+REQUEST_TIMEOUT_MS: Final = 2_000
 """The timeout of a request to a replica. After it, the request is repeated on another connection."""
 
-PATIENCE_MS: Final = 10_000
+CONFIRMATION_TIMEOUT_MS: Final = 10_000
 """The timeout of a confirmation. It is longer than a broker's session (`broker.session.timeout.ms`): after this time a
 silent replica has left the ISR, or another node leads."""
 
-QUESTIONS_PER_REQUEST: Final = 1_000
+CHECKS_PER_REQUEST: Final = 1_000
 
 NOT_LATER: Final = (ErrorCode.OFFSET_OUT_OF_RANGE, ErrorCode.UNKNOWN_LEADER_EPOCH)
 """The errors of a replica that is in the leader epoch of the request, or in an earlier one."""
@@ -49,26 +49,26 @@ class ControllerSession(Protocol):
         """Send a heartbeat now."""
 
 
-class LeadershipQuestion:
+class LeadershipCheck:
     """This class is one pending confirmation that `leader` still leads. `waiter` gets the result."""
 
-    __slots__ = ("heard", "leader", "number", "open", "reads", "since", "waiter")
+    __slots__ = ("confirmed_by", "leader", "number", "open", "read_only", "since", "waiter")
 
-    def __init__(self, leader: Leader, waiter: Waiter, number: int, since: Instant, reads: bool) -> None:
+    def __init__(self, leader: Leader, waiter: Waiter, number: int, since: Instant, read_only: bool) -> None:
         self.leader = leader
-        self.reads = reads
+        self.read_only = read_only
         """Whether the request that needs the confirmation changes nothing."""
         self.waiter = waiter
         self.number = number
         self.since = since
-        self.heard: dict[NodeId, None] = {}
+        self.confirmed_by: dict[NodeId, None] = {}
         """The replicas that have responded, and know of no later leader."""
         self.open = True
 
     @property
     def due(self) -> Instant:
         """The time at which the confirmation fails."""
-        return self.since + PATIENCE_MS * MS
+        return self.since + CONFIRMATION_TIMEOUT_MS * MS
 
     @property
     def missing(self) -> list[NodeId]:
@@ -80,8 +80,8 @@ class LeadershipQuestion:
         followers = self.leader.followers
         if followers is None:
             return []
-        silent = [node for node in followers.by_node if node not in self.heard]
-        return silent if self.leader.short else [node for node in silent if followers.counts(node)]
+        silent = [node for node in followers.by_node if node not in self.confirmed_by]
+        return silent if self.leader.under_min_isr else [node for node in silent if followers.in_maximal_isr(node)]
 
     @property
     def session_suffices(self) -> bool:
@@ -89,54 +89,56 @@ class LeadershipQuestion:
         have been replaced and not know it, so a request that changes something also needs so many answers that the
         silent replicas are too few to commit."""
         followers, missing = self.leader.followers, self.missing
-        if followers is not None and any(followers.counts(node) for node in missing):
+        if followers is not None and any(followers.in_maximal_isr(node) for node in missing):
             return False
-        return self.reads or len(missing) < min(self.leader.min_isr, len(self.leader.replicas))
+        return self.read_only or len(missing) < min(self.leader.min_isr, len(self.leader.replicas))
 
 
 class Witness:
     """A witness sends the confirmation requests to one other node. One request is in flight at a time; confirmations
     that begin meanwhile go into the next request."""
 
-    __slots__ = ("_asked", "_asking", "_leadership", "_node", "_waiting")
+    __slots__ = ("_in_flight", "_leadership", "_link", "_node", "_waiting")
 
-    def __init__(self, node: NodeId, asking: NodeLink, leadership: "Leadership") -> None:
+    def __init__(self, node: NodeId, link: NodeLink, leadership: "Leadership") -> None:
         self._node = node
-        self._asking = asking
+        self._link = link
         self._leadership = leadership
-        self._waiting: dict[LeadershipQuestion, None] = {}
-        self._asked: tuple[LeadershipQuestion, ...] = ()
+        self._waiting: dict[LeadershipCheck, None] = {}
+        self._in_flight: tuple[LeadershipCheck, ...] = ()
 
-    def ask(self, question: LeadershipQuestion, now: Now, out: Out) -> None:
+    def send_request(self, check: LeadershipCheck, now: Now, out: Out) -> None:
         """Include this confirmation in the next request, unless the request in flight includes it."""
-        if question not in self._asked:
-            self._waiting[question] = None
-            self._go_on(now, out)
+        if check not in self._in_flight:
+            self._waiting[check] = None
+            self._send_next(now, out)
 
-    def _go_on(self, now: Now, out: Out) -> None:
-        if self._asked:
+    def _send_next(self, now: Now, out: Out) -> None:
+        if self._in_flight:
             return
-        questions = [question for question in self._waiting if question.open]
-        self._asked = tuple(questions[:QUESTIONS_PER_REQUEST])
-        self._waiting = dict.fromkeys(questions[QUESTIONS_PER_REQUEST:])
-        if self._asked:
-            self._asking.ask(_request(question.leader for question in self._asked), ANSWER_MS, self, now, out)
+        checks = [check for check in self._waiting if check.open]
+        self._in_flight = tuple(checks[:CHECKS_PER_REQUEST])
+        self._waiting = dict.fromkeys(checks[CHECKS_PER_REQUEST:])
+        if self._in_flight:
+            self._link.send_request(
+                _request(check.leader for check in self._in_flight), REQUEST_TIMEOUT_MS, self, now, out
+            )
 
-    def answered(self, body: FetchResponse, now: Now, out: Out) -> None:
-        """Handle the node's response, which has an error code for each partition (see `links.Asker`)."""
+    def on_response(self, body: FetchResponse, now: Now, out: Out) -> None:
+        """Handle the node's response, which has an error code for each partition (see `links.Requester`)."""
         codes = {
             TopicPartition(bytes(topic.topic_id), data.partition_index): ErrorCode(data.error_code)
             for topic in body.responses
             for data in topic.partitions
         }
-        questions, self._asked = self._asked, ()
-        for question in questions:
-            self._leadership.told(question, self._node, codes.get(question.leader.partition), now, out)
-        self._go_on(now, out)
+        checks, self._in_flight = self._in_flight, ()
+        for check in checks:
+            self._leadership.on_replica_response(check, self._node, codes.get(check.leader.partition), now, out)
+        self._send_next(now, out)
 
-    def unanswered(self, why: object, now: Now, out: Out) -> None:
-        """The request got no response (see `links.Asker`). `Leadership.wake` repeats it."""
-        self._asked = ()
+    def damage_unconfirmed(self, why: object, now: Now, out: Out) -> None:
+        """The request got no response (see `links.Requester`). `Leadership.wake` repeats it."""
+        self._in_flight = ()
 
 
 def _request(leaders: Iterable[Leader]) -> FetchRequest:
@@ -146,105 +148,107 @@ def _request(leaders: Iterable[Leader]) -> FetchRequest:
     epochs = {leader.partition: leader.epoch for leader in leaders}
     topics: dict[bytes, list[FetchPartition]] = {}
     for partition, epoch in epochs.items():
-        asked = FetchPartition(
+        position = FetchPartition(
             partition=partition.partition, current_leader_epoch=epoch, fetch_offset=NO_OFFSET, partition_max_bytes=0
         )
-        topics.setdefault(partition.topic_id, []).append(asked)
+        topics.setdefault(partition.topic_id, []).append(position)
     return FetchRequest(
         max_wait_ms=0,
         min_bytes=0,
         max_bytes=0,
-        topics=tuple([FetchTopic(topic_id=topic, partitions=tuple(asked)) for topic, asked in topics.items()]),
+        topics=tuple([FetchTopic(topic_id=topic, partitions=tuple(positions)) for topic, positions in topics.items()]),
     )
 
 
 class Leadership:
     """This class tracks the pending confirmations of all leaders on this node.
 
-    Each confirmation belongs to a waiting request, so the bounds on waiting requests also bound their number. `way_to`
+    Each confirmation belongs to a waiting request, so the bounds on waiting requests also bound their number. `link_to`
     returns the link to another node.
     """
 
-    __slots__ = ("_open", "_way_to", "_witnesses", "deadline", "session")
+    __slots__ = ("_link_to", "_open", "_witnesses", "deadline", "session")
 
-    def __init__(self, way_to: Callable[[NodeId], NodeLink]) -> None:
-        self._way_to = way_to
-        self._open: dict[LeadershipQuestion, None] = {}
+    def __init__(self, link_to: Callable[[NodeId], NodeLink]) -> None:
+        self._link_to = link_to
+        self._open: dict[LeadershipCheck, None] = {}
         self._witnesses: dict[NodeId, Witness] = {}
         self.deadline: Instant | None = None
         """When `wake` must be called next; None for never."""
         self.session: ControllerSession | None = None
 
-    def confirm(self, leader: Leader, waiter: Waiter, number: int, now: Now, out: Out, reads: bool = False) -> None:
+    def confirm(self, leader: Leader, waiter: Waiter, number: int, now: Now, out: Out, read_only: bool = False) -> None:
         """Call `waiter.reached(number)` when it is proven that `leader` led at the time of this call, or `waiter.lost`
-        with the reason why this cannot be proven.  `reads`: the request changes nothing."""
+        with the reason why this cannot be proven. `read_only` means that the request changes nothing."""
         if leader.followers is None and leader.failure is None:
             waiter.reached(number, out)
             return
-        question = LeadershipQuestion(leader, waiter, number, now.mono, reads)
-        self._open[question] = None
-        self._judge(question, now, out)
-        self._ask(question, now, out)
+        check = LeadershipCheck(leader, waiter, number, now.mono, read_only)
+        self._open[check] = None
+        self._evaluate(check, now, out)
+        self._send_requests(check, now, out)
         if self.deadline is None and self._open:
             self.deadline = now.mono + RETRY_MS * MS
 
-    def told(self, question: LeadershipQuestion, node: NodeId, code: ErrorCode | None, now: Now, out: Out) -> None:
+    def on_replica_response(
+        self, check: LeadershipCheck, node: NodeId, code: ErrorCode | None, now: Now, out: Out
+    ) -> None:
         """Handle the error code that a replica returned for one confirmation."""
-        if not question.open:
+        if not check.open:
             return
         if code is ErrorCode.FENCED_LEADER_EPOCH:
-            self._end(question, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
+            self._end(check, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
         elif code in NOT_LATER:
-            question.heard[node] = None
-            self._judge(question, now, out)
-            self._renew(question, now, out)
+            check.confirmed_by[node] = None
+            self._evaluate(check, now, out)
+            self._renew(check, now, out)
 
     def session_renewed(self, now: Now, out: Out) -> None:
         """Check the pending confirmations again, because the controller has responded to a heartbeat."""
-        for question in list(self._open):
-            if question.open and question.leader.short:
-                self._judge(question, now, out)
+        for check in list(self._open):
+            if check.open and check.leader.under_min_isr:
+                self._evaluate(check, now, out)
 
-    def _renew(self, question: LeadershipQuestion, now: Now, out: Out) -> None:
-        if question.open and self.session is not None and question.session_suffices:
+    def _renew(self, check: LeadershipCheck, now: Now, out: Out) -> None:
+        if check.open and self.session is not None and check.session_suffices:
             self.session.poke(now, out)
 
-    def _ask(self, question: LeadershipQuestion, now: Now, out: Out) -> None:
-        self._renew(question, now, out)
-        for node in question.missing if question.open else ():
+    def _send_requests(self, check: LeadershipCheck, now: Now, out: Out) -> None:
+        self._renew(check, now, out)
+        for node in check.missing if check.open else ():
             witness = self._witnesses.get(node)
             if witness is None:
-                witness = self._witnesses[node] = Witness(node, self._way_to(node), self)
-            witness.ask(question, now, out)
+                witness = self._witnesses[node] = Witness(node, self._link_to(node), self)
+            witness.send_request(check, now, out)
 
-    def _judge(self, question: LeadershipQuestion, now: Now, out: Out) -> None:
+    def _evaluate(self, check: LeadershipCheck, now: Now, out: Out) -> None:
         """End the confirmation if it has succeeded, failed or timed out."""
         session = self.session
-        if question.leader.failure is not None:
-            self._end(question, question.leader.failure, out)
-        elif not question.missing:
-            self._end(question, None, out)
-        elif session is not None and question.session_suffices and session.in_session(question.since, now):
-            out.note("leadership confirmed by the controller", level="debug", missing=question.missing)
-            self._end(question, None, out)
-        elif question.due <= now.mono:
-            out.note("leadership not confirmed", topic=question.leader.name, missing=question.missing)
-            self._end(question, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
+        if check.leader.failure is not None:
+            self._end(check, check.leader.failure, out)
+        elif not check.missing:
+            self._end(check, None, out)
+        elif session is not None and check.session_suffices and session.in_session(check.since, now):
+            out.note("leadership confirmed by the controller", level="debug", missing=check.missing)
+            self._end(check, None, out)
+        elif check.due <= now.mono:
+            out.note("leadership not confirmed", topic=check.leader.name, missing=check.missing)
+            self._end(check, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
 
-    def _end(self, question: LeadershipQuestion, refused: ErrorCode | None, out: Out) -> None:
-        question.open = False
-        del self._open[question]
+    def _end(self, check: LeadershipCheck, refused: ErrorCode | None, out: Out) -> None:
+        check.open = False
+        del self._open[check]
         if refused is None:
-            question.waiter.reached(question.number, out)
+            check.waiter.reached(check.number, out)
         else:
-            question.waiter.lost(question.number, refused, out)
+            check.waiter.lost(check.number, refused, out)
 
     def wake(self, now: Now, out: Out) -> None:
         """Repeat the requests to the replicas that have not responded. The leader or the ISR may have changed
         meanwhile."""
         self.deadline = None
-        for question in list(self._open):
-            self._judge(question, now, out)
-            self._ask(question, now, out)
+        for check in list(self._open):
+            self._evaluate(check, now, out)
+            self._send_requests(check, now, out)
         if self._open:
             self.deadline = now.mono + RETRY_MS * MS

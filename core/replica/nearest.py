@@ -10,13 +10,18 @@ from odradek.core.types import NodeId, Offset
 
 def nearest(leader: Leader, rack: str, offset: Offset) -> NodeId | None:
     """The most advanced follower in `rack`; None when the leader is in this rack too, or no replica is."""
-    followers, brokers = leader.followers, leader.member.brokers
-    own = brokers.get(leader.member.id)
+    followers, brokers = leader.followers, leader.context.brokers
+    own = brokers.get(leader.context.id)
     if followers is None or not rack or own is None or own.rack == rack:
         return None
     candidates = []
-    for one in followers.by_node.values():
-        broker = brokers.get(one.node)
-        if broker is not None and broker.rack == rack and one.node in leader.isr and one.start <= offset <= one.end:
-            candidates.append(one)
-    return max(candidates, key=lambda one: (one.end, one.caught_up)).node if candidates else None
+    for follower in followers.by_node.values():
+        broker = brokers.get(follower.node)
+        if (
+            broker is not None
+            and broker.rack == rack
+            and follower.node in leader.isr
+            and follower.start <= offset <= follower.end
+        ):
+            candidates.append(follower)
+    return max(candidates, key=lambda follower: (follower.end, follower.caught_up_at)).node if candidates else None

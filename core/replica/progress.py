@@ -8,7 +8,7 @@ requires.
 
 from typing import Protocol
 
-from odradek.core.replica.member import NO_BROKER_EPOCH
+from odradek.core.replica.context import NO_BROKER_EPOCH
 from odradek.core.types import Instant, NodeId, Offset
 from odradek.core.wire.schema import INT64_MAX
 
@@ -28,17 +28,17 @@ class Progress:
     from this leader in this epoch."""
 
     __slots__ = (
+        "accepts_records",
         "broker_epoch",
-        "caught_up",
+        "caught_up_at",
         "copying",
         "end",
-        "heard",
-        "high",
+        "high_watermark",
+        "last_fetch_at",
         "leader_end",
         "node",
         "session",
         "start",
-        "takes",
     )
 
     def __init__(self, node: NodeId, caught_up: Instant) -> None:
@@ -46,20 +46,21 @@ class Progress:
         self.end: Offset = -1
         self.start: Offset = -1
         """The follower's log start offset, which holds even after a power failure."""
-        self.high: Offset = INT64_MAX
-        """The follower's fetch must get its response at once when the high watermark is beyond this offset."""
+        self.high_watermark: Offset = INT64_MAX
+        """The high watermark that the follower knows. When the leader's is beyond it, the follower's fetch gets its
+        response at once."""
         self.broker_epoch = NO_BROKER_EPOCH
-        self.caught_up = caught_up
+        self.caught_up_at = caught_up
         """The last time at which the follower had everything that the leader had."""
-        self.heard: Instant = NEVER
-        """The time of its last fetch that named this partition."""
+        self.last_fetch_at: Instant = NEVER
+        """The time of the follower's last fetch that named this partition."""
         self.leader_end: Offset = -1
-        """The leader's log end at the time `heard`."""
+        """The leader's log end at the time `last_fetch_at`."""
         self.session: Clock | None = None
         self.copying = False
         """The follower's log was empty or lacked committed records, and has not reached a record of this epoch
         since."""
-        self.takes = True
+        self.accepts_records = True
         """Whether the follower has disk space for records; if not, it requests no bytes."""
 
     def fetched(self, end: Offset, start: Offset, leader_end: Offset, now: Instant) -> None:
@@ -67,20 +68,20 @@ class Progress:
         caught up at that time.  Otherwise continuous small produce requests would keep a follower out of the ISR
         (Kafka's `Replica.updateFetchState`)."""
         if end >= leader_end:
-            self.caught_up = now
+            self.caught_up_at = now
         elif end >= self.leader_end >= 0:
-            self.caught_up = max(self.caught_up, self.heard)
+            self.caught_up_at = max(self.caught_up_at, self.last_fetch_at)
         self.end = end
         self.start = start
         self.leader_end = leader_end
-        self.heard = now
+        self.last_fetch_at = now
 
     def left_behind(self, leader_end: Offset) -> None:
         """The leader's log grows beyond `leader_end`.  A follower that was there has been caught up until the last
         fetch of its session, even if that fetch did not name the partition."""
         if self.end >= leader_end and self.session is not None:
-            self.caught_up = max(self.caught_up, self.session.used)
+            self.caught_up_at = max(self.caught_up_at, self.session.used)
 
     def lags(self, leader_end: Offset, since: Instant) -> bool:
         """Whether the follower is behind `leader_end`, and has not been caught up since the time `since`."""
-        return self.end < leader_end and self.caught_up < since
+        return self.end < leader_end and self.caught_up_at < since

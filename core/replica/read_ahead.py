@@ -48,7 +48,7 @@ class ReadAhead:
             if budget > 0 and (len(self.expected) < LOGS_MAX or log.name in self.expected):
                 self.expected[log.name] = NextFetch(offset, size, since)
                 budget -= min(size, log.size * (log.end - offset) // max(1, log.end - log.start))
-        self._go_on(since)
+        self._schedule(since)
 
     def expire(self, now: Now, out: Out) -> None:
         """Read the next bytes that need a check.  A fetch that is overdue is no longer expected."""
@@ -66,20 +66,20 @@ class ReadAhead:
             del self.expected[name]
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
-        """The log remembers that the bytes are intact, or is quarantined."""
+        """Pass the bytes to their log, which remembers that they are intact, or is quarantined."""
         assert self.reading is not None
         (log, unchecked), self.reading = self.reading, None
         if self.broker.store.logs.get(log.name) is log:
             log.learn(unchecked, data, now, out)
-        self._go_on(now.mono)
+        self._schedule(now.mono)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """The fetch that needs these bytes will report the fault."""
+        """Stop reading ahead in this log. The fetch that needs these bytes will report the fault."""
         assert self.reading is not None
         (log, _), self.reading = self.reading, None
         self.expected.pop(log.name, None)
-        self._go_on(now.mono)
+        self._schedule(now.mono)
 
-    def _go_on(self, now: Instant) -> None:
+    def _schedule(self, now: Instant) -> None:
         if self.expected and self.reading is None:
             self.broker.timers.set(self, now)

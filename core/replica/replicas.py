@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING, Final, Protocol
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
 from odradek.core.log.log import Log
+from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.fetcher import NodeLink
 from odradek.core.replica.follower import Follower, Reads
 from odradek.core.replica.followers import PartitionState
 from odradek.core.replica.following import Following
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.leadership import Leadership
-from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.throttle import Throttle
 from odradek.core.types import MS, Instant, NodeId, Now, TopicPartition
 
@@ -44,8 +44,8 @@ class Assigned(PartitionState, Protocol):
 class Replicas:
     """This class holds all replicas of one node.
 
-    `way_to` returns the link to another node for fetches, and `way_to_ask` the link for requests that get their
-    response at once. `reads` routes the results of file reads.
+    `fetch_link_to` returns the link to another node for fetches, and `request_link_to` the link for requests that get
+    their response at once. `reads` routes the results of file reads.
     """
 
     __slots__ = (
@@ -55,30 +55,30 @@ class Replicas:
         "_unreviewed",
         "by_log",
         "by_partition",
+        "context",
         "follower_throttle",
         "following",
         "leader_throttle",
         "leadership",
-        "member",
         "set_aside",
     )
 
     def __init__(
         self,
-        member: ReplicaContext,
-        way_to: Callable[[NodeId], NodeLink],
-        way_to_ask: Callable[[NodeId], NodeLink],
+        context: ReplicaContext,
+        fetch_link_to: Callable[[NodeId], NodeLink],
+        request_link_to: Callable[[NodeId], NodeLink],
         reads: Reads,
     ) -> None:
-        self.member = member
-        self.following = Following(member, way_to)
-        self.leadership = Leadership(way_to_ask)
+        self.context = context
+        self.following = Following(context, fetch_link_to)
+        self.leadership = Leadership(request_link_to)
         self.by_partition: dict[TopicPartition, Leader | Follower] = {}
         self.by_log: dict[str, Leader | Follower] = {}
         self.leader_throttle = Throttle()
         self.follower_throttle = Throttle()
         self.set_aside: SetAside | None = None
-        """None on a node that has never lost records in an election."""
+        """The keeper of records that unclean elections gave up; None on a node that has never lost any."""
         self._reads = reads
         self._review_at: Instant | None = None
         """When to check next whether followers keep up; None while no leader here has followers."""
@@ -100,28 +100,28 @@ class Replicas:
     ) -> Leader | Follower:
         """Apply the committed metadata of a partition that has a replica here; returns the replica in its role.
 
-        `tells`: see `Leader.tells`.  Call `Following.settle` at the end of the step.
+        `tells` is passed on to a new `Leader`.  Call `Following.settle` at the end of the step.
         """
         current = self.by_partition.get(partition)
         if current is not None and current.epoch == state.leader_epoch:
             if isinstance(current, Leader):
                 # Nothing may be committed by an old ISR under a lower minimum, or by a new ISR under an old one.
-                current.require(max(min_isr, current.min_isr), out)
+                current.set_min_isr(max(min_isr, current.min_isr), out)
                 current.metadata(state, now, out)
-                current.require(min_isr, out)
-                self._look_after(current, now)
+                current.set_min_isr(min_isr, out)
+                self._schedule_review(current, now)
             else:
-                self._mend(current, state, now, out)
+                self._update_electable(current, state, now, out)
             return current
 
-        high_watermark = 0 if current is None else current.high
+        high_watermark = 0 if current is None else current.high_watermark
         self.drop(partition, ErrorCode.NOT_LEADER_OR_FOLLOWER, out)
         replica: Leader | Follower
-        if state.leader == self.member.id:
-            replica = Leader(partition, name, log, state, self.member, min_isr)
-            replica.tells = tells
+        if state.leader == self.context.id:
+            replica = Leader(partition, name, log, state, self.context, min_isr)
+            replica.reports_high_watermark = tells
         else:
-            replica = Follower(partition, name, log, state.leader_epoch, self.member, self._reads)
+            replica = Follower(partition, name, log, state.leader_epoch, self.context, self._reads)
         self.by_partition[partition] = self.by_log[log.name] = replica
         if log.latest_epoch > state.leader_epoch:
             # The CRC of a batch does not cover its epoch, so recovery cannot see this damage.
@@ -130,10 +130,10 @@ class Replicas:
             replica.failure = ErrorCode.KAFKA_STORAGE_ERROR
         replica.start(now, out, high_watermark)
         if isinstance(replica, Leader):
-            self._look_after(replica, now)
+            self._schedule_review(replica, now)
         elif state.leader >= 0:
             self.following.follow(replica, state.leader)
-            self._mend(replica, state, now, out)
+            self._update_electable(replica, state, now, out)
         return replica
 
     def throttle(self, partition: TopicPartition, as_leader: bool, as_follower: bool) -> None:
@@ -144,11 +144,11 @@ class Replicas:
         elif replica is not None:
             replica.throttle = self.follower_throttle if as_follower else None
 
-    def _mend(self, follower: Follower, state: Assigned, now: Now, out: Out) -> None:
+    def _update_electable(self, follower: Follower, state: Assigned, now: Now, out: Out) -> None:
         """Replicate a damaged log again as soon as the controller would elect only other replicas.  If an empty log
         led, everything committed would be lost."""
-        follower.electable = self.member.id in (*state.isr, *state.elr)
-        if follower.electable and self.member.announces_emptying:
+        follower.electable = self.context.id in (*state.isr, *state.elr)
+        if follower.electable and self.context.announces_emptying:
             follower.emptying_announced = False  # The controller unmarks a replica that joins the ISR.
         if state.leader >= 0:
             self.recopy_if_ready(follower, now, out)
@@ -156,7 +156,7 @@ class Replicas:
     def recopy_if_ready(self, follower: Follower, now: Now, out: Out) -> None:
         """Empty the follower's log if it is damaged and nothing depends on it any more."""
         if follower.is_ready_to_recopy(now):
-            follower.mend(now, out)
+            follower.recopy(now, out)
             self.following.moved(follower, now, out)
 
     def emptying_announced(self, partition: TopicPartition, now: Now, out: Out) -> None:
@@ -208,9 +208,9 @@ class Replicas:
             self.following.moved(replica, now, out)
 
     def space_changed(self, full: bool, now: Now, out: Out) -> None:
-        """The disk is full: other replicas should lead and form the ISR, where there are any.  Or there is space
-        again."""
-        self.member.full = full
+        """Review every replica, because the disk has become full or has space again. While it is full, other replicas
+        should lead and form the ISR, where there are any."""
+        self.context.disk_full = full
         if full and self.set_aside is not None:
             self.set_aside.disk_full(out)
         for replica in list(self.by_partition.values()):
@@ -252,10 +252,10 @@ class Replicas:
             replica = self.by_partition.get(partition)
             if isinstance(replica, Leader):
                 replica.review(now, out)
-                self._look_after(replica, now)
+                self._schedule_review(replica, now)
         self._continue_at = now.mono if unreviewed else None
 
-    def _look_after(self, leader: Leader, now: Now) -> None:
+    def _schedule_review(self, leader: Leader, now: Now) -> None:
         """Schedule the next check: a follower that has stopped fetching does not report it."""
         if self._review_at is None and leader.followers is not None:
-            self._review_at = now.mono + self.member.config.lag_ms * MS // 2
+            self._review_at = now.mono + self.context.config.lag_ms * MS // 2

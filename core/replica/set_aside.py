@@ -156,7 +156,7 @@ class SetAside:
         return self.losses.last_number
 
     def elected(self, leader: Leader, unclean_epoch: int, now: Now, out: Out) -> None:
-        """This node leads a partition since the unclean election of that epoch: report it, once."""
+        """Report, once, that this node leads a partition since the unclean election of `unclean_epoch`."""
         log, reported = leader.log, self.losses.reported_epochs
         if self._loading:
             self._after_load.append(partial(self.elected, leader, unclean_epoch))

@@ -3,8 +3,8 @@
 Only the first partition of a response may exceed its limit of bytes (KIP-74). A leader without a session keeps the
 order of the request, so the follower then names last the partitions that got records.
 
-Invariant: the session at the leader has the same positions as `Subscription.told`. Otherwise a new session begins, with
-a fetch that names every partition.
+Invariant: the session at the leader has the same positions as `Subscription.positions`. Otherwise a new session begins,
+with a fetch that names every partition.
 """
 
 from collections.abc import Iterable
@@ -12,8 +12,8 @@ from itertools import groupby
 from typing import NamedTuple
 
 from odradek.core.replica.config import ReplicaConfig
+from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.follower import Follower
-from odradek.core.replica.member import ReplicaContext
 from odradek.core.types import TopicPartition, made
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, ReplicaState
 from odradek.core.wire.schema import maker
@@ -40,75 +40,75 @@ class PartitionRequest(NamedTuple):
 class Subscription:
     """A subscription holds the state of the fetch session with one leader, and builds the requests."""
 
-    __slots__ = ("_dropped", "_fresh", "epoch", "id", "sent", "sessionless", "told")
+    __slots__ = ("_changed", "_dropped", "epoch", "id", "positions", "sent", "sessionless")
 
     def __init__(self) -> None:
         self.id = NO_SESSION
         self.epoch = BEGIN
         self.sent = 0
         """How many fetches were sent."""
-        self.told: dict[TopicPartition, PartitionRequest] = {}
+        self.positions: dict[TopicPartition, PartitionRequest] = {}
         """The current position of each partition in the session."""
-        self._fresh: dict[TopicPartition, None] = {}
-        """The partitions in `told` that the next fetch must name."""
+        self._changed: dict[TopicPartition, None] = {}
+        """The partitions in `positions` that the next fetch must name."""
         self._dropped: dict[TopicPartition, None] = {}
         """The partitions that the next fetch must remove from the session."""
         self.sessionless = False
         """Whether the leader's last response had no session."""
 
-    def tell(self, follower: Follower, position: FetchPartition) -> None:
+    def set_position(self, follower: Follower, position: FetchPartition) -> None:
         """Send this position for a partition from the next fetch on."""
         partition = follower.partition
-        known = self.told.get(partition)
+        known = self.positions.get(partition)
         if known is None or known.follower is not follower or known.position != position:
             if self.sessionless and known is not None and known.position.fetch_offset != position.fetch_offset:
-                del self.told[partition]
-            self.told[partition] = made(PartitionRequest, (follower, position, self.sent + 1))
-            self._fresh[partition] = None
+                del self.positions[partition]
+            self.positions[partition] = made(PartitionRequest, (follower, position, self.sent + 1))
+            self._changed[partition] = None
             self._dropped.pop(partition, None)
 
     def drop(self, partition: TopicPartition) -> None:
         """Fetch nothing more of a partition."""
-        if self.told.pop(partition, None) is not None:
-            self._fresh.pop(partition, None)
+        if self.positions.pop(partition, None) is not None:
+            self._changed.pop(partition, None)
             self._dropped[partition] = None
 
-    def request(self, member: ReplicaContext) -> FetchRequest:
+    def request(self, context: ReplicaContext) -> FetchRequest:
         """The next fetch: every partition when a session begins, otherwise only changes."""
-        config: ReplicaConfig = member.config
+        config: ReplicaConfig = context.config
         begins = self.epoch == BEGIN
         body = _request(
-            replica_state=_replica(replica_id=member.id, replica_epoch=member.epoch),
+            replica_state=_replica(replica_id=context.id, replica_epoch=context.epoch),
             max_wait_ms=config.fetch_wait_ms,
             min_bytes=config.fetch_min_bytes,
             max_bytes=config.response_bytes,
             session_id=self.id,
             session_epoch=self.epoch,
-            topics=self._named(self.told if begins else self._fresh),
+            topics=self._fetch_topics(self.positions if begins else self._changed),
             forgotten_topics_data=() if begins or not self._dropped else self._forgotten(),
         )
-        self._fresh.clear()
+        self._changed.clear()
         self._dropped.clear()
         self.sent += 1
         if not begins:
             self.epoch = self.epoch + 1 if self.epoch < EPOCH_MAX else 1
         return body
 
-    def _named(
+    def _fetch_topics(
         self, partitions: dict[TopicPartition, PartitionRequest] | dict[TopicPartition, None]
     ) -> tuple[FetchTopic, ...]:
         if not partitions:
             return ()
         if self.sessionless:
             runs = groupby(partitions, lambda partition: partition.topic_id)
-            return tuple([_topic(topic_id=topic, partitions=self._positions(run)) for topic, run in runs])
+            return tuple([_topic(topic_id=topic, partitions=self._positions_of(run)) for topic, run in runs])
         topics: dict[bytes, list[FetchPartition]] = {}
         for partition in partitions:
-            topics.setdefault(partition.topic_id, []).append(self.told[partition].position)
+            topics.setdefault(partition.topic_id, []).append(self.positions[partition].position)
         return tuple([_topic(topic_id=topic, partitions=tuple(positions)) for topic, positions in topics.items()])
 
-    def _positions(self, partitions: Iterable[TopicPartition]) -> tuple[FetchPartition, ...]:
-        return tuple([self.told[partition].position for partition in partitions])
+    def _positions_of(self, partitions: Iterable[TopicPartition]) -> tuple[FetchPartition, ...]:
+        return tuple([self.positions[partition].position for partition in partitions])
 
     def _forgotten(self) -> tuple[ForgottenTopic, ...]:
         topics: dict[bytes, list[int]] = {}
@@ -116,8 +116,9 @@ class Subscription:
             topics.setdefault(partition.topic_id, []).append(partition.partition)
         return tuple([ForgottenTopic(topic_id=topic, partitions=tuple(gone)) for topic, gone in topics.items()])
 
-    def answered(self, session: int) -> None:
-        """The leader keeps this session: the next fetch names only changes.  0: the leader has no session."""
+    def session_confirmed(self, session: int) -> None:
+        """Record the session id of the leader's response, so that the next fetch names only changes. 0 means that the
+        leader keeps no session."""
         self.sessionless = session == NO_SESSION
         if self.sessionless:
             self.epoch = BEGIN

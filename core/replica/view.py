@@ -2,7 +2,7 @@
 
 Knows: which readers have other metadata than this node, and where a reader's records diverge from the log.  Does not
 know: roles.
-Invariant: no reader gets a record at or above `high`.
+Invariant: no reader gets a record at or above `high_watermark`.
 """
 
 from typing import Protocol
@@ -36,25 +36,25 @@ class Readable(Protocol):
         """The leader epoch in which it leads or follows."""
 
     @property
-    def high(self) -> Offset:
+    def high_watermark(self) -> Offset:
         """The high watermark: everything below it is committed."""
 
     @property
     def failure(self) -> ErrorCode | None:
-        """Why it serves nothing; None while it serves."""
+        """The error for which the replica serves nothing; None while it serves."""
 
     def listen(self, listener: ReadListener) -> None: ...
     def unlisten(self, listener: ReadListener) -> None: ...
 
 
-def check(of: Readable, reader_epoch: int) -> None:
+def check(replica: Readable, reader_epoch: int) -> None:
     """Raise `Refused` for a reader that has other metadata than this node (KIP-320), and for every reader when nothing
     is served."""
-    if of.failure is not None:
-        raise Refused(of.failure)
-    if reader_epoch in (NO_EPOCH, of.epoch):
+    if replica.failure is not None:
+        raise Refused(replica.failure)
+    if reader_epoch in (NO_EPOCH, replica.epoch):
         return
-    if reader_epoch < of.epoch:
+    if reader_epoch < replica.epoch:
         raise Refused(ErrorCode.FENCED_LEADER_EPOCH)
     raise Refused(ErrorCode.UNKNOWN_LEADER_EPOCH)
 

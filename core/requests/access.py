@@ -52,8 +52,8 @@ def _describe(read: Callable[[Broker, Any], Any], broker: Broker, call: Call, no
 
 
 def _acls(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Serve a DescribeAcls request. A long response is built over several turns, and each resource pattern is listed
-    with the ACLs that it has at the moment when it is reached."""
+    """Serve a DescribeAcls request. A long response is built over several turns, so each resource pattern is listed
+    with the ACLs that it has when the listing reaches it."""
     acl_filter = AclFilter(*of_fields(call.body, FILTER))
     try:
         acl_filter.check()
@@ -66,7 +66,7 @@ def _acls(broker: Broker, call: Call, now: Now, out: Out) -> None:
         partial(_resource, broker, acl_filter),
         lambda resources: DescribeAclsResponse(error_message=None, resources=resources),
     )
-    broker.turns.begin(now)
+    broker.scheduler.begin(now)
     reply_listed(broker, call, listed, ACL_WORK * len(broker.access.candidates(acl_filter)), out)
 
 

@@ -8,7 +8,7 @@ controller's own process has no session timeout.
 """
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.controllers import INSIDE
+from odradek.core.cluster.controllers import INTERNAL_CONN
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
@@ -38,10 +38,10 @@ def register(broker: Broker, call: Call, now: Now, out: Out) -> None:
     metadata, so that broker is always caught up."""
     body: BrokerRegistrationRequest = call.body
     metadata = broker.metadata
-    is_local = call.session.conn == INSIDE
+    is_local = call.session.conn == INTERNAL_CONN
 
     def decide(controller: Controller) -> Decision[BrokerRegistrationResponse]:
-        duties, node = metadata.duties, NodeId(body.broker_id)
+        duties, node = metadata.controller_tasks, NodeId(body.broker_id)
         assert duties is not None
         old = controller.image.brokers.get(node)
         restarts = old is not None and old.log_dirs == body.log_dirs and old.incarnation != body.incarnation_id
@@ -49,7 +49,7 @@ def register(broker: Broker, call: Call, now: Now, out: Out) -> None:
             # The network delayed the request of a process that has ended.  It must not replace its successor.
             raise Refused(ErrorCode.DUPLICATE_BROKER_REGISTRATION, f"A later process of broker {node} is registered.")
         decision = controller.register(body, metadata.log.end, duties.alive(node), is_local)
-        duties.heard(node, decision.reply.broker_epoch, call.session.conn, now)
+        duties.renew_session(node, decision.reply.broker_epoch, call.session.conn, now)
         out.note("broker registers", broker=body.broker_id, broker_epoch=decision.reply.broker_epoch)
         levels = controller.bootstrap(body).records
         users = _first_users(broker, controller.image, levels, out)
@@ -90,15 +90,15 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
     node = NodeId(body.broker_id)
 
     def decide(controller: Controller) -> Decision[BrokerHeartbeatResponse]:
-        duties = metadata.duties
+        duties = metadata.controller_tasks
         assert duties is not None
-        decision = controller.heartbeat(body, duties.followed(node, body.broker_epoch))
-        duties.heard(node, body.broker_epoch, call.session.conn, now)
+        decision = controller.heartbeat(body, duties.handover_known(node, body.broker_epoch))
+        duties.renew_session(node, body.broker_epoch, call.session.conn, now)
         if not duties.knows_its_fencing(node, body.current_metadata_offset + 1):
             decision.reply.is_caught_up = False
             out.note("broker may not have read that it was fenced", level="debug", broker=node)
         if body.want_shut_down:
-            duties.leaves(node, body.broker_epoch, metadata.log.end + len(decision.records))
+            duties.begin_shutdown(node, body.broker_epoch, metadata.log.end + len(decision.records))
         return decision
 
     respond(broker, call, decide, now, out)
@@ -109,7 +109,7 @@ def unregister(broker: Broker, call: Call, now: Now, out: Out) -> None:
     body: UnregisterBrokerRequest = call.body
 
     def decide(controller: Controller) -> Decision[UnregisterBrokerResponse]:
-        duties, node = broker.metadata.duties, NodeId(body.broker_id)
+        duties, node = broker.metadata.controller_tasks, NodeId(body.broker_id)
         assert duties is not None
         records = controller.unregister_broker(node).records
         duties.forget(node)

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Final
 
 from odradek.core.base.machine import Out
-from odradek.core.connections.session import Call, ItsTurn
+from odradek.core.connections.session import Call, CallUnblocked
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.replica.leader import Leader, Wait
@@ -41,31 +41,31 @@ class CommitWait:
         """The leaders that have not committed yet, by the index under which they call `reached` or `lost`."""
 
     def reached(self, index: int, out: Out) -> None:
-        """One partition has committed the awaited offset."""
+        """Record that one partition has committed the awaited offset, and serve the call if it was the last."""
         if self.awaited.pop(index, None) is not None and not self.awaited:
-            self._go_on(out)
+            self._serve(out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
-        """One partition will not commit the awaited offset under this leader. The response uses what the partition
-        has."""
+        """Stop waiting for a partition that will not commit the awaited offset under this leader. The response uses
+        what the partition has."""
         self.reached(index, out)
 
-    def _go_on(self, out: Out) -> None:
+    def _serve(self, out: Out) -> None:
         self.broker.unpark(self.call)
-        out.tell(ItsTurn(self.call, self.then))
+        out.emit(CallUnblocked(self.call, self.then))
 
     def expire(self, now: Now, out: Out) -> None:
         """Serve the call although some partitions took too long. They are removed from `promised`, so that fetches wait
         for them again only after they acknowledge another uncommitted record."""
         for leader in self.awaited.values():
-            leader.member.promised.pop(leader, None)
+            leader.context.promised.pop(leader, None)
         self.abandon(out)
-        self._go_on(out)
+        self._serve(out)
 
     def abandon(self, out: Out) -> None:
         """Stop waiting."""
         for leader in self.awaited.values():
-            leader.unwait(self)
+            leader.cancel_waits(self)
         self.awaited.clear()
 
 
@@ -112,20 +112,21 @@ class StableOffsetWait:
         """The leader and the awaited offset of each partition that still has an open transaction below that offset."""
 
     def poke(self, partition: TopicPartition, out: Out) -> None:
-        """The high watermark of a partition has moved, or its leader has failed (see `ReadListener`)."""
+        """Check a partition whose high watermark has moved or whose leader has failed, and serve the call if no
+        transaction is awaited any more (see `ReadListener`)."""
         if partition in self.awaited and not _is_open(*self.awaited[partition]):
             self.awaited.pop(partition)[0].unlisten(self)
             if not self.awaited:
-                self._go_on(out)
+                self._serve(out)
 
-    def _go_on(self, out: Out) -> None:
+    def _serve(self, out: Out) -> None:
         self.broker.unpark(self.call)
-        out.tell(ItsTurn(self.call, self.then))
+        out.emit(CallUnblocked(self.call, self.then))
 
     def expire(self, now: Now, out: Out) -> None:
         """Serve the call although a transaction is still open."""
         self.abandon(out)
-        self._go_on(out)
+        self._serve(out)
 
     def abandon(self, out: Out) -> None:
         """Stop waiting."""
@@ -135,7 +136,11 @@ class StableOffsetWait:
 
 
 def _is_open(leader: Leader, end: Offset) -> bool:
-    return leader.failure is None and not leader.short and leader.log.stable(leader.high) < min(end, leader.high)
+    return (
+        leader.failure is None
+        and not leader.under_min_isr
+        and leader.log.last_stable_offset(leader.high_watermark) < min(end, leader.high_watermark)
+    )
 
 
 def after_markers(leaders: Iterable[Leader | None], wait_ms: int, then: Handler) -> Handler:
@@ -144,7 +149,7 @@ def after_markers(leaders: Iterable[Leader | None], wait_ms: int, then: Handler)
     ends = {
         leader: leader.log.end
         for leader in leaders
-        if leader is not None and leader.log.stable(leader.high) < leader.log.end
+        if leader is not None and leader.log.last_stable_offset(leader.high_watermark) < leader.log.end
     }
     return partial(when_stable, ends, wait_ms, then)
 

@@ -80,7 +80,7 @@ def list_resources(broker: Broker, call: Call, now: Now, out: Out) -> None:
     if not set(resource_types) <= set(LISTED):
         broker.reply(call, ListConfigResourcesResponse(error_code=ErrorCode.UNSUPPORTED_VERSION), out)
         return
-    nodes = [str(node) for node, *_ in broker.reachable(call.session)]
+    nodes = [str(node) for node, *_ in broker.broker_addresses(call.session)]
     names = {TOPIC_RESOURCE: sorted(broker.topics), BROKER_RESOURCE: nodes, BROKER_LOGGER: nodes}
     names[CLIENT_METRICS] = sorted(broker.metadata.image.subscriptions)
     names[GROUP] = configured(broker.metadata.image)
@@ -113,7 +113,7 @@ def _key(resource: Replacement | ResourceChange) -> tuple[int, str]:
 def _mirror_refusals(
     controller: Controller, call: Call, resources: Sequence[Replacement | ResourceChange]
 ) -> dict[tuple[int, str], Altered]:
-    """The results for those of these resources that are mirrored topics, and closed to this client."""
+    """Return an error result for each of these resources that is a mirrored topic which this client may not change."""
     return {
         _key(resource): Altered(ErrorCode.POLICY_VIOLATION, REFUSAL, *_key(resource))
         for resource in resources
@@ -123,7 +123,7 @@ def _mirror_refusals(
 
 def _altered(broker: Broker, call: Call, results: tuple[Altered, ...], code: ErrorCode | None, out: Out) -> None:
     responses = tuple(
-        AlterConfigsResponseAlterConfigsResourceResponse(**_told(result, code)._asdict()) for result in results
+        AlterConfigsResponseAlterConfigsResourceResponse(**_client_result(result, code)._asdict()) for result in results
     )
     broker.reply(call, AlterConfigsResponse(responses=responses), out)
 
@@ -137,7 +137,11 @@ def incremental_alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
     blank = _blank(body.resources)
 
     def decide(controller: Controller) -> Decision[tuple[Altered, ...]]:
-        guarded = [row for row in body.resources if any(config.name in GUARDED_SETTINGS for config in row.configs)]
+        guarded = [
+            resource
+            for resource in body.resources
+            if any(config.name in GUARDED_SETTINGS for config in resource.configs)
+        ]
         refusals = _mirror_refusals(controller, call, guarded)
         wanted = [resource for resource in body.resources if _key(resource) not in refusals]
         decision = controller.incremental_alter_configs(wanted, body.validate_only)
@@ -152,7 +156,7 @@ def only_loggers(body: IncrementalAlterConfigsRequest) -> bool:
 
 
 def _changed(broker: Broker, call: Call, results: tuple[Altered, ...], code: ErrorCode | None, out: Out) -> None:
-    _send_changes(broker, call, [_told(result, code) for result in results], out)
+    _send_changes(broker, call, [_client_result(result, code) for result in results], out)
 
 
 def _send_changes(broker: Broker, call: Call, results: Sequence[Altered], out: Out) -> None:
@@ -170,7 +174,7 @@ def _blank(resources: Sequence[Replacement | ResourceChange]) -> tuple[Altered, 
     )
 
 
-def _told(result: Altered, code: ErrorCode | None) -> Altered:
+def _client_result(result: Altered, code: ErrorCode | None) -> Altered:
     """Return the result as the client gets it. `code`, if given, is an error of the whole request and replaces the
     result's own."""
     if result.resource_type == BROKER_LOGGER:

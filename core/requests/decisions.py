@@ -23,7 +23,7 @@ from odradek.core.wire.registry import APIS
 SPREAD_MS: Final = 1_000
 """The default for how long a response waits for its committed decision to reach all live brokers."""
 
-Answer = Callable[[Broker, Call, Any, ErrorCode | None, Out], None]
+Responder = Callable[[Broker, Call, Any, ErrorCode | None, Out], None]
 """A module-level function that sends the response to a call, built from the decision's reply or from the error code
 that replaces it."""
 
@@ -41,30 +41,31 @@ class DecisionCall:
     """This is a request that waits until its decision is committed, and then until every live broker has the
     decision."""
 
-    __slots__ = ("answer", "broker", "call", "reply", "spread_ms")
+    __slots__ = ("broker", "call", "reply", "responder", "spread_ms")
 
-    def __init__(self, broker: Broker, call: Call, answer: Answer, reply: Any, spread_ms: int = 0) -> None:
+    def __init__(self, broker: Broker, call: Call, responder: Responder, reply: Any, spread_ms: int = 0) -> None:
         self.broker = broker
         self.call = call
-        self.answer = answer
+        self.responder = responder
         """The function that sends the response."""
         self.reply = reply
         self.spread_ms = spread_ms
         """The longest wait for the brokers after the commit. It is set to 0 when that wait begins."""
 
     def committed(self, now: Now, out: Out) -> None:
-        """The decision is committed. This is called a second time when the wait for the live brokers is over."""
+        """Wait until the live brokers have the committed decision, and then respond. This is called a second time when
+        that wait is over."""
         wait_ms, self.spread_ms = self.spread_ms, 0
         metadata = self.broker.metadata
-        if wait_ms > 0 and metadata.duties is not None:
-            metadata.duties.spread(metadata.applied, wait_ms, self, now, out)
+        if wait_ms > 0 and metadata.controller_tasks is not None:
+            metadata.controller_tasks.await_propagation(metadata.applied, wait_ms, self, now, out)
         else:
-            self.answer(self.broker, self.call, self.reply, None, out)
+            self.responder(self.broker, self.call, self.reply, None, out)
 
     def failed(self, code: ErrorCode, now: Now, out: Out) -> None:
         """The decision was not committed. Even the errors in its reply may depend on records that were lost, so the
         error code replaces all results."""
-        self.answer(self.broker, self.call, self.reply, code, out)
+        self.responder(self.broker, self.call, self.reply, code, out)
 
 
 Decide = Callable[[Controller], Decision[Any]]
@@ -75,23 +76,23 @@ def settle(
     call: Call,
     decide: Decide,
     blank: Any,
-    answer: Answer,
+    responder: Responder,
     now: Now,
     out: Out,
     spread_ms: int = SPREAD_MS,
 ) -> None:
-    """Make a decision and write it to the metadata log. Respond through `answer` when it is committed and has reached
-    the live brokers (see `DecisionCall`).
+    """Make a decision and write it to the metadata log. Respond through `responder` when it is committed and has
+    reached the live brokers (see `DecisionCall`).
 
-    If the decision is rejected, for example because this node is not the active controller, `answer` gets `blank` in
+    If the decision is rejected, for example because this node is not the active controller, `responder` gets `blank` in
     place of the reply.
     """
     try:
         decision = decide(controller_of(broker))
     except Refused as refused:
-        answer(broker, call, blank, refused.code, out)
+        responder(broker, call, blank, refused.code, out)
         return
-    deciding = DecisionCall(broker, call, answer, decision.reply, spread_ms if decision.records else 0)
+    deciding = DecisionCall(broker, call, responder, decision.reply, spread_ms if decision.records else 0)
     _propose(deciding, decision, now, out)
 
 

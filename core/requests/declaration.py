@@ -59,7 +59,8 @@ class PartitionQuota(NamedTuple):
     """The quota of an API whose entries create or delete partitions: `controller_mutation_rate` (KIP-599)."""
 
     partitions: Callable[[Broker, Any, int | None], int]
-    """The partitions that an entry would change, given how many its topic has now (None if there is no such topic)."""
+    """A function that returns how many partitions an entry would change, given how many its topic has now (None if
+    there is no such topic)."""
     rejects_since: int
     """The first version whose clients know THROTTLING_QUOTA_EXCEEDED.  Older ones are served, and then delayed."""
 

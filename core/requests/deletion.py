@@ -30,8 +30,7 @@ HIGH_WATERMARK = -1
 
 
 class AwaitedDeletion(NamedTuple):
-    """This is a partition whose log does not yet start at `upto` on every live broker, with its result for the
-    client."""
+    """A partition whose log does not yet start at `upto` on every live broker, with its result for the client."""
 
     leader: Leader
     upto: Offset
@@ -62,7 +61,7 @@ class DeleteRecordsCall:
             leader = self._leader(name, requested.partition_index)
             if leader.log.mirrored:  # Its log start follows the source until the promotion.
                 raise Refused(*leader.log.mirrored)
-            stable = leader.log.stable(leader.high)
+            stable = leader.log.last_stable_offset(leader.high_watermark)
             upto = stable if requested.offset == HIGH_WATERMARK else requested.offset
             start = leader.log.earliest
             if leader.log.config.tiered:
@@ -94,22 +93,26 @@ class DeleteRecordsCall:
         return self.broker.leader_of(name, index)
 
     def reached(self, index: int, out: Out) -> None:
-        """The records of one partition are deleted on every live broker."""
+        """Record that one partition's records are deleted on every live broker, and respond if it was the last."""
         leader, _, result = self.awaited.pop(index)
-        result.low_watermark = leader.low
-        self._go_on(out)
+        result.low_watermark = leader.low_watermark
+        self._respond_if_done(out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
         """This node can no longer confirm the deletion in one partition: another leader decides its outcome."""
         self.awaited.pop(index).result.error_code = code
-        self._go_on(out)
+        self._respond_if_done(out)
 
-    def _go_on(self, out: Out) -> None:
+    def _respond_if_done(self, out: Out) -> None:
         if self.response.topics and not self.awaited:
-            self.answer(out)
+            self.respond(out)
 
     def expire(self, now: Now, out: Out) -> None:
-        """A live broker has not confirmed the deletion in time.  It will still delete the records."""
+        """Respond with REQUEST_TIMED_OUT for the partitions that are still awaited; their brokers will delete the
+        records anyway.
+
+        If only this node's own disk is awaited, the call first waits up to `COMMIT_WAIT_MS`.
+        """
         disk_until = self.began + COMMIT_WAIT_MS * MS
         if now.mono < disk_until and all(
             deletion.leader.others_begin_at(deletion.upto) for deletion in self.awaited.values()
@@ -118,18 +121,18 @@ class DeleteRecordsCall:
             return
         for leader, _, result in self.awaited.values():
             result.error_code = ErrorCode.REQUEST_TIMED_OUT
-            result.low_watermark = leader.low
+            result.low_watermark = leader.low_watermark
         out.note("deletion of records timed out", partitions=len(self.awaited))
         self.abandon(out)
-        self.answer(out)
+        self.respond(out)
 
     def abandon(self, out: Out) -> None:
-        """The connection closed.  The deletion stays in force."""
+        """Stop waiting, because the connection has closed. The deletion stays in force."""
         for deletion in self.awaited.values():
-            deletion.leader.unwait(self)
+            deletion.leader.cancel_waits(self)
         self.awaited.clear()
 
-    def answer(self, out: Out) -> None:
+    def respond(self, out: Out) -> None:
         """All results are known: send the response."""
         self.broker.unpark(self.call)
         self.broker.reply(self.call, self.response, out)
@@ -143,10 +146,13 @@ def delete_records(broker: Broker, call: Call, now: Now, out: Out) -> None:
     wait_ms = MARKER_WAIT_MS
     for topic in body.topics:
         for requested in topic.partitions:
-            leader = broker.led(topic.name, requested.partition_index)
+            leader = broker.local_leader(topic.name, requested.partition_index)
             if leader is not None and requested.offset == HIGH_WATERMARK:
                 ends[leader] = leader.log.end
-            elif leader is not None and leader.log.stable(leader.high) < requested.offset <= leader.log.end:
+            elif (
+                leader is not None
+                and leader.log.last_stable_offset(leader.high_watermark) < requested.offset <= leader.log.end
+            ):
                 ends[leader] = requested.offset
                 wait_ms = COMMIT_WAIT_MS  # The alternative is an error that clients do not retry.
     then = partial(when_stable, ends, min(wait_ms, body.timeout_ms), partial(_delete, now.mono))
@@ -166,6 +172,6 @@ def _delete(began: Instant, broker: Broker, call: Call, now: Now, out: Out) -> N
         ]
     )
     if not deleting.awaited:
-        deleting.answer(out)
+        deleting.respond(out)
     elif not broker.park(call, deleting, began + max(0, body.timeout_ms) * MS):
         deleting.expire(now, out)

@@ -49,13 +49,13 @@ def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: 
     session.begin(call, out)
     if broker.access.quotas and served.quota is not None:
         broker.throttler.charge(call, served.quota, len(frame), broker.authorizer, out)
-    served.left -= 1
-    if not served.left:
+    served.calls_until_timed -= 1
+    if not served.calls_until_timed:
         session.time(served, call, replication.BY_CLIENTS if key == FETCH else APIS[key].name)
     if key == PRODUCE:
         repeated.learn(broker, call, served, len(frame))
     calls = session.calls
-    if calls[0] is not call and (beside := served.beside) is not None:
+    if calls[0] is not call and (beside := served.overtakes) is not None:
         # If the previous call of the same API did not have to wait, this one need not wait either.
         follows_same_api = calls[-2].api_key == key and not session.held and key in beside
         if not follows_same_api and session.must_wait(call, beside):
@@ -76,8 +76,8 @@ def _decoded_bytes_max(broker: Broker, session: Session) -> int | None:
 def _unserved(
     broker: Broker, session: Session, key: int, version: int, correlation_id: int, size: int, now: Now, out: Out
 ) -> None:
-    """An unknown version of ApiVersions gets an answer; any other unknown API or version closes the connection, as in
-    Kafka."""
+    """Handle a request whose API or version is not served. As in Kafka, ApiVersions gets a fallback response, and any
+    other request closes the connection."""
     if key == API_VERSIONS:
         call = Call(session, key, version, correlation_id, None, None, size, now.mono)
         session.begin(call, out)

@@ -21,14 +21,14 @@ from typing import NamedTuple, Protocol
 from odradek.core.base.machine import FileToken, Out
 from odradek.core.base.work import Computation, Task
 from odradek.core.config.broker import RACK_AWARE
-from odradek.core.connections.fetch_sessions import FetchSession, Key, Wanted, Watched
+from odradek.core.connections.fetch_sessions import CachedPartition, FetchSession, Key, WatchedReplica
 from odradek.core.connections.session import Call
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.limits import MIB
 from odradek.core.log import checked
-from odradek.core.log.compacted_read import CompactedRead, Sifted, reaching
+from odradek.core.log.compacted_read import CompactedRead, SelectedBatches, reaching
 from odradek.core.log.log import Log, Probe, Slice, Unchecked
 from odradek.core.log.tier import is_out_of_reach
 from odradek.core.replica.follower import Follower
@@ -82,20 +82,21 @@ _data = maker(PartitionData)
 class FetchView(Protocol):
     """This is the interface for the rules in which the fetch of a client differs from the fetch of a follower."""
 
-    def find(self, broker: Broker, key: Key, asked: FetchPartition) -> Replica:
+    def find(self, broker: Broker, key: Key, requested: FetchPartition) -> Replica:
         """Return the replica of a requested partition. Raises Refused if this reader may not read it."""
 
-    def elsewhere(self, replica: Replica, offset: Offset) -> int:
+    def preferred_replica(self, replica: Replica, offset: Offset) -> int:
         """Return the preferred read replica, from which the reader should fetch instead, or -1 for none."""
 
     def end(self, replica: Replica) -> Offset:
         """Return the offset up to which the reader may read this replica."""
 
-    def sends(self, broker: Broker, asked: Iterable[TopicPartition], sizes: Mapping[TopicPartition, int]) -> None:
-        """Account for a response that is being sent. `asked` are the partitions that were read, and `sizes` has the
-        bytes of those that have records in the response."""
+    def count_sent(
+        self, broker: Broker, partitions: Iterable[TopicPartition], sizes: Mapping[TopicPartition, int]
+    ) -> None:
+        """Count a response for which `partitions` were read. `sizes` has the bytes of those with records."""
 
-    def watched(self, replica: Replica) -> Watched:
+    def watched(self, replica: Replica) -> WatchedReplica:
         """Return the object that notifies its listeners when there is more to read."""
 
     def is_quiet(self, replica: Replica, session: FetchSession, offset: Offset) -> bool:
@@ -115,7 +116,7 @@ class ClientView:
         self._at_followers = at_followers
         self._rack = rack
 
-    def find(self, broker: Broker, key: Key, asked: FetchPartition) -> Replica:
+    def find(self, broker: Broker, key: Key, requested: FetchPartition) -> Replica:
         """Return the replica of a requested partition. Rejects a client whose leader epoch differs from this node's
         (KIP-320).
 
@@ -127,39 +128,41 @@ class ClientView:
         leader epoch would then start again from the beginning, or from the end, and miss records.
         """
         replica = broker.replica_by_key(key) if self._at_followers else broker.leader_by_key(key)
-        check(replica, asked.current_leader_epoch)
+        check(replica, requested.current_leader_epoch)
         if isinstance(replica, Follower):
-            ahead = asked.fetch_offset > replica.high
+            ahead = requested.fetch_offset > replica.high_watermark
         else:
-            ahead = asked.fetch_offset > replica.log.end and not broker.metadata.has_active_controller
+            ahead = requested.fetch_offset > replica.log.end and not broker.metadata.has_active_controller
         if ahead:
             raise Refused(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         return replica
 
-    def elsewhere(self, replica: Replica, offset: Offset) -> int:
+    def preferred_replica(self, replica: Replica, offset: Offset) -> int:
         """Return the preferred read replica for the client's rack, or -1. Only a leader knows the other replicas."""
         near = nearest(replica, self._rack, offset) if self._rack and isinstance(replica, Leader) else None
         return -1 if near is None else near
 
     def end(self, replica: Replica) -> Offset:
         """A client reads up to the high watermark."""
-        return replica.high
+        return replica.high_watermark
 
-    def sends(self, broker: Broker, asked: Iterable[TopicPartition], sizes: Mapping[TopicPartition, int]) -> None:
+    def count_sent(
+        self, broker: Broker, partitions: Iterable[TopicPartition], sizes: Mapping[TopicPartition, int]
+    ) -> None:
         """Count the fetches and bytes of each topic."""
         topics = broker.topics_by_id
-        for partition in asked:
+        for partition in partitions:
             traffic = topics[partition.topic_id].traffic
             traffic.fetches += 1
             traffic.bytes_out += sizes.get(partition, 0)
 
-    def watched(self, replica: Replica) -> Watched:
+    def watched(self, replica: Replica) -> WatchedReplica:
         """The replica itself notifies clients, when its high watermark moves."""
         return replica
 
     def is_quiet(self, replica: Replica, session: FetchSession, offset: Offset) -> bool:
         """A client's session can ignore the partition if `offset` has reached the high watermark."""
-        return replica.high <= offset
+        return replica.high_watermark <= offset
 
 
 FOLLOWERS_SINCE = 11
@@ -176,40 +179,40 @@ class FetchCall:
         "body",
         "broker",
         "call",
+        "compacted",
+        "confirmations",
         "confirmed",
-        "doubted",
-        "eyes",
         "further",
         "incremental",
         "overdue",
         "passed_over",
         "probes",
-        "questions",
         "reading",
         "replicas",
         "rounds",
         "searches",
         "session",
-        "sieves",
         "since",
+        "to_confirm",
         "unchecked",
+        "view",
     )
 
-    def __init__(self, broker: Broker, call: Call, session: FetchSession, incremental: bool, eyes: FetchView) -> None:
+    def __init__(self, broker: Broker, call: Call, session: FetchSession, incremental: bool, view: FetchView) -> None:
         self.broker = broker
-        self.eyes = eyes
+        self.view = view
         """The rules for this kind of reader: a client or a follower."""
         self.call = call
         self.body: FetchRequest = call.body
         self.session = session
         self.incremental = incremental
-        self.replicas: dict[TopicPartition, tuple[Replica, Key, Wanted]] = {}
+        self.replicas: dict[TopicPartition, tuple[Replica, Key, CachedPartition]] = {}
         """The partitions that the last round found on this node."""
         self.available: dict[TopicPartition, int] = {}
         """The bytes of each partition that count towards `min_bytes`."""
         self.probes: dict[int, tuple[Replica, Probe | Unchecked]] = {}
         """The file reads that must complete before the next round, by their ticket."""
-        self.sieves: dict[Replica, CompactedRead] = {}
+        self.compacted: dict[Replica, CompactedRead] = {}
         """The state of the read in each partition in whose compacted part a client reads."""
         self.further: list[tuple[Log, Offset, int]] = []
         """For read-ahead: the log, offset and byte limit with which the client will continue after each large slice."""
@@ -227,16 +230,16 @@ class FetchCall:
         """Probes of bytes to check that are not being read yet."""
         self.reading = 0
         """Number of probes of bytes to check that are being read."""
-        self.doubted: list[Leader] = []
+        self.to_confirm: list[Leader] = []
         """The leaders whose logs end before the client's offset, and which may therefore have been replaced."""
         self.confirmed: dict[Leader, None] = {}
-        """The leaders in `doubted` that have confirmed that they still lead."""
-        self.questions = 0
+        """The leaders in `to_confirm` that have confirmed that they still lead."""
+        self.confirmations = 0
         """The number of leadership confirmations that the fetch still waits for."""
 
     def serve(self, now: Now, out: Out) -> None:
         """Begin a client's fetch, after the commit of what was acknowledged in its partitions (see `committing`)."""
-        promised = self.broker.replicas.member.promised
+        promised = self.broker.replicas.context.promised
         ends = promised and {leader: promised[leader] for leader in self.among(promised) if leader.is_committing}
         if ends:
             when_reached(self.broker, self.call, ends, self.body.max_wait_ms, self._committed, now, out)
@@ -247,8 +250,8 @@ class FetchCall:
         self.begin(now, out)
 
     def among(self, leaders: Collection[Leader]) -> list[Leader]:
-        """Those of these leaders whose partitions the fetch reads.  It walks the shorter of the two lists."""
-        wanted = self.session.wanted
+        """Return those of these leaders whose partitions the fetch reads, by walking the shorter list."""
+        wanted = self.session.cached
         if len(wanted) < len(leaders):
             return led_among(self.broker, wanted, leaders)
         if self.session.by_id:
@@ -259,48 +262,48 @@ class FetchCall:
         """Answer at once if that is possible; otherwise wait up to `max_wait_ms` for more records in any partition."""
         self.since = now.mono - self.broker.limits.fetch_trust_ms * MS
         results = self.collect(out)
-        if self.doubted and self.broker.park(self.call, self, now.mono + CONFIRM_MS * MS):
+        if self.to_confirm and self.broker.park(self.call, self, now.mono + CONFIRM_MS * MS):
             self._confirm(now, out)
         elif self.probes or self.enough(results) or self.body.max_wait_ms <= 0:
             if not self.probes:
-                self.answer(results, out)
+                self.respond(results, out)
             elif not self.broker.park(self.call, self, now.mono + max(1, self.body.max_wait_ms) * MS):
                 self.overdue = True  # There is no room to wait: answer when the reads are complete.
         elif self.broker.park(self.call, self, now.mono + self.body.max_wait_ms * MS):
             self.listen()
         else:
-            self.answer(results, out)
+            self.respond(results, out)
 
     def _confirm(self, now: Now, out: Out) -> None:
-        """The client may have read further at a newer leader.  Only a leader that still leads may reject its offset."""
+        """Have the leaders confirm their leadership: a deposed one must not reject the client's offset."""
         self._forget_probes()
         self.overdue = True
-        self.questions = len(self.doubted)
-        for index, leader in enumerate(tuple(self.doubted)):
+        self.confirmations = len(self.to_confirm)
+        for index, leader in enumerate(tuple(self.to_confirm)):
             self.broker.replicas.leadership.confirm(leader, self, index, now, out)
 
     def reached(self, index: int, out: Out) -> None:
-        """A doubted leader still leads (see `Waiter`)."""
-        self.confirmed[self.doubted[index]] = None
+        """Record that a leader in `to_confirm` still leads (see `Waiter`)."""
+        self.confirmed[self.to_confirm[index]] = None
         self._confirmation_ended(out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
-        """A leader in `doubted` could not confirm its leadership (see `Waiter`)."""
+        """Stop waiting for a leader that could not confirm its leadership (see `Waiter`)."""
         self._confirmation_ended(out)
 
     def _confirmation_ended(self, out: Out) -> None:
-        if self.questions:
-            self.questions -= 1
-            if not self.questions:
-                self._go_on(out)
+        if self.confirmations:
+            self.confirmations -= 1
+            if not self.confirmations:
+                self._next_round(out)
 
-    def _doubt(self, leader: Leader) -> None:
+    def _reject_if_unconfirmed(self, leader: Leader) -> None:
         """Refuse a client that is ahead of a leader which may have been replaced."""
-        if isinstance(self.eyes, ClientView) and leader.followers is not None and leader not in self.confirmed:
-            self.doubted.append(leader)
+        if isinstance(self.view, ClientView) and leader.followers is not None and leader not in self.confirmed:
+            self.to_confirm.append(leader)
             raise Refused(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
-    def collect(self, out: Out) -> list[tuple[Key, Wanted, PartitionData]]:
+    def collect(self, out: Out) -> list[tuple[Key, CachedPartition, PartitionData]]:
         """Read every partition within the budgets.  If a log must read its files first, `probes` is not empty
         afterwards."""
         self.replicas.clear()
@@ -310,7 +313,7 @@ class FetchCall:
         results = []
         taken = 0
         aborted = () if self.body.isolation_level == READ_COMMITTED else None
-        for key, wanted in self.session.loud.items():
+        for key, wanted in self.session.dirty.items():
             data = _data(partition_index=key[2], high_watermark=-1, aborted_transactions=aborted, records=NO_RECORDS)
             try:
                 taken += self._read(key, wanted, data, taken, out)
@@ -321,22 +324,22 @@ class FetchCall:
             self.read_some(out)
         return results
 
-    def _read(self, key: Key, wanted: Wanted, data: PartitionData, taken: int, out: Out) -> int:
+    def _read(self, key: Key, wanted: CachedPartition, data: PartitionData, taken: int, out: Out) -> int:
         """Fill in the response for one partition, and return the bytes that it takes from the budget. `taken` is what
         earlier partitions have taken. Raises Refused."""
         partition = wanted.partition
-        if self.broker.authorizer.enabled and isinstance(self.eyes, ClientView):
+        if self.broker.authorizer.enabled and isinstance(self.view, ClientView):
             self._authorize(key, out)
-        replica = self.eyes.find(self.broker, key, partition)
+        replica = self.view.find(self.broker, key, partition)
         log = replica.log
         if partition.fetch_offset > log.end and isinstance(replica, Leader):
-            self._doubt(replica)
-        data.high_watermark = replica.high
-        data.last_stable_offset = log.stable(replica.high)
-        end = data.last_stable_offset if self.body.isolation_level == READ_COMMITTED else self.eyes.end(replica)
+            self._reject_if_unconfirmed(replica)
+        data.high_watermark = replica.high_watermark
+        data.last_stable_offset = log.last_stable_offset(replica.high_watermark)
+        end = data.last_stable_offset if self.body.isolation_level == READ_COMMITTED else self.view.end(replica)
         data.log_start_offset = log.earliest
         self.replicas[replica.partition] = (replica, key, wanted)
-        data.preferred_read_replica = self.eyes.elsewhere(replica, partition.fetch_offset)
+        data.preferred_read_replica = self.view.preferred_replica(replica, partition.fetch_offset)
         if data.preferred_read_replica >= 0:
             return 0
         diverging = divergence(log, partition.fetch_offset, partition.last_fetched_epoch)
@@ -345,7 +348,7 @@ class FetchCall:
             return 0
         if not data.log_start_offset <= partition.fetch_offset <= log.end:
             raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE)
-        is_client = isinstance(self.eyes, ClientView)
+        is_client = isinstance(self.view, ClientView)
         if not is_client and is_out_of_reach(log, partition.fetch_offset, partition.last_fetched_epoch):
             data.log_start_offset = log.start
             raise Refused(ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE)
@@ -357,12 +360,14 @@ class FetchCall:
             self.passed_over.append((log, partition.fetch_offset, partition.partition_max_bytes))
             return 0
         whole = self.rounds < PROBES_MAX // 2
-        result: Slice | Sifted | Probe | Unchecked
+        result: Slice | SelectedBatches | Probe | Unchecked
         if log.start <= partition.fetch_offset < log.cleaned.thinned_end and is_client:
-            result = self._sieve(replica, partition.fetch_offset).read(budget, end, at_least_one, self.since, whole)
+            result = self._compacted_read(replica, partition.fetch_offset).read(
+                budget, end, at_least_one, self.since, whole
+            )
         else:
             result = checked.read(log, partition.fetch_offset, budget, end, at_least_one, self.since, whole)
-        if isinstance(result, (Slice, Sifted)):
+        if isinstance(result, (Slice, SelectedBatches)):
             if result.size >= self.broker.limits.read_ahead_bytes_min and result.next < end:
                 self.further.append((log, result.next, partition.partition_max_bytes))
             return self._take(replica, result, data)
@@ -370,19 +375,19 @@ class FetchCall:
         return result.wanted if isinstance(result, Unchecked) else 0
 
     def _authorize(self, key: Key, out: Out) -> None:
-        """The right is checked at each read: a session keeps its partitions when an ACL is deleted."""
+        """Check the right to READ the topic. A session keeps its partitions when an ACL is deleted."""
         topic = self.broker.topics_by_id.get(key[1])
         name = key[0] if topic is None else topic.name
         if name and not self.broker.authorizer.admits(self.call, Operation.READ, ResourceType.TOPIC, name, out):
             raise Refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 
-    def _sieve(self, replica: Replica, offset: Offset) -> CompactedRead:
-        sieve = self.sieves.get(replica)
-        if sieve is None or sieve.offset != offset:
-            sieve = self.sieves[replica] = CompactedRead(replica.log, offset)
-        return sieve
+    def _compacted_read(self, replica: Replica, offset: Offset) -> CompactedRead:
+        read = self.compacted.get(replica)
+        if read is None or read.offset != offset:
+            read = self.compacted[replica] = CompactedRead(replica.log, offset)
+        return read
 
-    def _take(self, replica: Replica, result: Slice | Sifted, data: PartitionData) -> int:
+    def _take(self, replica: Replica, result: Slice | SelectedBatches, data: PartitionData) -> int:
         if result.size == 0:
             return 0
         data.records = result.slices
@@ -396,7 +401,9 @@ class FetchCall:
                     for transaction in aborted
                 ]
             )
-        self.available[replica.partition] = 0 if type(result) is Sifted and result.hollow else result.size
+        self.available[replica.partition] = (
+            0 if type(result) is SelectedBatches and result.without_records else result.size
+        )
         return result.size
 
     def _probe(self, replica: Replica, probe: Probe | Unchecked, out: Out) -> None:
@@ -419,27 +426,27 @@ class FetchCall:
             out.do(Read(probe.file, probe.at, probe.size, self.unchecked.popleft()))
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
-        """A range of a segment was read, to find the boundaries of batches, or to check them.  The records of a thinned
-        batch are searched first."""
+        """Handle a read that finds the boundaries of batches, or checks them. If it begins inside a batch that
+        compaction has thinned, that batch's records are searched first."""
         replica, probe = self.probes[ticket]
-        sieve = self.sieves.get(replica)
-        if sieve is None or not sieve.begins_inside(probe, data):
+        read = self.compacted.get(replica)
+        if read is None or not read.begins_inside(probe, data):
             self._learn(ticket, data, True, now, out)
             return
-        turns = self.broker.turns
-        search = Computation(turns, partial(reaching, data, sieve.offset), partial(self._learn, ticket, data))
+        turns = self.broker.scheduler
+        search = Computation(turns, partial(reaching, data, read.offset), partial(self._learn, ticket, data))
         self.searches += (search,)
         turns.run(self.call.session.conn, search, now, out)
 
     def _learn(self, ticket: int, data: bytes, reaches: bool, now: Now, out: Out) -> None:
         replica, probe = self.probes.pop(ticket)
         replica.log.learn(probe, data, now, out)
-        if replica in self.sieves:
-            self.sieves[replica].learn(probe, data, reaches)
+        if replica in self.compacted:
+            self.compacted[replica].learn(probe, data, reaches)
         self._has_read(probe, now, out)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """The range cannot be read: the log decides what follows."""
+        """Report an unreadable range to its log, and continue the fetch."""
         replica, probe = self.probes.pop(ticket)
         replica.log.unreadable(probe, why, now, out)
         self._has_read(probe, now, out)
@@ -448,9 +455,9 @@ class FetchCall:
         self.reading -= isinstance(probe, Unchecked)
         if self.unchecked and not self.reading:
             self.broker.timers.set(Reading(self), now.mono)
-        self._go_on(out)
+        self._next_round(out)
 
-    def _go_on(self, out: Out) -> None:
+    def _next_round(self, out: Out) -> None:
         if self.probes:
             return
         self.searches = ()
@@ -460,54 +467,53 @@ class FetchCall:
             return
         self._forget_probes()
         if self.overdue or self.enough(results):
-            self.answer(results, out)
+            self.respond(results, out)
         else:
             self.listen()
 
     def _forget_probes(self) -> None:
         for search in self.searches:
-            self.broker.turns.cancel(self.call.session.conn, search)
+            self.broker.scheduler.cancel(self.call.session.conn, search)
         self.searches = ()
         self.broker.forget_reads(self.probes)
         self.probes.clear()
         self.unchecked.clear()
         self.reading = 0
 
-    def enough(self, results: list[tuple[Key, Wanted, PartitionData]]) -> bool:
+    def enough(self, results: list[tuple[Key, CachedPartition, PartitionData]]) -> bool:
         """Whether the client need not wait: there are enough bytes, an error, or no partitions at all."""
         if self.is_empty() or sum(self.available.values()) >= self.body.min_bytes:
             return True
         for _, wanted, data in results:
             if _needs_action(data) or data.high_watermark > wanted.partition.high_watermark:
                 return True
-            if self._is_cut(wanted, data.log_start_offset):
+            if self._start_moved(wanted, data.log_start_offset):
                 return True
         return False
 
     def is_empty(self) -> bool:
         """Whether the fetch has no partitions."""
-        return not self.session.wanted
+        return not self.session.cached
 
-    def wanted_at(self, partition: TopicPartition) -> Wanted | None:
-        """What the client wants of a partition that this fetch waits for."""
+    def wanted_at(self, partition: TopicPartition) -> CachedPartition | None:
+        """Return the client's request for a partition that this fetch waits for."""
         known = self.replicas.get(partition)
-        return self.session.wanted_at(partition) if known is None else known[2]
+        return self.session.cached_at(partition) if known is None else known[2]
 
-    def _is_cut(self, wanted: Wanted, start: Offset) -> bool:
+    def _start_moved(self, wanted: CachedPartition, start: Offset) -> bool:
         """Whether the log start offset has moved since it was last sent to the client."""
         return self.incremental and wanted.start not in (-1, start)
 
     def listen(self) -> None:
-        """Ask for a `poke` when a partition has more to read: from its leader, or from the session for all its
-        partitions."""
+        """Register for a `poke` when a partition has more to read: with each replica, or with the session."""
         session = self.session
         if session.id:
             for replica, key, _ in self.replicas.values():
-                session.watch(self.eyes.watched(replica), key)
+                session.watch(self.view.watched(replica), key)
             session.waiting[self] = None
             return
         for replica, _, _ in self.replicas.values():
-            self.eyes.watched(replica).listen(self)
+            self.view.watched(replica).listen(self)
 
     def unlisten(self) -> None:
         """Stop waiting for partitions."""
@@ -515,7 +521,7 @@ class FetchCall:
             self.session.waiting.pop(self, None)
             return
         for replica, _, _ in self.replicas.values():
-            self.eyes.watched(replica).unlisten(self)
+            self.view.watched(replica).unlisten(self)
 
     def poke(self, partition: TopicPartition, out: Out) -> None:
         """One partition has more to read, or is no longer here.  Answer if all partitions together have enough."""
@@ -528,14 +534,18 @@ class FetchCall:
         self.unlisten()
         results = self.collect(out)
         if not self.probes:
-            self.answer(results, out)
+            self.respond(results, out)
 
-    def _waits_on(self, replica: Replica, wanted: Wanted) -> bool:
+    def _waits_on(self, replica: Replica, wanted: CachedPartition) -> bool:
         """Count what a partition has to read now.  Returns whether the fetch still has too little."""
         log, requested = replica.log, wanted.partition
         if requested.fetch_offset < log.start and log.remote is not None:
-            return isinstance(self.eyes, ClientView) and log.remote.is_awaited(log, requested.fetch_offset)
-        end = log.stable(replica.high) if self.body.isolation_level == READ_COMMITTED else self.eyes.end(replica)
+            return isinstance(self.view, ClientView) and log.remote.is_awaited(log, requested.fetch_offset)
+        end = (
+            log.last_stable_offset(replica.high_watermark)
+            if self.body.isolation_level == READ_COMMITTED
+            else self.view.end(replica)
+        )
         if self.body.min_bytes <= 1 and requested.fetch_offset < log.written <= end:
             return False
         try:
@@ -545,50 +555,50 @@ class FetchCall:
         if not isinstance(result, Slice):
             return False
         self.available[replica.partition] = result.size
-        has_new_offsets = replica.high > requested.high_watermark or self._is_cut(wanted, log.earliest)
+        has_new_offsets = replica.high_watermark > requested.high_watermark or self._start_moved(wanted, log.earliest)
         return sum(self.available.values()) < self.body.min_bytes and not has_new_offsets
 
     def expire(self, now: Now, out: Out) -> None:
         """`max_wait_ms` has passed: answer with what there is, as soon as no read is in progress."""
         self.overdue = True
-        self.questions = 0
+        self.confirmations = 0
         self.unlisten()
         if self.probes:
             return
         results = self.collect(out)
         if not self.probes:
-            self.answer(results, out)
+            self.respond(results, out)
 
-    def give_way(self, out: Out) -> None:
+    def supersede(self, out: Out) -> None:
         """Respond without records, because the next fetch of the session has arrived (see `SessionFetch`)."""
         self.unlisten()
-        self.answer([], out)
+        self.respond([], out)
 
     def abandon(self, out: Out) -> None:
-        """The connection closed."""
-        self.questions = 0
+        """Stop waiting and reading, because the connection has closed."""
+        self.confirmations = 0
         self.unlisten()
         self._forget_probes()
 
-    def answer(self, results: list[tuple[Key, Wanted, PartitionData]], out: Out) -> None:
+    def respond(self, results: list[tuple[Key, CachedPartition, PartitionData]], out: Out) -> None:
         """Send the response.  In an incremental session it contains only what changed."""
         self.broker.unpark(self.call)
         topics: ByTopic = {}
         refused = []
         for key, wanted, data in results:
             if self.session.id:
-                is_news = self._news(wanted, data)
+                included = self._must_include(wanted, data)
                 if data.records != NO_RECORDS:
                     self.session.served(key)
                 elif data.high_watermark == wanted.partition.fetch_offset and not _needs_action(data):
                     self._quieten(key, wanted)
-                if not is_news:
+                if not included:
                     continue
             topics.setdefault((key[0], key[1]), []).append(data)
             if data.error_code:
                 refused.append((self.broker.topic_of(key[0], key[1], not key[0]), key[2], data))
         if results:
-            self.eyes.sends(self.broker, self.replicas, self.available)
+            self.view.count_sent(self.broker, self.replicas, self.available)
             if self.further or self.passed_over:
                 self._read_ahead()
         responses = []
@@ -611,16 +621,20 @@ class FetchCall:
         partitions that it skipped."""
         return topics
 
-    def _quieten(self, key: Key, wanted: Wanted) -> None:
+    def _quieten(self, key: Key, wanted: CachedPartition) -> None:
         """The client reads this partition at its end: ignore it until there is more to read."""
-        replica = self.eyes.find(self.broker, key, wanted.partition)
-        if self.eyes.is_quiet(replica, self.session, wanted.partition.fetch_offset):
-            self.session.quieten(key, self.eyes.watched(replica))
+        replica = self.view.find(self.broker, key, wanted.partition)
+        if self.view.is_quiet(replica, self.session, wanted.partition.fetch_offset):
+            self.session.mark_up_to_date(key, self.view.watched(replica))
 
-    def _news(self, wanted: Wanted, data: PartitionData) -> bool:
+    def _must_include(self, wanted: CachedPartition, data: PartitionData) -> bool:
         """Whether the response must include this partition. Records in the session what is sent (KIP-227)."""
-        last_sent = (wanted.high, wanted.start, wanted.last_error)
-        wanted.high, wanted.start, wanted.last_error = data.high_watermark, data.log_start_offset, data.error_code
+        last_sent = (wanted.high_watermark, wanted.start, wanted.last_error)
+        wanted.high_watermark, wanted.start, wanted.last_error = (
+            data.high_watermark,
+            data.log_start_offset,
+            data.error_code,
+        )
         if not self.incremental or data.records != NO_RECORDS or _needs_action(data):
             return True
         return last_sent != (data.high_watermark, data.log_start_offset, data.error_code)
@@ -643,7 +657,7 @@ def _needs_action(data: PartitionData) -> bool:
 
 
 def led_among(broker: Broker, keys: Iterable[Key], leaders: Collection[Leader]) -> list[Leader]:
-    """Those of these leaders that the keys name."""
+    """Return those of `leaders` whose partitions are named by `keys`."""
     named_leaders = []
     for name, topic_id, index in keys:
         topic = broker.topic_of(name, topic_id, not name)

@@ -11,7 +11,7 @@ from functools import partial
 from typing import Any, Final
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.links import RequestFailure
 from odradek.core.connections.session import Call, Session
 from odradek.core.effects import Chunks
 from odradek.core.errors import ErrorCode, Refused
@@ -32,18 +32,18 @@ FORWARD_MS: Final = 60_000
 
 RETRY_MS_FIRST: Final = 100
 RETRY_MS_MAX: Final = 400
-NOWHERE: Final = bytes(4)
+UNKNOWN_ADDRESS: Final = bytes(4)
 """The address 0.0.0.0."""
 
 
 # The node that the client reached ------------------------------------------------------------------------------------
 
 
-def passing_on(handler: Handler) -> Handler:
+def forwarding(handler: Handler) -> Handler:
     """Wrap a handler of the controller so that clients can send its request to any node."""
 
     def pass_on(broker: Broker, call: Call, now: Now, out: Out) -> None:
-        ForwardedCall(broker, call, handler, pass_on).on(now, out)
+        ForwardedCall(broker, call, handler, pass_on).send(now, out)
 
     return pass_on
 
@@ -59,7 +59,7 @@ class LeaderlessCall:
         self.handler = handler
 
     def wait(self, then: Handler, now: Now, out: Out) -> None:
-        """`then` serves the call when an active controller is known."""
+        """Park the call until an active controller is known. The handler `then` serves it at that time."""
         if self.broker.park(self.call, self, now.mono + FORWARD_MS * MS):
             self.broker.metadata.waiting.calls[self.call] = partial(then, self.broker)
         else:
@@ -73,7 +73,7 @@ class LeaderlessCall:
         self.handler(self.broker, self.call, now, out)
 
     def abandon(self, out: Out) -> None:
-        """The connection closed."""
+        """Stop waiting for a controller, because the connection has closed."""
         self.broker.metadata.waiting.calls.pop(self.call, None)
 
 
@@ -93,10 +93,10 @@ class ForwardedCall:
         self.pause_ms = 0
         """The pause before the last attempt."""
 
-    def on(self, now: Now, out: Out) -> None:
+    def send(self, now: Now, out: Out) -> None:
         """Pass the call to the active controller, which may be this node."""
         broker, call = self.broker, self.call
-        controller_address = broker.metadata.controller_at
+        controller_address = broker.metadata.controller_address
         if broker.metadata.controller is not None:
             local_session = DecidedSession(self)
             inner = Call(
@@ -113,11 +113,11 @@ class ForwardedCall:
         elif controller_address is None:
             LeaderlessCall(broker, call, self.handler).wait(self.again, now, out)
         else:
-            broker.links.ask(
+            broker.links.send_request(
                 LANE, controller_address.host, controller_address.port, _envelope(call), FORWARD_MS, self, now, out
             )
 
-    def answered(self, body: EnvelopeResponse, now: Now, out: Out) -> None:
+    def on_response(self, body: EnvelopeResponse, now: Now, out: Out) -> None:
         """Pass the controller's response on to the client.
 
         An error of the envelope itself is not passed on.  If the envelope did not reach the active controller, it is
@@ -132,18 +132,18 @@ class ForwardedCall:
         else:
             self.finish((len(data).to_bytes(4, "big"), data), out)
 
-    def finish(self, answer: Chunks, out: Out) -> None:
+    def finish(self, encoded: Chunks, out: Out) -> None:
         """Send the controller's response, with what this node has to add."""
         call = self.call
         if call.session.closing:
             return
-        if call.amends:
-            self.broker.reply(call, decode_response(call.api_key, call.version, memoryview(payload(answer)))[1], out)
+        if call.response_hooks:
+            self.broker.reply(call, decode_response(call.api_key, call.version, memoryview(payload(encoded)))[1], out)
         else:
-            call.session.finish(call, answer, out)
+            call.session.finish(call, encoded, out)
 
-    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
-        """The controller cannot be reached, or the connection to it closed."""
+    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+        """Retry after a pause, because the controller cannot be reached or the connection to it closed."""
         self.lost(why.value, now.mono, out)
 
     def lost(self, why: str, at: Instant, out: Out) -> None:
@@ -154,37 +154,38 @@ class ForwardedCall:
         self.broker.timers.set(self, at + self.pause_ms * MS)
 
     def expire(self, now: Now, out: Out) -> None:
-        """The pause is over."""
+        """Forward the call again after the pause, unless its connection has closed."""
         if not self.call.session.closing:
-            self.on(now, out)
+            self.send(now, out)
 
 
 class DecidedSession(Session):
-    """The session of a request that this node decides.  If this node is no longer the active controller when the
-    decision should be committed, the request is forwarded, and the client does not notice."""
+    """The session of a request that this node serves itself, as the active controller. If it is no longer the active
+    controller when the decision should be committed, the request is forwarded, and the client does not notice."""
 
-    __slots__ = ("passed",)
+    __slots__ = ("forwarded",)
 
-    def __init__(self, passed: ForwardedCall) -> None:
-        outer = passed.call.session
+    def __init__(self, forwarded: ForwardedCall) -> None:
+        outer = forwarded.call.session
         super().__init__(outer.conn, outer.peer, outer.local, in_flight_max=1, backlog=outer.backlog)
         self.listener = outer.listener
         self.principal, self.by_token = outer.principal, outer.by_token
-        self.passed = passed
+        self.forwarded = forwarded
 
-    def finish(self, call: Call, answer: Chunks, out: Out) -> None:
-        """The response goes to the client, unless it says that another node is the active controller."""
-        passed = self.passed
-        if passed.broker.metadata.controller is None:
-            _, body = decode_response(call.api_key, call.version, memoryview(payload(answer)))
+    def finish(self, call: Call, encoded: Chunks, out: Out) -> None:
+        """Pass the response to the client. If it says that another node is the active controller, forward the request
+        instead."""
+        forwarded = self.forwarded
+        if forwarded.broker.metadata.controller is None:
+            _, body = decode_response(call.api_key, call.version, memoryview(payload(encoded)))
             if _contains_error(body, ErrorCode.NOT_CONTROLLER):
-                passed.lost(ErrorCode.NOT_CONTROLLER.name, call.received, out)
+                forwarded.lost(ErrorCode.NOT_CONTROLLER.name, call.received, out)
                 return
-        passed.finish(answer, out)
+        forwarded.finish(encoded, out)
 
 
 def _envelope(call: Call) -> EnvelopeRequest:
-    """The request as the client sent it, with the client's identity and address."""
+    """Build an Envelope request that holds the call's request, and its client's identity and address."""
     frame = payload(encode_request(call.api_key, call.version, call.correlation_id, call.client_id, call.body))
     session = call.session
     kind, _, name = session.principal.partition(":")
@@ -201,7 +202,7 @@ def _packed(host: str) -> bytes:
     try:
         return ip_address(host).packed
     except ValueError:
-        return NOWHERE
+        return UNKNOWN_ADDRESS
 
 
 # The active controller -----------------------------------------------------------------------------------------------
@@ -223,10 +224,10 @@ class EnvelopeSession(Session):
         self.envelope = envelope
         self.principal, self.by_token = f"{principal.type}:{principal.name}", principal.token_authenticated
 
-    def finish(self, call: Call, answer: Chunks, out: Out) -> None:
-        """If this node is no longer the active controller, that becomes the error of the envelope, which is then sent
-        again."""
-        frame = payload(answer)
+    def finish(self, call: Call, encoded: Chunks, out: Out) -> None:
+        """Send the response back in an envelope. NOT_CONTROLLER becomes the error of the envelope itself, so that the
+        forwarding node sends it again."""
+        frame = payload(encoded)
         _, body = decode_response(call.api_key, call.version, memoryview(frame))
         if _contains_error(body, ErrorCode.NOT_CONTROLLER):
             response = EnvelopeResponse(error_code=ErrorCode.NOT_CONTROLLER)
@@ -238,7 +239,7 @@ class EnvelopeSession(Session):
 def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle an Envelope request (key 58): serve the request in it as if its client had connected to this node."""
     try:
-        handler, carried = _opened(broker, call, now)
+        handler, carried = _unwrap(broker, call, now)
     except Refused as refused:
         out.note("envelope refused", code=refused.code, why=refused.message)
         broker.reply(call, EnvelopeResponse(error_code=refused.code), out)
@@ -246,8 +247,9 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
     handler(broker, carried, now, out)
 
 
-def _opened(broker: Broker, call: Call, now: Now) -> tuple[Handler, Call]:
-    """The request in an envelope, with its handler.  Refuses what Kafka refuses, with the same codes."""
+def _unwrap(broker: Broker, call: Call, now: Now) -> tuple[Handler, Call]:
+    """Return the handler and the call for the request in an envelope. Raises `Refused` where Kafka rejects it, with the
+    same codes."""
     body: EnvelopeRequest = call.body
     try:
         principal, _ = decode_versioned(DefaultPrincipalData, body.request_principal or b"", broker.limits)

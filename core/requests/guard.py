@@ -14,7 +14,7 @@ from functools import partial
 from typing import Any, Final
 
 from odradek.core.base.machine import Out
-from odradek.core.connections.session import NO_ANSWER, Call
+from odradek.core.connections.session import NO_RESPONSE, Call
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.requests.declaration import Api
@@ -32,7 +32,7 @@ CLUSTER: Final = ResourceType.CLUSTER
 
 
 def guarded(api: Api, version: int, handler: Handler) -> Handler:
-    """The handler of one version of an API, behind the checks of the rights that the API declares."""
+    """Wrap the handler of one version of an API in the checks of the rights that the API declares."""
     needs = tuple(need for need in api.needs if version in need.versions and need.without is not Without.BY_HANDLER)
     if not needs:
         return handler
@@ -43,13 +43,13 @@ def _serve(needs: tuple[Need, ...], handler: Handler, broker: Broker, call: Call
     """Check the rights, and run the handler with what is allowed. A produce with acks=0 has no response, so a denial
     closes its connection, as any other error does."""
     has_no_response = call.api_key == PRODUCE and call.body.acks == 0
-    amended = call.amends
+    amended = call.response_hooks
     response = _check(needs, broker, call, out)
-    partly_denied = call.amends is not amended
+    partly_denied = call.response_hooks is not amended
     if response is None:
         handler(broker, call, now, out)
     elif has_no_response:
-        call.session.finish(call, NO_ANSWER, out)
+        call.session.finish(call, NO_RESPONSE, out)
     else:
         broker.reply(call, response, out)
     if has_no_response and (partly_denied or response is not None):
@@ -121,9 +121,9 @@ def _entries(need: Need, broker: Broker, call: Call, out: Out) -> Any:
     """Remove the denied entries from the request, and arrange for their errors to be added to the response. An unknown
     topic id is rejected here, because the handler may run later, when the topic is known."""
     body = call.body
-    answered = _list_of(call)
+    list_fields = _list_of(call)
     entries_by_code: dict[int, list[Any]] = {}
-    precedence = Precedence(broker, call, getattr(body, answered.asked))
+    precedence = Precedence(broker, call, getattr(body, list_fields.asked))
     for entry in precedence.entries:
         code = 0
         if need.when is None or need.when.holds(body, entry):
@@ -144,8 +144,8 @@ def _entries(need: Need, broker: Broker, call: Call, out: Out) -> Any:
     if need.without is Without.ALL_ENTRIES:
         entries_by_code[ErrorCode.OPERATION_NOT_ATTEMPTED], allowed = allowed, []
 
-    setattr(body, answered.asked, tuple(allowed))
-    call.amends += (partial(_add_denied, need, answered, entries_by_code),)
+    setattr(body, list_fields.asked, tuple(allowed))
+    call.response_hooks += (partial(_add_denied, need, list_fields, entries_by_code),)
     return None if allowed else APIS[call.api_key].response()
 
 
@@ -160,17 +160,19 @@ def _list_of(call: Call) -> Answered:
 
 
 def _add_denied(
-    need: Need, answered: Answered, denied: dict[int, list[Any]], call: Call, response: Any, out: Out
+    need: Need, list_fields: Answered, denied: dict[int, list[Any]], call: Call, response: Any, out: Out
 ) -> None:
     for code, denied_entries in denied.items():
-        add_refused(response, answered, denied_entries, call.version, code, _why(need) if code == need.error else None)
+        add_refused(
+            response, list_fields, denied_entries, call.version, code, _why(need) if code == need.error else None
+        )
 
 
 # Checks of the response ----------------------------------------------------------------------------------------------
 
 
 def _later(amend: Callable[..., None], need: Need, broker: Broker, call: Call, out: Out) -> None:
-    call.amends += (partial(amend, need, broker),)
+    call.response_hooks += (partial(amend, need, broker),)
 
 
 def _hide(need: Need, broker: Broker, call: Call, response: Any, out: Out) -> None:

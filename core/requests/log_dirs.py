@@ -41,7 +41,7 @@ def describe_log_dirs(broker: Broker, call: Call, now: Now, out: Out) -> None:
     else:
         names, count = partial(list, named), len(named) + sum(map(len, named.values()))
     listed = ListedResponse("results.topics", names, partial(_topic, broker, named), partial(_response, broker))
-    broker.turns.begin(now)
+    broker.scheduler.begin(now)
     reply_listed(broker, call, listed, ENTRY_WORK * count, out)
 
 
@@ -53,7 +53,9 @@ def _topic(broker: Broker, named: dict[str, list[int]], name: str, out: Out) -> 
     replicas = [(index, held.get(TopicPartition(topic.id, index))) for index in indexes]
     partitions = tuple(
         DescribeLogDirsPartition(
-            partition_index=index, partition_size=replica.log.size, offset_lag=max(0, replica.high - replica.log.end)
+            partition_index=index,
+            partition_size=replica.log.size,
+            offset_lag=max(0, replica.high_watermark - replica.log.end),
         )
         for index, replica in replicas
         if replica is not None

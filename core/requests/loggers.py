@@ -31,7 +31,7 @@ LEVEL_OF: Final = {
 
 
 def describe(broker: Broker, resource: DescribeConfigsResource) -> DescribeConfigsResult:
-    """The result for one resource of a DescribeConfigs request."""
+    """Return the DescribeConfigs result for one logger resource, with the current level of this node."""
     result = DescribeConfigsResult(
         error_message=None, resource_type=BROKER_LOGGER, resource_name=resource.resource_name
     )

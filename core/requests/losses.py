@@ -12,7 +12,7 @@ from odradek.core.wire.losses import DismissLossesRequest, DismissLossesResponse
 
 
 def dismiss(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Handle a DismissLosses request (key 20030), when the change is durable."""
+    """Handle a DismissLosses request (key 20030). The response waits until the change is durable."""
     body: DismissLossesRequest = call.body
     set_aside = broker.replicas.set_aside
 

@@ -63,9 +63,10 @@ COORDINATED = {
     TRANSACTION_KEY: (TRANSACTIONS_TOPIC, txn_shard_of, "transactions", "transaction.state.log"),
     SHARE_KEY: (SHARE_STATE_TOPIC, txn_shard_of, "share groups", "share.coordinator.state.topic"),
 }
-"""By key type: the topic, the partition of a key, the name of the feature, and the prefix of the topic's settings."""
+"""Describes the coordinator of each FindCoordinator key type: its topic, the function that maps a key to a partition,
+the name of the feature, and the prefix of the topic's settings."""
 
-NOT_ASKED = -(2**31)
+OPERATIONS_OMITTED = -(2**31)
 """The value of the authorized operations if the client did not request them."""
 
 TOPIC, CLUSTER = ResourceType.TOPIC, ResourceType.CLUSTER
@@ -73,24 +74,24 @@ DENIED = ErrorCode.TOPIC_AUTHORIZATION_FAILED
 
 TOPIC_WORK, PARTITION_WORK = 6, 2
 
-_asked_topic = maker(MetadataRequestTopic)
+_requested_topic = maker(MetadataRequestTopic)
 _shown_topic = maker(MetadataResponseTopic)
 _shown_partition = maker(MetadataResponsePartition)
 _located = maker(Coordinator)
 
 
 def metadata(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Handle a Metadata request (key 3), when the topics that it creates can be used."""
+    """Handle a Metadata request (key 3). If it creates topics, the response waits until they can be used."""
     body: MetadataRequest = call.body
-    broker.turns.begin(now)
+    broker.scheduler.begin(now)
     if body.topics is None or (call.version == 0 and not body.topics):
-        _answer(broker, call, {}, out)
+        _respond(broker, call, {}, out)
         return
     may_create = broker.config.auto_create_topics_enable and (call.version < 4 or body.allow_auto_topic_creation)
     names = [topic.name for topic in body.topics if topic.topic_id == NO_TOPIC_ID and topic.name is not None]
     unknown = [name for name in dict.fromkeys(names) if name not in broker.topics] if may_create else []
     if not unknown:
-        _answer(broker, call, {}, out)
+        _respond(broker, call, {}, out)
         return
     topics_max = broker.limits.auto_created_topics_per_request
     missing = list(islice((name for name in unknown if why_invalid(name) is None), topics_max))
@@ -100,18 +101,18 @@ def metadata(broker: Broker, call: Call, now: Now, out: Out) -> None:
         _charge(broker, call, len(missing), now, out)
         create_missing(broker, call, missing, partial(_created, denied), now, out)
     else:
-        _answer(broker, call, denied, out)
+        _respond(broker, call, denied, out)
 
 
 def _charge(broker: Broker, call: Call, topics: int, now: Now, out: Out) -> None:
-    """Topics that are created automatically count for the quota on mutations, at this broker."""
-    allowance = broker.throttler.of(MUTATION_RATE, call.session, call.client_id, now.mono)
+    """Charge topics that are created automatically to the client's quota on partition mutations, at this broker."""
+    allowance = broker.throttler.allowance_of(MUTATION_RATE, call.session, call.client_id, now.mono)
     if allowance is not None and allowance.charge(topics * broker.config.num_partitions, now.mono) > now.mono:
-        broker.throttler.delay(call, allowance.paid, out)
+        broker.throttler.delay(call, allowance.paid_until, out)
 
 
 def _created(denied: dict[str, ErrorCode], broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -> None:
-    _answer(broker, call, errors | denied, out)
+    _respond(broker, call, errors | denied, out)
 
 
 def _visible(broker: Broker, call: Call) -> list[str]:
@@ -125,7 +126,7 @@ def _on_cluster(broker: Broker, call: Call) -> int:
     return operations if operations >> Operation.DESCRIBE & 1 else 0
 
 
-def _answer(broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -> None:
+def _respond(broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -> None:
     """Send the Metadata response, over several turns if it is large. `errors` has the topics that could not be
     created."""
     requested_topics = call.body.topics
@@ -139,7 +140,7 @@ def _answer(broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) 
         for requested in requested_topics if work <= broker.limits.work_per_turn else ():
             topic = broker.topic_of(requested.name, requested.topic_id, requested.topic_id != NO_TOPIC_ID)
             work += 0 if topic is None else PARTITION_WORK * len(topic.leaders)
-        if fits_turn(broker.turns, work):
+        if fits_turn(broker.scheduler, work):
             topics = tuple(
                 [_topic(broker, call, requested_topic, errors, out) for requested_topic in _once(requested_topics)]
             )
@@ -153,10 +154,10 @@ def _response(broker: Broker, call: Call, topics: tuple[MetadataResponseTopic, .
     response = MetadataResponse(
         brokers=tuple(
             MetadataResponseBroker(node_id=node, host=host, port=port, rack=rack)
-            for node, host, port, rack in broker.reachable(call.session)
+            for node, host, port, rack in broker.broker_addresses(call.session)
         ),
         cluster_id=broker.cluster_id,
-        controller_id=broker.shown_controller,
+        controller_id=broker.advertised_controller,
         topics=topics,
     )
     if call.body.include_cluster_authorized_operations:
@@ -172,7 +173,7 @@ def _once(wanted: tuple[MetadataRequestTopic, ...]) -> list[MetadataRequestTopic
 
 def _any_topic(broker: Broker, call: Call, name: str, out: Out) -> tuple[MetadataResponseTopic | None, int]:
     if name in broker.topics and broker.authorizer.allows(call.session, Operation.DESCRIBE, TOPIC, name):
-        return _named_topic(broker, call, {}, _asked_topic(name=name), out)
+        return _named_topic(broker, call, {}, _requested_topic(name=name), out)
     return None, TOPIC_WORK
 
 
@@ -190,7 +191,7 @@ def _topic(
     topic = broker.topic_of(requested.name or "", requested.topic_id, by_id)
     known_name = topic.name if topic is not None else None if by_id else requested.name
     denied = known_name is not None and not broker.authorizer.admits(call, Operation.DESCRIBE, TOPIC, known_name, out)
-    operations = NOT_ASKED
+    operations = OPERATIONS_OMITTED
     if call.body.include_topic_authorized_operations and known_name is not None and not denied:
         operations = broker.authorizer.operations(call.session, TOPIC, known_name)
     if topic is not None and not denied:
@@ -245,14 +246,14 @@ def describe_cluster(broker: Broker, call: Call, now: Now, out: Out) -> None:
         response.error_code = endpoint_error(body.endpoint_type)
         response.error_message = f"a broker serves endpoint type {ENDPOINT_BROKERS}, not {body.endpoint_type}"
     else:
-        response.controller_id = broker.shown_controller
+        response.controller_id = broker.advertised_controller
         fenced_too = body.include_fenced_brokers  # KIP-1073
         known = broker.metadata.image.brokers
         response.brokers = tuple(
             DescribeClusterBroker(
                 broker_id=node, host=host, port=port, rack=rack, is_fenced=fenced_too and known[node].fenced
             )
-            for node, host, port, rack in broker.reachable(call.session, fenced_too)
+            for node, host, port, rack in broker.broker_addresses(call.session, fenced_too)
         )
         if body.include_cluster_authorized_operations:
             response.cluster_authorized_operations = _on_cluster(broker, call)
@@ -297,7 +298,7 @@ def describe_topic_partitions(broker: Broker, call: Call, now: Now, out: Out) ->
     broker.reply(call, DescribeTopicPartitionsResponse(topics=tuple(topics), next_cursor=next_cursor), out)
 
 
-def _unknown(name: str, code: ErrorCode, operations: int = NOT_ASKED) -> DescribeTopicPartitionsResponseTopic:
+def _unknown(name: str, code: ErrorCode, operations: int = OPERATIONS_OMITTED) -> DescribeTopicPartitionsResponseTopic:
     return DescribeTopicPartitionsResponseTopic(error_code=code, name=name, topic_authorized_operations=operations)
 
 
@@ -329,7 +330,8 @@ def _described(broker: Broker, call: Call, topic: Topic, indexes: range) -> Desc
 
 
 def find_coordinator(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Handle a FindCoordinator request (key 10); the first one of its key type creates the topic."""
+    """Handle a FindCoordinator request (key 10). The first request of each key type creates the coordinator's internal
+    topic."""
     body: FindCoordinatorRequest = call.body
     usable = body.key_type != TRANSACTION_KEY or level.reached(broker.metadata.image, level.TRANSACTIONS)
     usable = usable and (body.key_type != SHARE_KEY or _knows_share_keys(broker, call))
@@ -374,7 +376,7 @@ def _explain(
     that every client treats as final.  Kafka lets them retry without end.
     """
     name, _, feature, prefix = COORDINATED[call.body.key_type]
-    reported = broker.uncreated_told
+    reported = broker.uncreated_reported
     if errors.get(name) != ErrorCode.INVALID_REPLICATION_FACTOR:
         if name in reported and name in broker.topics:
             out.note(f"{feature} can be used now", level="warning")
@@ -415,7 +417,7 @@ def _coordinator(broker: Broker, call: Call, key: str, key_type: int) -> Coordin
     name, partition_of, _, _ = COORDINATED[key_type]
     topic = broker.metadata.image.topics.get(name)
     leader = NO_LEADER if topic is None else topic.partitions[partition_of(key, len(topic.partitions))].leader
-    for node, host, port, _ in broker.reachable(call.session):
+    for node, host, port, _ in broker.broker_addresses(call.session):
         if node == leader:
             return _located(key=key, node_id=node, host=host, port=port, error_message=None)
     refusal.error_code = ErrorCode.COORDINATOR_NOT_AVAILABLE

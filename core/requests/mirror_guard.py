@@ -14,7 +14,8 @@ from odradek.core.quorum.image import Image
 REFUSAL: Final = "The topic is a mirror, or is being restored: make this change at its source, or after its promotion."
 
 GUARDED_SETTINGS: Final = ("cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "remote.storage.enable")
-"""These can remove records of a copy.  Retention cannot, because it is suspended until the promotion."""
+"""The topic settings that other clients may not change, because they can remove records of a mirrored topic. Retention
+cannot, because it is suspended until the promotion."""
 
 
 def is_closed_to(call: Call, image: Image, topic_name: str) -> bool:

@@ -29,7 +29,7 @@ def metered(quota: PartitionQuota, handler: Handler) -> Handler:
 
     def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
         if broker.access.quotas and isinstance(call.session, DecidedSession | EnvelopeSession):
-            allowance = broker.throttler.of(MUTATION_RATE, call.session, call.client_id, now.mono)
+            allowance = broker.throttler.allowance_of(MUTATION_RATE, call.session, call.client_id, now.mono)
             if allowance is not None and not getattr(call.body, "validate_only", False):
                 _charge(broker, call, quota, allowance, now)
         handler(broker, call, now, out)
@@ -38,12 +38,12 @@ def metered(quota: PartitionQuota, handler: Handler) -> Handler:
 
 
 def _charge(broker: Broker, call: Call, quota: PartitionQuota, allowance: Allowance, now: Now) -> None:
-    (answered,) = lists_of(call.body, call.version)
+    (list_fields,) = lists_of(call.body, call.version)
     served, refused = [], []
     charged: dict[str, int] = {}
-    for entry in getattr(call.body, answered.asked):
+    for entry in getattr(call.body, list_fields.asked):
         name, count = changed_partitions(broker, quota, entry)
-        if count and allowance.paid > now.mono and call.version >= quota.rejects_since:
+        if count and allowance.paid_until > now.mono and call.version >= quota.rejects_since:
             refused.append(entry)
             continue
         served.append(entry)
@@ -51,8 +51,8 @@ def _charge(broker: Broker, call: Call, quota: PartitionQuota, allowance: Allowa
             allowance.charge(count, now.mono)
             charged[name] = charged.get(name, 0) + count
     call.body = copy(call.body)  # The request may be forwarded later, if this node does not stay the controller.
-    setattr(call.body, answered.asked, tuple(served))
-    call.amends += (partial(_settle, allowance, answered, charged, refused),)
+    setattr(call.body, list_fields.asked, tuple(served))
+    call.response_hooks += (partial(_settle, allowance, list_fields, charged, refused),)
 
 
 def changed_partitions(broker: Broker, quota: PartitionQuota, entry: Any) -> tuple[str, int]:
@@ -86,13 +86,13 @@ def of_new_topic(broker: Broker, num_partitions: int) -> int:
 
 
 def _if_valid(broker: Broker, count: int) -> int:
-    """A number of partitions that the controller will reject costs nothing."""
+    """Return `count`, or 0 if the controller will reject that number of partitions, so that it costs no quota."""
     return count if 0 < count <= broker.limits.partitions_per_request else 0
 
 
 def _settle(
     allowance: Allowance,
-    answered: Answered,
+    list_fields: Answered,
     charged: dict[str, int],
     refused: list[Any],
     call: Call,
@@ -100,7 +100,7 @@ def _settle(
     out: Out,
 ) -> None:
     """Refund the topics that failed, and add the throttled topics and the throttle time to the response."""
-    failed = sum(charged.pop(result.name, 0) for result in getattr(response, answered.told) if result.error_code)
-    allowance.paid -= int(failed * allowance.price)
-    add_refused(response, answered, refused, call.version, ErrorCode.THROTTLING_QUOTA_EXCEEDED, EXCEEDED)
-    response.throttle_time_ms = delay_ms(allowance.paid, call.received)
+    failed = sum(charged.pop(result.name, 0) for result in getattr(response, list_fields.told) if result.error_code)
+    allowance.paid_until -= int(failed * allowance.price)
+    add_refused(response, list_fields, refused, call.version, ErrorCode.THROTTLING_QUOTA_EXCEEDED, EXCEEDED)
+    response.throttle_time_ms = delay_ms(allowance.paid_until, call.received)

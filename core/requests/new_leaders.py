@@ -27,7 +27,7 @@ def name_leaders(
     leader and for a node endpoint.  This node names itself only to a client that has an older leader epoch, never
     together with NOT_LEADER_OR_FOLLOWER.
     """
-    nodes = {address[0]: address for address in broker.reachable(session)}
+    nodes = {address[0]: address for address in broker.broker_addresses(session)}
     named = {}
     for topic, index, result in refused:
         is_fenced = result.error_code == ErrorCode.FENCED_LEADER_EPOCH

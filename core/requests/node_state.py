@@ -66,7 +66,8 @@ def _visible_name(broker: Broker, session: Session, name: str) -> str:
 
 
 def _visible_loss(loss: Loss, visible_name: Callable[[str], str]) -> Loss:
-    """The path of a file with records that were set aside contains the name of their topic."""
+    """Return a loss as the client may see it. If its topic is hidden, so is the path of its file, which contains the
+    topic's name."""
     topic = visible_name(loss.topic)
     return loss if topic == loss.topic else loss._replace(topic=topic, file=loss.file and HIDDEN_NAME)
 
@@ -82,7 +83,7 @@ def _state(broker: Broker, visible_name: Callable[[str], str]) -> dict[str, obje
         "directory": raft.key.directory.hex(),
         "controller": CONTROLLER_ROLE in broker.config.process_roles,
         "machine": broker.config.broker_machine,
-        "leader": raft.leader if metadata.is_led else -1,
+        "leader": raft.leader if metadata.has_quorum_leader else -1,
         "voters": [
             [voter.key.id, next((str(Address(end.host, end.port)) for end in voter.endpoints), None)]
             for voter in raft.voters.voters

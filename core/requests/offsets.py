@@ -47,8 +47,8 @@ LATEST_TIERED = -5
 EARLIEST_PENDING_UPLOAD = -6
 
 SINCE = {MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, LATEST_TIERED: 9, EARLIEST_PENDING_UPLOAD: 11}
-"""The first version that has a special timestamp; an earlier one gets UNSUPPORTED_VERSION (KIP-734, 405, 1005,
-1023)."""
+"""The first version of ListOffsets that has each special timestamp. An earlier version gets UNSUPPORTED_VERSION
+(KIP-734, KIP-405, KIP-1005, KIP-1023)."""
 
 STARTS = (EARLIEST, EARLIEST_LOCAL)
 """The special timestamps whose results do not depend on records that are being written."""
@@ -60,7 +60,8 @@ TIMEOUT_SINCE = 10
 PARTITION_WORK = 5
 READ_WORK = 50
 READ_BYTES_PER_WORK = 50
-"""A read may consist of the smallest batches, whose headers are all parsed."""
+"""The bytes of a read that count as one unit of work. It is low because a read may consist of the smallest batches,
+whose headers are all parsed."""
 
 OVER_BUDGET = "a lookup by time is refused, the batches that it meets take too long to search"
 
@@ -86,23 +87,24 @@ class ListOffsetsCall:
         self.reading: tuple[int, Probe] | None = None
         """The ticket and the range of the file read in progress."""
         self.late = False
-        """The time to wait for the object store is over."""
+        """Whether the time to wait for the object store is over."""
         self.partial: Sliced[Any] | None = None
         """The search in the records of a batch, if the end of a turn has interrupted it."""
         self.budget = broker.limits.request_work_floor
         """The work that the lookups may still spend on searching records."""
 
-    def go_on(self, now: Now, out: Out) -> None:
-        """Continue, now or in the next turn."""
-        self.broker.turns.run(self.call.session.conn, self, now, out)
+    def schedule(self, now: Now, out: Out) -> None:
+        """Run this task, now or in the next turn."""
+        self.broker.scheduler.run(self.call.session.conn, self, now, out)
 
     def advance(self, now: Now, out: Out) -> bool:
-        """Do one lookup after the other, and answer when none is left.  A task also ends when it waits for a read."""
-        turns = self.broker.turns
+        """Do one lookup after the other, and respond when none is left. Returns False if the turn ended first; True if
+        the response is sent, or the task waits for a read."""
+        turns = self.broker.scheduler
         while self.unseen:
             name, requested, result = self.unseen.popleft()
             try:
-                _look(self.broker, self.call, name, requested, result, self)
+                _resolve_partition(self.broker, self.call, name, requested, result, self)
             except Refused as refused:
                 result.error_code = refused.code
             turns.left -= PARTITION_WORK
@@ -127,7 +129,8 @@ class ListOffsetsCall:
         return True
 
     def _waits(self, awaited: Awaited) -> bool:
-        """Wait for an object, unless it is too late, or the object is lost."""
+        """Wait for a download from the object store, and return True. If the timeout has passed or the object is lost,
+        set the lookup's error and return False."""
         broker, call = self.broker, self.call
         if self.late or awaited.download.broken:
             self.lookups[0][2].error_code = ErrorCode.REQUEST_TIMED_OUT if self.late else ErrorCode.KAFKA_STORAGE_ERROR
@@ -139,10 +142,10 @@ class ListOffsetsCall:
         return True
 
     def arrived(self, now: Now, out: Out) -> None:
-        """An object has arrived (see `ObjectWaiter`)."""
-        is_running = self in self.broker.turns.lanes.get(self.call.session.conn, ())
+        """Continue the lookups, because a download has ended (see `ObjectWaiter`)."""
+        is_running = self in self.broker.scheduler.lanes.get(self.call.session.conn, ())
         if self.broker.parked.get(self.call) is self and self.reading is None and not is_running:
-            self.go_on(now, out)
+            self.schedule(now, out)
 
     def _look_up(self, leader: Leader, lookup: RecordSearch, result: ListOffsetsPartitionResponse, out: Out) -> bool:
         """Take one step of a lookup.  Returns whether its result is known."""
@@ -153,7 +156,7 @@ class ListOffsetsCall:
         if isinstance(step, Probe):
             token = self.broker.expect_read(self)
             self.reading = (token.ticket, step)
-            self.broker.turns.left -= READ_WORK + step.size // READ_BYTES_PER_WORK
+            self.broker.scheduler.left -= READ_WORK + step.size // READ_BYTES_PER_WORK
             out.do(Read(step.file, step.at, step.size, token))
             return False
         if isinstance(step, CandidateBatch):
@@ -163,18 +166,18 @@ class ListOffsetsCall:
             out.note(OVER_BUDGET, level="warning", log=leader.log.name, offset=step.header.base_offset)
             result.error_code = ErrorCode.REQUEST_TIMED_OUT
         elif step is not None:
-            _tell(result, step.offset, step.timestamp, step.leader_epoch, self.call.version)
+            _set_result(result, step.offset, step.timestamp, step.leader_epoch, self.call.version)
         elif leader in self.behind:
             # The leader was still catching up when the lookup began, even if it is not any more.
             result.error_code = not_available(self.call.version)
         elif self.call.version == 0:
-            result.old_style_offsets = (leader.high,)
+            result.old_style_offsets = (leader.high_watermark,)
         self.budget = max(0, self.budget) + self.broker.limits.request_work_per_lookup
         return True
 
     def _search(self, leader: Leader, lookup: RecordSearch, candidate: CandidateBatch, out: Out) -> None:
         """Search the records of a batch while the turn lasts."""
-        turns = self.broker.turns
+        turns = self.broker.scheduler
         before = turns.spent
         self.partial = self.partial or candidate.search()
         try:
@@ -190,39 +193,43 @@ class ListOffsetsCall:
         lookup.searched(record)
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
-        """A part of a segment was read."""
+        """Pass the bytes that were read to the current lookup, and continue."""
         assert self.reading is not None
         self.lookups[0][1].learn(self.reading[1], data, now, out)
         self.reading = None
-        self.go_on(now, out)
+        self.schedule(now, out)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """A part of a segment cannot be read."""
+        """Fail the current lookup with KAFKA_STORAGE_ERROR, and continue with the next."""
         assert self.reading is not None
         leader, _, result = self.lookups.popleft()
         leader.log.unreadable(self.reading[1], why, now, out)
         result.error_code = ErrorCode.KAFKA_STORAGE_ERROR
         self.reading = None
-        self.go_on(now, out)
+        self.schedule(now, out)
 
     def expire(self, now: Now, out: Out) -> None:
-        """The object store takes too long.  Reads of files have no time limit, because they always end."""
+        """Time out the lookups that wait for the object store. Reads of files have no time limit, because they always
+        end."""
         self.late = True
         self.arrived(now, out)
 
     def abandon(self, out: Out) -> None:
-        """The connection closed."""
+        """Cancel the task and its read, because the connection has closed."""
         if self.reading is not None:
             self.broker.forget_reads((self.reading[0],))
-        self.broker.turns.cancel(self.call.session.conn, self)
+        self.broker.scheduler.cancel(self.call.session.conn, self)
 
 
 def list_offsets(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Handle a ListOffsets request (key 2).  If it may find the latest records, it is served when those are committed;
-    with read_committed, also the markers that are on their way."""
+    """Handle a ListOffsets request (key 2).
+
+    A request whose result may depend on the latest records waits until those are committed. With read_committed it also
+    waits for transaction markers that are on their way.
+    """
     body: ListOffsetsRequest = call.body
     leaders = [
-        broker.led(topic.name, requested.partition_index)
+        broker.local_leader(topic.name, requested.partition_index)
         for topic in body.topics
         for requested in topic.partitions
         if requested.timestamp not in STARTS
@@ -254,8 +261,8 @@ def _list(broker: Broker, call: Call, now: Now, out: Out) -> None:
                 task.unseen.append((topic.name, requested, result))
         topics.append(ListOffsetsTopicResponse(name=topic.name, partitions=tuple(results)))
     task.response.topics = tuple(topics)
-    task.go_on(now, out)
-    if call.answer is None and not broker.park(call, task, None):
+    task.schedule(now, out)
+    if call.response is None and not broker.park(call, task, None):
         task.abandon(out)
         call.session.close(out)
 
@@ -271,7 +278,7 @@ def _named_twice(body: ListOffsetsRequest) -> set[tuple[str, int]]:
     return twice
 
 
-def _look(
+def _resolve_partition(
     broker: Broker,
     call: Call,
     name: str,
@@ -289,7 +296,7 @@ def _look(
     read_committed = call.body.isolation_level == READ_COMMITTED
     if read_committed and log.rebuild is not None:
         raise Refused(not_available(call.version))
-    end = log.stable(leader.high) if read_committed else leader.high
+    end = log.last_stable_offset(leader.high_watermark) if read_committed else leader.high_watermark
     if leader.catching_up:
         task.behind[leader] = None
     if timestamp == LATEST:
@@ -314,9 +321,9 @@ def _tiered(result: ListOffsetsPartitionResponse, log: Log, timestamp: int, vers
     tier = log.tier
     if timestamp != LATEST_TIERED:
         offset = log.earliest if tier is None or timestamp == EARLIEST else max(tier.end, log.earliest)
-        _tell(result, offset, NO_TIMESTAMP, log.epochs.at(offset), version)
+        _set_result(result, offset, NO_TIMESTAMP, log.epochs.at(offset), version)
     elif tier is not None and log.earliest < tier.end:
-        _tell(result, tier.end - 1, NO_TIMESTAMP, tier.epoch, version)
+        _set_result(result, tier.end - 1, NO_TIMESTAMP, tier.epoch, version)
 
 
 def not_available(version: int) -> ErrorCode:
@@ -332,11 +339,11 @@ def _end(
         result.old_style_offsets = _old_style(leader, requested)
         return
     epoch = leader.log.epochs.at(offset)
-    _tell(result, offset, NO_TIMESTAMP, leader.epoch if epoch == NO_EPOCH else epoch, version)
+    _set_result(result, offset, NO_TIMESTAMP, leader.epoch if epoch == NO_EPOCH else epoch, version)
 
 
-def _tell(result: ListOffsetsPartitionResponse, offset: int, timestamp: int, epoch: int, version: int) -> None:
-    """Fill in the fields that the version has."""
+def _set_result(result: ListOffsetsPartitionResponse, offset: int, timestamp: int, epoch: int, version: int) -> None:
+    """Put an offset, its timestamp and its leader epoch into the result, as far as this version has fields for them."""
     if version == 0:
         result.old_style_offsets = (offset,)
         return
@@ -349,7 +356,7 @@ def _tell(result: ListOffsetsPartitionResponse, offset: int, timestamp: int, epo
 def _old_style(leader: Leader, requested: ListOffsetsPartition) -> tuple[int, ...]:
     """Return the offsets for version 0, which requests several, newest first. It gets at most the two ends of the log,
     and at most `max_num_offsets`."""
-    ends = [leader.high, leader.log.earliest] if requested.timestamp == LATEST else [leader.log.earliest]
+    ends = [leader.high_watermark, leader.log.earliest] if requested.timestamp == LATEST else [leader.log.earliest]
     return tuple(dict.fromkeys(ends))[: max(0, requested.max_num_offsets)]
 
 

@@ -51,7 +51,7 @@ _LISTS: Final[dict[tuple[int, int], list[Answered]]] = {}
 def _serve(declared: Api, entry_work: int, handler: Handler, broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Serve a short request at once if the turn has budget left. Queue any other request as a task, so that a flood of
     short requests waits for turns too."""
-    api, turns = (call.api_key, call.version), broker.turns
+    api, turns = (call.api_key, call.version), broker.scheduler
     if api not in _LISTS:
         _LISTS[api] = lists_of(call.body, call.version)
         if call.api_key == ApiKey.ALTER_CLIENT_QUOTAS:
@@ -60,9 +60,9 @@ def _serve(declared: Api, entry_work: int, handler: Handler, broker: Broker, cal
     if not _LISTS[api]:
         handler(broker, call, now, out)
         return
-    answered = _LISTS[api][0]
-    entries = getattr(call.body, answered.asked)
-    inner = answered.inner
+    list_fields = _LISTS[api][0]
+    entries = getattr(call.body, list_fields.asked)
+    inner = list_fields.inner
     count = len(entries) if inner is None else sum([1 + len(getattr(entry, inner.asked)) for entry in entries])
     work = count * entry_work
     turns.begin(now)
@@ -70,7 +70,7 @@ def _serve(declared: Api, entry_work: int, handler: Handler, broker: Broker, cal
         turns.left -= work
         handler(broker, call, now, out)
         return
-    task = PiecewiseCall(broker, call, declared, entry_work, handler, answered, work > PIECE_WORK)
+    task = PiecewiseCall(broker, call, declared, entry_work, handler, list_fields, work > PIECE_WORK)
     if broker.park(call, task, None):
         turns.add(call.session.conn, task)
     else:
@@ -81,25 +81,43 @@ class PiecewiseCall:
     """This is the task that serves one request piece by piece (see `work.Task`)."""
 
     __slots__ = (
-        "advancing", "answered", "api", "broker", "call", "entries", "entry_work", "handler", "last", "partial",
-        "piece", "spliced", "split",
+        "advancing",
+        "api",
+        "broker",
+        "call",
+        "entries",
+        "entry_work",
+        "handler",
+        "last",
+        "list_fields",
+        "partial",
+        "piece",
+        "spliced",
+        "split",
     )  # fmt: skip
 
     def __init__(
-        self, broker: Broker, call: Call, api: Api, entry_work: int, handler: Handler, answered: Answered, split: bool
+        self,
+        broker: Broker,
+        call: Call,
+        api: Api,
+        entry_work: int,
+        handler: Handler,
+        list_fields: Answered,
+        split: bool,
     ) -> None:
         self.broker = broker
         self.call = call
         self.api = api
         self.entry_work = entry_work
         self.handler = handler
-        self.answered = answered
+        self.list_fields = list_fields
         """Describes the list that is split: its field in the request, and its field in the response."""
         self.split = split
         """False for a short request, which only waits for a turn and is then served whole."""
         self.entries: deque[list[Any]] | None = None
         """The entries that are not served yet, grouped by the resource that they name. None before the grouping."""
-        self.spliced = SplicedResponse(call, answered.told)
+        self.spliced = SplicedResponse(call, list_fields.told)
         self.piece: Call | None = None
         """The call of the piece that the handler is serving."""
         self.last: Any = None
@@ -114,22 +132,22 @@ class PiecewiseCall:
         broker, call = self.broker, self.call
         if not self.split:
             broker.unpark(call)
-            broker.turns.left -= PIECE_WORK // 4
+            broker.scheduler.left -= PIECE_WORK // 4
             self.handler(broker, call, now, out)
             return True
         if self.entries is None:
             self.entries = _grouped(
-                getattr(call.body, self.answered.asked), self.answered, call.api_key, self.entry_work
+                getattr(call.body, self.list_fields.asked), self.list_fields, call.api_key, self.entry_work
             )
-            broker.turns.left -= len(self.entries)
+            broker.scheduler.left -= len(self.entries)
             return False
         if not self.entries:
             broker.unpark(call)
             self.spliced.send(self.last, out)
             return True
-        broker.turns.left -= PIECE_WORK
+        broker.scheduler.left -= PIECE_WORK
         body = copy(call.body)
-        setattr(body, self.answered.asked, self._next_entries(self.entries))
+        setattr(body, self.list_fields.asked, self._next_entries(self.entries))
         piece = Call(
             PieceSession(self), call.api_key, call.version, call.correlation_id, call.client_id, body, 0, now.mono
         )
@@ -139,7 +157,7 @@ class PiecewiseCall:
         else:
             self.handler(broker, piece, now, out)
         self.advancing = False
-        return piece.answer is None
+        return piece.response is None
 
     def _next_entries(self, entries: deque[list[Any]]) -> tuple[Any, ...]:
         taken: list[Any] = []
@@ -150,21 +168,21 @@ class PiecewiseCall:
         return tuple(taken)
 
     def _weight(self, entry: Any) -> int:
-        if self.answered.inner is not None:
-            return 1 + len(getattr(entry, self.answered.inner.asked))
+        if self.list_fields.inner is not None:
+            return 1 + len(getattr(entry, self.list_fields.inner.asked))
         quota = self.api.quota
         if not isinstance(quota, PartitionQuota):
             return 1
         return 1 + changed_partitions(self.broker, quota, entry)[1] // PARTITIONS_PER_ENTRY
 
-    def answered_with(self, answer: Chunks) -> None:
+    def add_response(self, chunks: Chunks) -> None:
         """Add the handler's response to a piece to the whole response."""
-        call, encoded = self.call, payload(answer)
+        call, encoded = self.call, payload(chunks)
         self.piece = None
         self.last = decode_response(call.api_key, call.version, memoryview(encoded))[1]
         self.spliced.add(self.last, encoded)
         if not self.advancing:
-            self.broker.turns.add(call.session.conn, self)
+            self.broker.scheduler.add(call.session.conn, self)
 
     def expire(self, now: Now, out: Out) -> None:
         """Never called: each piece has its own time limit."""
@@ -173,7 +191,7 @@ class PiecewiseCall:
     def abandon(self, out: Out) -> None:
         """The connection closed: the other pieces are not served."""
         broker, piece = self.broker, self.piece
-        broker.turns.cancel(self.call.session.conn, self)
+        broker.scheduler.cancel(self.call.session.conn, self)
         if piece is not None:
             piece.session.closing = True
             parked = broker.parked.get(piece)
@@ -194,22 +212,22 @@ class PieceSession(Session):
         self.principal, self.by_token = outer.principal, outer.by_token
         self.whole = whole
 
-    def finish(self, call: Call, answer: Chunks, out: Out) -> None:
-        """Pass the response on."""
-        call.answer = answer
+    def finish(self, call: Call, encoded: Chunks, out: Out) -> None:
+        """Pass the response of this piece to the call of the whole request."""
+        call.response = encoded
         if not self.closing:
-            self.whole.answered_with(answer)
+            self.whole.add_response(encoded)
 
     def close(self, out: Out) -> None:
         """Close the client's connection."""
         self.whole.call.session.close(out)
 
 
-def _grouped(entries: Sequence[Any], answered: Answered, key: int, entry_work: int) -> deque[list[Any]]:
+def _grouped(entries: Sequence[Any], list_fields: Answered, key: int, entry_work: int) -> deque[list[Any]]:
     """Group the entries by the resource that they name. A group keeps at most two, which is enough for a handler to
     reject duplicates. A topic with more partitions than fit into a piece becomes several entries."""
-    if answered.inner is not None:
-        field, inner_max = answered.inner.asked, PIECE_WORK // entry_work
+    if list_fields.inner is not None:
+        field, inner_max = list_fields.inner.asked, PIECE_WORK // entry_work
         parts: deque[list[Any]] = deque()
         if key == ApiKey.DESCRIBE_PRODUCERS:
             # As in its handler: a partition that is named many times makes the response no larger.
@@ -227,7 +245,7 @@ def _grouped(entries: Sequence[Any], answered: Answered, key: int, entry_work: i
         return parts
     name_of: Callable[[Any], Hashable] = _entity
     if key != ApiKey.ALTER_CLIENT_QUOTAS:
-        name_of = str if isinstance(entries[0], str) else attrgetter(*answered.keys.split())
+        name_of = str if isinstance(entries[0], str) else attrgetter(*list_fields.keys.split())
     groups: dict[Hashable, list[Any]] = {}
     for entry in entries:
         duplicates = groups.setdefault(name_of(entry), [])

@@ -36,7 +36,8 @@ def elect_leaders(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def _elected(broker: Broker, call: Call, reply: ElectLeadersResponse | None, code: ErrorCode | None, out: Out) -> None:
-    """An error is also set for every partition, because version 0 has no other field for it."""
+    """Send the ElectLeaders response. An error of the whole request is also set for every partition, because version 0
+    has no other field for it."""
     if code is not None:
         results = tuple(
             ReplicaElectionResult(

@@ -21,10 +21,10 @@ from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.keys import ApiKey
 
 ONCE_EACH: Final = (ApiKey.CREATE_TOPICS, ApiKey.DELETE_TOPICS, ApiKey.CREATE_PARTITIONS)
-"""These APIs answer INVALID_REQUEST for a topic that is named twice."""
+"""The APIs that respond with INVALID_REQUEST for a topic that is named twice."""
 
 DISABLED_SINCE: Final = 3
-"""The version of DeleteTopics that has TOPIC_DELETION_DISABLED."""
+"""The first version of DeleteTopics that has TOPIC_DELETION_DISABLED."""
 
 
 class Precedence:
@@ -57,7 +57,10 @@ class Precedence:
         return ErrorCode.UNKNOWN_TOPIC_ID
 
     def _of_deletion(self, entry: Any, name: str) -> int:
-        """A client that may describe the topic learns that it does not exist, or the name of its id."""
+        """Return the error that precedes the authorization error of a DeleteTopics entry, or 0.
+
+        A client that may describe the topic may learn that it does not exist, and the name that belongs to its id.
+        """
         broker, (given, topic_id) = self._broker, _identity(entry)
         if given is not None and topic_id != NO_TOPIC_ID:
             return ErrorCode.INVALID_REQUEST
@@ -73,7 +76,7 @@ class Precedence:
 
 
 def once_each(entries: list[Any]) -> list[Any]:
-    """A topic that a request names twice has one result."""
+    """Return the entries without duplicates, so that a topic that a request names twice has one result."""
     return list({_identity(entry): entry for entry in entries}.values())
 
 

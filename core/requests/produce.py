@@ -14,7 +14,7 @@ from typing import Any, Final, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Interrupted, Sliced
-from odradek.core.connections.session import NO_ANSWER, Call
+from odradek.core.connections.session import NO_RESPONSE, Call
 from odradek.core.errors import ErrorCode, InvalidRecords, Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.records.batch import TRANSACTIONAL_BIT, Header
@@ -81,10 +81,10 @@ class TxnGuard(Protocol):
         """Refuse a batch that may not be appended now."""
 
     def pause(self) -> None:
-        """The other batches come in later steps."""
+        """Note that the request's remaining batches will be appended in later steps."""
 
     def end(self) -> None:
-        """No more batches come."""
+        """Note that the request has no more batches to append."""
 
 
 _response = maker(ProduceResponse)
@@ -111,7 +111,7 @@ class ProduceCall:
         self.misdirected = False
         """Whether another node leads some of the partitions."""
 
-    def await_one(self, result: PartitionProduceResponse) -> int:
+    def await_partition(self, result: PartitionProduceResponse) -> int:
         """Await one more partition, and return its number."""
         index = self.count
         self.count += 1
@@ -119,29 +119,30 @@ class ProduceCall:
         return index
 
     def reached(self, index: int, out: Out) -> None:
-        """The records of one partition are as safe as `acks` requires."""
+        """Record that one partition's records are as safe as `acks` requires, and respond if it was the last."""
         if self.outstanding.pop(index, None) is not None and not self.outstanding and not self.open:
-            self.answer(out)
+            self.respond(out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
-        """The records of one partition will not be kept."""
+        """Fail one partition with `code`, because its records will not be kept, and respond if it was the last."""
         result = self.outstanding.pop(index, None)
         if result is None:
             return
         _fail(result, code, None)
         self.misdirected |= code is ErrorCode.NOT_LEADER_OR_FOLLOWER
         if not self.outstanding and not self.open:
-            self.answer(out)
+            self.respond(out)
 
     def expire(self, now: Now, out: Out) -> None:
-        """The client's timeout has passed.  The records stay, and may still be committed (as in Kafka)."""
+        """Fail the awaited partitions with REQUEST_TIMED_OUT. As in Kafka, their records stay, and may still be
+        committed."""
         for result in self.outstanding.values():
             _fail(result, ErrorCode.REQUEST_TIMED_OUT, None)
         out.note("produce timed out", partitions=len(self.outstanding))
         self.outstanding.clear()
-        self.answer(out)
+        self.respond(out)
 
-    def answer(self, out: Out) -> None:
+    def respond(self, out: Out) -> None:
         """All results are known: send the response."""
         broker, call = self.broker, self.call
         broker.unpark(call)
@@ -159,18 +160,19 @@ class ProduceCall:
                 yield topic, result.index, result
 
     def abandon(self, out: Out) -> None:
-        """The connection closed.  Its records stay."""
+        """Stop waiting, because the connection has closed. The appended records stay."""
         self.outstanding.clear()
 
 
 def serve(broker: Broker, call: Call, now: Now, out: Out, guard: TxnGuard | None = None) -> None:
-    """Handle a Produce request (key 0).  One with a transactional id comes here a second time, with its `guard`."""
+    """Handle a Produce request (key 0). A request with a transactional id is first passed to `txn_produce`, which calls
+    this function again with a `guard`."""
     body: ProduceRequest = call.body
     if body.transactional_id is not None and guard is None:
         broker.delegates[call.api_key](broker, call, now, out)
         return
     task = ProduceTask(broker, call, guard)
-    if broker.turns.run(call.session.conn, task, now, out):
+    if broker.scheduler.run(call.session.conn, task, now, out):
         return
     if guard is not None:
         guard.pause()
@@ -194,22 +196,23 @@ class ProduceTask:
         """The results so far for the partitions of the topic in progress."""
         self.partial: Sliced[Any] | None = None
         """The validation of a batch's records, if the end of a turn has interrupted it."""
-        self.crowded = self.body.acks != 0 and broker.crowded
+        self.crowded = self.body.acks != 0 and broker.parked_limit_reached
         """Whether too many requests are waiting on this node. The remaining batches are then rejected."""
         self.work = self.record_errors = 0
 
     def advance(self, now: Now, out: Out) -> bool:
-        """Append batches while the turn lasts.  A request with one batch that needs no walk never waits for a turn."""
-        broker, pending, turns = self.broker, self.pending, self.broker.turns
+        """Append batches while the turn lasts, and return whether all are done. A request with a single batch whose
+        records need no validation never waits for a turn."""
+        broker, pending, turns = self.broker, self.pending, self.broker.scheduler
         topics, by_id = self.body.topic_data, pending.call.version >= TOPIC_IDS_SINCE
-        resumed, begun = self.partial is not None, False
+        resumed, has_appended = self.partial is not None, False
         while len(pending.topics) < len(topics):
             data, results = topics[len(pending.topics)], self.results
             topic = broker.topic_of(data.name, data.topic_id, by_id)
             parts = data.partition_data
             for at in range(len(results), len(parts)):
                 # After a long batch, other lanes may have the memory for one.
-                if begun and (resumed or turns.left <= 0):
+                if has_appended and (resumed or turns.left <= 0):
                     return False
                 try:
                     results.append(self._append(topic, parts[at], now, out))
@@ -217,7 +220,7 @@ class ProduceTask:
                     results.append(self._refused(topic, parts[at], refused, now, out))
                 except Interrupted:
                     return False
-                begun, self.partial = True, None
+                has_appended, self.partial = True, None
             topic_response = _topic_response(name=data.name, topic_id=data.topic_id, partition_responses=tuple(results))
             pending.topics.append(topic_response)
             self.results = []
@@ -234,7 +237,7 @@ class ProduceTask:
         leader = broker.leader_at(topic, data.index)
         if topic.internal:
             raise Refused(ErrorCode.INVALID_TOPIC_EXCEPTION, f"only the broker writes to {topic.name}")
-        if leader.short and acks == -1:
+        if leader.under_min_isr and acks == -1:
             raise Refused(
                 ErrorCode.NOT_ENOUGH_REPLICAS,
                 f"{len(leader.isr)} replicas in sync, min.insync.replicas is {leader.min_isr}",
@@ -245,10 +248,10 @@ class ProduceTask:
             rules = topic.rules if pending.call.version >= ZSTD_PRODUCE_VERSION else topic.rules_before_zstd
             header = check_header(buffer, rules)
             if rules.chain or walk_needed(header, rules, now.wall):
-                self._may_walk()
+                self._check_work_budget()
                 self.partial = accepting(buffer, header, rules, now.wall)
         if self.partial is not None:
-            header, buffer = self._walked(self.partial)
+            header, buffer = self._continue_validation(self.partial)
         if header[5] & TRANSACTIONAL_BIT:
             if self.guard is None:
                 raise Refused(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "the request has no transactional id")
@@ -262,13 +265,13 @@ class ProduceTask:
         else:
             first, end, append_time = staged.first, staged.last + 1, staged.timestamp
         topic.traffic.produces += 1
-        broker.turns.left -= PARTITION_WORK + len(buffer) // WRITTEN_BYTES_PER_WORK
+        broker.scheduler.left -= PARTITION_WORK + len(buffer) // WRITTEN_BYTES_PER_WORK
 
         result = _partition_response(index=data.index, base_offset=first, log_start_offset=log.earliest)
         if topic.log_append_time:
             result.log_append_time_ms = append_time
         if acks:
-            leader.wait(acks, made(Wait, (end, pending, pending.await_one(result))), out)
+            leader.wait(acks, made(Wait, (end, pending, pending.await_partition(result))), out)
         return result
 
     def _refusal(self, topic: Topic | None) -> Refused:
@@ -284,7 +287,7 @@ class ProduceTask:
         self, topic: Topic | None, data: PartitionProduceData, refused: Refused, now: Now, out: Out
     ) -> PartitionProduceResponse:
         broker, pending = self.broker, self.pending
-        broker.turns.left -= PARTITION_WORK
+        broker.scheduler.left -= PARTITION_WORK
         result = _partition_response(index=data.index)
         _fail(result, refused.code, refused.message)
         if isinstance(refused, InvalidRecords) and self.record_errors < RECORD_ERRORS_PER_CALL:
@@ -298,21 +301,22 @@ class ProduceTask:
         if refused.code in FINAL and pending.acks != 0:
             assert topic is not None, "a leader gave this verdict"
             leader = broker.leader_at(topic, data.index)
-            broker.replicas.leadership.confirm(leader, pending, pending.await_one(result), now, out)
+            broker.replicas.leadership.confirm(leader, pending, pending.await_partition(result), now, out)
         return result
 
-    def _may_walk(self) -> None:
+    def _check_work_budget(self) -> None:
         """Raise Refused if the request has spent its work budget, or Interrupted if the turn is over. The budget is
         tested between batches, so each retry of a request makes progress."""
         limits = self.broker.limits
         if self.work > limits.request_work_floor + limits.request_work_per_byte * self.pending.call.size:
             raise Refused(ErrorCode.REQUEST_TIMED_OUT, OVER_BUDGET)
-        if self.broker.turns.left <= 0:
+        if self.broker.scheduler.left <= 0:
             raise Interrupted
 
-    def _walked(self, partial: Sliced[Accepted]) -> Accepted:
-        """Continue to check a batch."""
-        turns = self.broker.turns
+    def _continue_validation(self, partial: Sliced[Accepted]) -> Accepted:
+        """Continue to validate the records of a batch, and count the work. Raises Interrupted if the turn ends
+        first."""
+        turns = self.broker.scheduler
         before = turns.spent
         try:
             return turns.compute(partial)
@@ -326,12 +330,12 @@ class ProduceTask:
             self.guard.end()
         if self.lane == CLOSED:
             broker.backlog.bytes -= call.size
-            broker.backlog.relieve(out)
+            broker.backlog.resume_starved(out)
         elif pending.acks == 0:
             broker.unpark(call)
-            _finish_unanswered(pending, call, out)
+            _finish_without_response(pending, call, out)
         elif not pending.outstanding:
-            pending.answer(out)
+            pending.respond(out)
         else:
             timeout_ms = self.body.timeout_ms if self.body.timeout_ms > 0 else 0
             if not broker.park(call, pending, now.mono + timeout_ms * MS if pending.acks == -1 else None):
@@ -342,16 +346,17 @@ class ProduceTask:
         raise AssertionError("appending is not timed")
 
     def abandon(self, out: Out) -> None:
-        """The connection closed.  Only a client that expects no response may count on the other batches."""
+        """Stop appending, because the connection has closed. A request with acks=0 goes on, since its client may close
+        without waiting."""
         broker = self.broker
-        broker.turns.cancel(self.lane, self)
+        broker.scheduler.cancel(self.lane, self)
         self.pending.abandon(out)
         if self.guard is not None:
             self.guard.end()
         elif self.pending.acks == 0 and not broker.backlog.full:
             self.lane = CLOSED
             broker.backlog.bytes += self.pending.call.size
-            broker.turns.add(CLOSED, self)
+            broker.scheduler.add(CLOSED, self)
 
 
 def _view(records: Records) -> memoryview:
@@ -370,11 +375,11 @@ def _count_refusal(topic: Topic | None, data: PartitionProduceData, code: ErrorC
         topic.traffic.bytes_rejected += len(data.records)
 
 
-def _finish_unanswered(pending: ProduceCall, call: Call, out: Out) -> None:
+def _finish_without_response(pending: ProduceCall, call: Call, out: Out) -> None:
     """acks=0 gets no response.  After an error the connection is closed, because nothing else can inform such a client
     (as in Kafka)."""
     failed = [result for topic in pending.topics for result in topic.partition_responses if result.error_code]
-    call.session.finish(call, NO_ANSWER, out)
+    call.session.finish(call, NO_RESPONSE, out)
     if failed:
         out.note("produce with acks=0 failed", code=failed[0].error_code)
         call.session.close(out)

@@ -35,7 +35,8 @@ class ProduceRun:
     __slots__ = ("abandoned", "acks", "broker", "calls", "leader", "size", "staged", "start", "timeout_ms", "upto")
 
     def __init__(self, broker: Broker, leader: Leader, call: Call, form: ProduceForm, got: Offset | Duplicate) -> None:
-        """`got` is the result of `Log.stage`.  A batch that was sent again waits alone, for its first attempt."""
+        """Begin a run with one call. `got` is the result of `Log.stage`; a duplicate batch gets a run of its own, which
+        waits for the records of its first attempt."""
         log = leader.log
         self.broker = broker
         self.leader = leader
@@ -56,7 +57,7 @@ class ProduceRun:
         """Each call, with its form and the base offset of its batch."""
         broker.parked[call] = self
 
-    def joined(self, call: Call, form: ProduceForm, got: Offset | Duplicate) -> bool:
+    def try_add(self, call: Call, form: ProduceForm, got: Offset | Duplicate) -> bool:
         """Add the call whose batch was staged last.  Returns False if it needs another run."""
         log, body, size = self.leader.log, call.body, self.size + call.size
         if log.staged is not self.staged or size > RUN_BYTES_MAX or not isinstance(got, int):
@@ -71,12 +72,13 @@ class ProduceRun:
         return True
 
     def begin(self, now: Now, out: Out) -> None:
-        """This is the last run of its partition in this step: write the batches of all, and wait."""
+        """Write all staged batches of the partition, and begin to wait. This is called for the partition's last run of
+        a step."""
         self.leader.log.write_staged(out)
         self.wait(now, out)
 
     def wait(self, now: Now, out: Out) -> None:
-        """No more calls will join."""
+        """Close the run to further calls, start its timeout, and wait for the leader."""
         self.staged = None
         if self.acks == -1:
             self.broker.timers.set(self, now.mono + self.timeout_ms * MS if self.timeout_ms > 0 else now.mono)
@@ -86,7 +88,7 @@ class ProduceRun:
         """The records are as safe as `acks` requires: respond to all calls."""
         parked, partition, start = self.broker.parked, self.leader.partition[1], self.start
         for call, form, first in self._end():
-            if call.amends:
+            if call.response_hooks:
                 self._general(call, form, first).reached(0, out)
             else:
                 del parked[call]
@@ -95,17 +97,17 @@ class ProduceRun:
                 session.finish(call, (form.success(call.correlation_id, partition, first, start),), out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
-        """The records may not be kept."""
+        """Fail all calls with `code`, because their records may not be kept."""
         for call, form, first in self._end():
             self._general(call, form, first).lost(0, code, out)
 
     def expire(self, now: Now, out: Out) -> None:
-        """The clients' timeout has passed."""
+        """Fail all calls with REQUEST_TIMED_OUT, because their timeout has passed."""
         for call, form, first in self._end():
             self._general(call, form, first).expire(now, out)
 
     def abandon(self, out: Out) -> None:
-        """The connection of one call closed.  Its records stay."""
+        """Count a call whose connection has closed, and stop waiting if it was the last. Its records stay."""
         self.abandoned += 1
         if self.abandoned == len(self.calls):
             self._end()
@@ -123,6 +125,6 @@ class ProduceRun:
         topic = TopicProduceResponse(name=form.name, topic_id=form.topic_id, partition_responses=(result,))
         pending = ProduceCall(self.broker, call, self.acks)
         pending.topics.append(topic)
-        pending.await_one(result)
+        pending.await_partition(result)
         pending.open = False
         return pending

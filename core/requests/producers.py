@@ -33,7 +33,7 @@ class InitProducerIdCall:
         self.call = call
 
     def given(self, producer_id: int, out: Out) -> None:
-        """A new producer begins with epoch 0."""
+        """Respond with the new producer id, and epoch 0."""
         self.broker.reply(self.call, InitProducerIdResponse(producer_id=producer_id, producer_epoch=0), out)
 
     def denied(self, out: Out) -> None:
@@ -55,7 +55,7 @@ def init_producer_id(broker: Broker, call: Call, now: Now, out: Out) -> None:
     if body.transactional_id is not None:
         broker.delegates[call.api_key](broker, call, now, out)
         return
-    broker.producer_ids.want(InitProducerIdCall(broker, call), now, out)
+    broker.producer_ids.request_id(InitProducerIdCall(broker, call), now, out)
 
 
 def _refused(code: ErrorCode) -> InitProducerIdResponse:
@@ -63,10 +63,10 @@ def _refused(code: ErrorCode) -> InitProducerIdResponse:
 
 
 def describe_producers(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Handle a DescribeProducers request (key 61, KIP-664).  Any replica can answer it; a leader first waits for
-    markers that may be on their way."""
+    """Handle a DescribeProducers request (key 61, KIP-664). Any replica can serve it; a leader first waits for markers
+    that may be on their way."""
     body: DescribeProducersRequest = call.body
-    leaders = [broker.led(topic.name, index) for topic in body.topics for index in topic.partition_indexes]
+    leaders = [broker.local_leader(topic.name, index) for topic in body.topics for index in topic.partition_indexes]
     writing = [leader for leader in leaders if leader is not None and leader.log.producers.txns.open]
     after_markers(writing, MARKER_WAIT_MS, _describe)(broker, call, now, out)
 

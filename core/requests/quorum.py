@@ -33,7 +33,7 @@ def _raft(broker: Broker) -> Raft:
     return raft
 
 
-def _answered_by(method: Callable[[Raft, Any, Any, Now, Out], None]) -> Handler:
+def _handler_for(method: Callable[[Raft, Any, Any, Now, Out], None]) -> Handler:
     """A handler that passes a request to this method."""
 
     def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -42,13 +42,13 @@ def _answered_by(method: Callable[[Raft, Any, Any, Now, Out], None]) -> Handler:
     return serve
 
 
-vote = _answered_by(Raft.vote)
-begin_epoch = _answered_by(Raft.begin_epoch)
-end_epoch = _answered_by(Raft.end_epoch)
-fetch_snapshot = _answered_by(Raft.fetch_snapshot)
-add_voter = _answered_by(Raft.add_voter)
-remove_voter = _answered_by(Raft.remove_voter)
-update_voter = _answered_by(Raft.update_voter)
+vote = _handler_for(Raft.vote)
+begin_epoch = _handler_for(Raft.begin_epoch)
+end_epoch = _handler_for(Raft.end_epoch)
+fetch_snapshot = _handler_for(Raft.fetch_snapshot)
+add_voter = _handler_for(Raft.add_voter)
+remove_voter = _handler_for(Raft.remove_voter)
+update_voter = _handler_for(Raft.update_voter)
 
 
 def fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -60,7 +60,8 @@ def fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def describe_quorum(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Handle a DescribeQuorum request (key 55).  There is one quorum, so a long list is refused without a look."""
+    """Handle a DescribeQuorum request (key 55). There is only one quorum, so a request with a long list of partitions
+    is rejected unread."""
     if sum([1 + len(topic.partitions) for topic in call.body.topics[:DESCRIBED_MAX]]) >= DESCRIBED_MAX:
         broker.reply(call, DescribeQuorumResponse(error_code=ErrorCode.INVALID_REQUEST), out)
         return

@@ -44,13 +44,18 @@ _TOPIC: Final = int(ResourceType.TOPIC)
 def learn(broker: Broker, call: Call, served: ServedApi, frame_bytes: int) -> None:
     """Count a Produce that takes the general path, and from time to time remember its form for the fast path."""
     session, body = call.session, call.body
-    session.unlike += 1
-    if session.unlike % LEARN_EVERY != 1 or call.version < FORM_SINCE or len(body.topic_data) != 1:
+    session.decoded_produces += 1
+    if session.decoded_produces % LEARN_EVERY != 1 or call.version < FORM_SINCE or len(body.topic_data) != 1:
         return
     if served.handler is not served.original:
         return
-    short = len(body.topic_data[0].name) + len(call.client_id or "") <= NAME_CHARS_MAX
-    if short and body.transactional_id is None and body.acks in (-1, 1) and len(body.topic_data[0].partition_data) == 1:
+    is_short = len(body.topic_data[0].name) + len(call.client_id or "") <= NAME_CHARS_MAX
+    if (
+        is_short
+        and body.transactional_id is None
+        and body.acks in (-1, 1)
+        and len(body.topic_data[0].partition_data) == 1
+    ):
         session.expected = ExpectedProduce(broker, call, served, frame_bytes)
 
 
@@ -85,7 +90,7 @@ class ExpectedProduce:
         self.form = ProduceForm(body, call.version, call.client_id)
         self.body = ProduceRequest(acks=body.acks, timeout_ms=body.timeout_ms)
         self.decoded_bytes = call.size - frame_bytes
-        """What a request of this form counts for the backlog, beyond the size of its frame."""
+        """The bytes that a request of this form adds to the node's backlog, beyond the size of its frame."""
 
     def serve(self, session: Session, frame: memoryview, now: Now, out: Out) -> bool:
         """Serve a frame. Returns False, and has changed nothing, if it must take the general path."""
@@ -113,9 +118,9 @@ class ExpectedProduce:
                 leader = broker.leader_at(topic, index)
                 header = check_header(records, rules)
                 if rules.chain or walk_needed(header, rules, now.wall):
-                    broker.turns.begin(now)
-                    header, records = broker.turns.compute(accepting(records, header, rules, now.wall))
-                if leader.short or header[5] & TRANSACTIONAL_BIT:
+                    broker.scheduler.begin(now)
+                    header, records = broker.scheduler.compute(accepting(records, header, rules, now.wall))
+                if leader.under_min_isr or header[5] & TRANSACTIONAL_BIT:
                     break
                 first = leader.log.stage(records, header, leader.epoch, now, out)
             except (Refused, Interrupted):
@@ -129,11 +134,11 @@ class ExpectedProduce:
             session.begin(call, out)
             if broker.access.quotas and served.quota is not None and not broker.throttler.covers(call, size, mono):
                 broker.throttler.charge(call, served.quota, size, broker.authorizer, out)
-            served.left -= 1
-            if not served.left:
+            served.calls_until_timed -= 1
+            if not served.calls_until_timed:
                 session.time(served, call, "Produce")
             run = runs.get(leader)
-            if run is None or not run.joined(call, form, first):
+            if run is None or not run.try_add(call, form, first):
                 if run is not None:
                     run.wait(now, out)
                 runs[leader] = ProduceRun(broker, leader, call, form, first)
@@ -142,9 +147,10 @@ class ExpectedProduce:
         return taken
 
     def _topic(self, session: Session) -> Topic | None:
-        """The topic, unless something is special about it, or about this connection's next produce."""
+        """Return the topic of the form, or None if the next produce must take the general path: other requests of the
+        connection are ahead of it, or the topic is unknown, internal, not authorized or uses LogAppendTime."""
         broker, calls, form = self.broker, session.calls, self.form
-        if calls and (calls[-1].api_key != PRODUCE or session.held or session.conn in broker.turns.lanes):
+        if calls and (calls[-1].api_key != PRODUCE or session.held or session.conn in broker.scheduler.lanes):
             return None
         by_name = self.served.version < TOPIC_IDS_SINCE
         topic = broker.topics.get(form.name) if by_name else broker.topics_by_id.get(form.topic_id)

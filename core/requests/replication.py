@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from odradek.core.base.machine import Out
-from odradek.core.connections.fetch_sessions import NO_SESSION, FetchSession, Key, Watched
+from odradek.core.connections.fetch_sessions import NO_SESSION, FetchSession, Key, WatchedReplica
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.kernel.broker import Broker
@@ -38,16 +38,16 @@ class ReplicaView:
     """This is the `FetchView` of a follower, which reads everything that its leader has written, unless it is
     throttled."""
 
-    __slots__ = ("asked_at", "epoch", "node")
+    __slots__ = ("epoch", "fetched_at", "node")
 
-    def __init__(self, node: NodeId, epoch: int, asked_at: Instant) -> None:
+    def __init__(self, node: NodeId, epoch: int, fetched_at: Instant) -> None:
         self.node = node
         self.epoch = epoch
         """The follower's broker epoch (KIP-903)."""
-        self.asked_at = asked_at
+        self.fetched_at = fetched_at
         """The time of the fetch."""
 
-    def find(self, broker: Broker, key: Key, asked: FetchPartition) -> Leader:
+    def find(self, broker: Broker, key: Key, requested: FetchPartition) -> Leader:
         """Return the leader of a requested partition. Rejects a follower with the wrong leader epoch or broker epoch
         (see `Leader.admit`).
 
@@ -56,27 +56,31 @@ class ReplicaView:
         with records before the leader's start, while a `StartGuard` holds them.
         """
         leader = broker.leader_by_key(key)
-        leader.admit(self.node, self.epoch, asked.current_leader_epoch)
-        if leader.start_guard is not None and asked.log_start_offset < leader.log.start:
-            may_have_records = asked.log_start_offset < asked.fetch_offset or reports_loss(asked)
+        leader.admit(self.node, self.epoch, requested.current_leader_epoch)
+        if leader.start_guard is not None and requested.log_start_offset < leader.log.start:
+            may_have_records = requested.log_start_offset < requested.fetch_offset or reports_loss(requested)
             if may_have_records and leader.start_guard.holds():
                 raise Refused(ErrorCode.REPLICA_NOT_AVAILABLE)
-        if reports_loss(asked):
+        if reports_loss(requested):
             # The high watermark of a new leader may lag behind what is committed.
-            lost = leader.log.start <= asked.fetch_offset < max(leader.high, _followers(leader).begun)
+            lost = (
+                leader.log.start
+                <= requested.fetch_offset
+                < max(leader.high_watermark, _followers(leader).epoch_start_offset)
+            )
             if lost and self._may_be_elected(broker, leader):
                 raise Refused(ErrorCode.REPLICA_NOT_AVAILABLE)
         return leader
 
     def _may_be_elected(self, broker: Broker, leader: Leader) -> bool:
-        """Whether the replica is in the maximal ISR, or in the ELR (KIP-966).  The answer to a change of the ISR does
-        not name the ELR, so that is unknown until the metadata has the change too."""
+        """Return whether the replica is in the maximal ISR, or in the ELR (KIP-966). An AlterPartition response does
+        not name the ELR, so the result is True until the metadata has that change too."""
         state = broker.metadata.image.partition(leader.partition)
         if state is None or state.partition_epoch < leader.partition_epoch:
             return True
-        return self.node in state.elr or _followers(leader).counts(self.node)
+        return self.node in state.elr or _followers(leader).in_maximal_isr(self.node)
 
-    def elsewhere(self, replica: Replica, offset: Offset) -> int:
+    def preferred_replica(self, replica: Replica, offset: Offset) -> int:
         """Return -1: a follower fetches only from the leader."""
         return -1
 
@@ -84,27 +88,29 @@ class ReplicaView:
         """Return the written end of the log. A follower whose disk is full, or that is out of sync and throttled
         (KIP-73), gets its own end offset, and so no records."""
         follower = _followers(replica).by_node[self.node]
-        if not follower.takes:
+        if not follower.accepts_records:
             return follower.end
         throttle = replica.throttle
-        if throttle is not None and throttle.is_over(self.asked_at):
+        if throttle is not None and throttle.is_over(self.fetched_at):
             assert isinstance(replica, Leader), "followers have none"
             if self.node not in replica.isr:
                 return follower.end
         return replica.log.written
 
-    def sends(self, broker: Broker, asked: Iterable[TopicPartition], sizes: Mapping[TopicPartition, int]) -> None:
+    def count_sent(
+        self, broker: Broker, partitions: Iterable[TopicPartition], sizes: Mapping[TopicPartition, int]
+    ) -> None:
         """Count the bytes.  The throttle of a partition counts them too, even if the replica is in sync."""
-        for partition in asked:
+        for partition in partitions:
             broker.replicas.by_partition[partition].log.traffic.fetches += 1
         for partition, size in sizes.items():
             if (topic := broker.topics_by_id.get(partition.topic_id)) is not None:
                 topic.copied.bytes_out += size
             replica = broker.replicas.by_partition[partition]
             if replica.throttle is not None:
-                replica.throttle.record(size, self.asked_at)
+                replica.throttle.record(size, self.fetched_at)
 
-    def watched(self, replica: Replica) -> Watched:
+    def watched(self, replica: Replica) -> WatchedReplica:
         """Return the leader's `Followers`, which notifies its listeners of every write."""
         return _followers(replica)
 
@@ -144,15 +150,15 @@ def _serve(broker: Broker, call: Call, view: ReplicaView, now: Now, out: Out) ->
         broker.reply(call, FetchResponse(error_code=refused.code, session_id=0), out)
         return
     for waiting in list(session.waiting) if session.waiting else ():
-        waiting.give_way(out)
+        waiting.supersede(out)
     _resend_high_watermarks(session, call.body)
-    if session.loud:
-        _hear(broker, session, view, now, out)
+    if session.dirty:
+        _report_fetch_offsets(broker, session, view, now, out)
     FetchCall(broker, call, session, incremental, view).begin(now, out)
 
 
 def _count(broker: Broker, call: Call) -> None:
-    """Metrics separate the fetches of replicas from those of clients."""
+    """Count and time this fetch as one of a replica, which the metrics keep apart from those of clients."""
     counts = broker.replica_fetches
     counts[call.version] = counts.get(call.version, 0) + 1
     if call.session.timed is not None and call.session.timed.call is call:
@@ -164,14 +170,14 @@ def _resend_high_watermarks(session: FetchSession, body: FetchRequest) -> None:
     fetching broker has a new follower object, which has not received it."""
     for topic in body.topics:
         for partition in topic.partitions:
-            session.wanted[topic.topic, topic.topic_id, partition.partition].high = -1
+            session.cached[topic.topic, topic.topic_id, partition.partition].high_watermark = -1
 
 
-def _hear(broker: Broker, session: FetchSession, view: ReplicaView, now: Now, out: Out) -> None:
+def _report_fetch_offsets(broker: Broker, session: FetchSession, view: ReplicaView, now: Now, out: Out) -> None:
     """Report the follower's fetch offsets to the leaders. Partitions without changes in the session keep their last
     offsets. Errors are ignored here, because each rejected partition gets its error code in the response."""
     clock = None if session.id == NO_SESSION else session
-    for key, wanted in list(session.loud.items()):
+    for key, wanted in list(session.dirty.items()):
         try:
             leader = broker.leader_by_key(key)
             leader.fetched(view.node, view.epoch, wanted.partition, clock, now, out)

@@ -25,7 +25,7 @@ from odradek.core.wire.refusal import refusal
 
 
 def for_clients(apis: Mapping[int, Api], config: BrokerConfig) -> Handlers:
-    """What a node serves on its listeners for clients, by key and version."""
+    """Build the table of the handlers that a node serves on its listeners for clients, by API key and version."""
     table = {}
     for key, api in apis.items():
         routed = _forwarding(api, _local_handler(api))
@@ -43,8 +43,8 @@ def for_clients(apis: Mapping[int, Api], config: BrokerConfig) -> Handlers:
 
 
 def for_controllers(apis: Mapping[int, Api], config: BrokerConfig) -> Handlers:
-    """What a node serves on the listeners of the controllers, by key and version.  These listeners check rights and
-    feature levels, but they forward nothing, delay nothing, and serve each request whole."""
+    """Build the table of the handlers that a node serves on its controller listeners, by API key and version. These
+    listeners check rights and feature levels, but they forward nothing, delay nothing, and serve each request whole."""
     table = {}
     for key, api in apis.items():
         handler = _local_handler(api)
@@ -76,7 +76,7 @@ def _versions(key: int) -> range:
 
 
 def _quota(api: Api) -> Quota:
-    """What the node that has the client's connection charges."""
+    """Return the quota that the node with the client's connection charges for this API."""
     if isinstance(api.quota, Exempt):
         return Quota(Meter.REQUEST_TIME, api.quota)
     if isinstance(api.quota, PartitionQuota):
@@ -85,7 +85,8 @@ def _quota(api: Api) -> Quota:
 
 
 def _local_handler(api: Api) -> Handler:
-    """The handler behind the rules of the node that answers: the feature level and the quota on partitions."""
+    """Wrap an API's handler in the checks of the node that serves the request: the feature level and the quota on
+    partitions."""
     handler = _loading(api.handler) if isinstance(api.handler, Lazy) else api.handler
     if isinstance(api.quota, PartitionQuota):
         handler = mutations.metered(api.quota, handler)
@@ -129,7 +130,7 @@ def _serve_from_level(
 def _forwarding(api: Api, handler: Handler) -> Handler:
     if not api.answered_by.controller:
         return handler
-    forwarding = forward.passing_on(handler)
+    forwarding = forward.forwarding(handler)
     if api.answered_by.unless is None:
         return forwarding
     return partial(_forward_unless, api.answered_by.unless, handler, forwarding)

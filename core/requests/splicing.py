@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, Final, NamedTuple
 
 from odradek.core.base.machine import Out
-from odradek.core.base.work import Sliced, Turns
+from odradek.core.base.work import Scheduler, Sliced
 from odradek.core.connections.session import Call
 from odradek.core.kernel.broker import Broker
 from odradek.core.types import Now
@@ -22,8 +22,8 @@ from odradek.core.wire.primitives import uvarint
 from odradek.core.wire.refusal import entries
 from odradek.core.wire.registry import APIS
 
-SHORT_WORK: Final = 50
-"""A response of so little work never waits for a turn."""
+IMMEDIATE_WORK_MAX: Final = 50
+"""A response that takes at most this many units of work is built at once, even if the turn's budget is spent."""
 
 
 class SplicedResponse:
@@ -64,9 +64,9 @@ class SplicedResponse:
         self._call.session.backlog.bytes += len(part)
 
     def send(self, response: Any, out: Out) -> None:
-        """Answer the call with all entries, and the other fields of this response."""
+        """Send the whole response: all collected entries, and the other fields of `response`."""
         call = self._call
-        for amend in call.amends:
+        for amend in call.response_hooks:
             amend(call, response, out)
         self.add(response)
         empty = self._encoded(response)
@@ -99,9 +99,9 @@ class ListedResponse(NamedTuple):
     """Builds a response that has the given entries at `path`."""
 
 
-def fits_turn(turns: Turns, work: int) -> bool:
+def fits_turn(turns: Scheduler, work: int) -> bool:
     """Return whether this turn has the budget for a response. If so, its work is charged."""
-    if work > turns.left and work > SHORT_WORK:
+    if work > turns.left and work > IMMEDIATE_WORK_MAX:
         return False
     turns.left -= work
     return True
@@ -109,7 +109,7 @@ def fits_turn(turns: Turns, work: int) -> bool:
 
 def reply_listed(broker: Broker, call: Call, listed: ListedResponse, work: int, out: Out) -> None:
     """Respond at once if this turn has the budget for the expected `work`, and otherwise over the next turns."""
-    turns = broker.turns
+    turns = broker.scheduler
     if fits_turn(turns, work):
         described = [listed.describe(item, out)[0] for item in listed.items()]
         broker.reply(call, listed.response(tuple([entry for entry in described if entry is not None])), out)
@@ -137,7 +137,7 @@ class ListingCall:
 
     def advance(self, now: Now, out: Out) -> bool:
         """Describe items while the turn lasts."""
-        turns, listed, described = self.broker.turns, self.listed, []
+        turns, listed, described = self.broker.scheduler, self.listed, []
         if self.items is None:
             self.items = deque(listed.items())
             turns.left -= len(self.items) // 2
@@ -154,9 +154,9 @@ class ListingCall:
         return True
 
     def expire(self, now: Now, out: Out) -> None:
-        """Never called: turns always come."""
+        """Never called: a listing has no timeout, because it waits only for its next turn."""
         raise AssertionError("a listing is not timed")
 
     def abandon(self, out: Out) -> None:
-        """The connection closed."""
-        self.broker.turns.cancel(self.call.session.conn, self)
+        """Cancel the task, because the connection has closed."""
+        self.broker.scheduler.cancel(self.call.session.conn, self)

@@ -9,8 +9,8 @@ Invariant: a success is sent when every live broker knows of the change, or afte
 from collections.abc import Callable
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import Unanswered
-from odradek.core.cluster.new_topics import CREATE_MS, wanted_topic
+from odradek.core.cluster.links import RequestFailure
+from odradek.core.cluster.new_topics import CREATE_MS, auto_created_topic
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
@@ -120,21 +120,22 @@ class AutoCreateCall:
         self.names = names
         self.resume = resume
 
-    def answered(self, body: CreateTopicsResponse, now: Now, out: Out) -> None:
-        """The controller has decided (see `Asker`).  A topic that another request created meanwhile is no error."""
+    def on_response(self, body: CreateTopicsResponse, now: Now, out: Out) -> None:
+        """Resume the call with the errors in the controller's response. A topic that another request created meanwhile
+        is no error."""
         errors = {result.name: ErrorCode(result.error_code) for result in body.topics if result.error_code}
         existing = [name for name, code in errors.items() if code == ErrorCode.TOPIC_ALREADY_EXISTS]
         for name in existing:
             del errors[name]
         self.resume(self.broker, self.call, errors, out)
 
-    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
+    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
         """There is no active controller now: the client must retry."""
         self.resume(self.broker, self.call, dict.fromkeys(self.names, ErrorCode.LEADER_NOT_AVAILABLE), out)
 
 
 def is_creatable_by(broker: Broker, call: Call, name: str, out: Out) -> bool:
-    """Whether a topic may be created because this request needs it."""
+    """Return whether the client has the rights to have this topic created automatically."""
     authorizer = broker.authorizer
     return authorizer.allows(call.session, Operation.DESCRIBE, ResourceType.TOPIC, name) and (
         authorizer.allows(call.session, Operation.CREATE, ResourceType.CLUSTER, CLUSTER_NAME)
@@ -144,7 +145,7 @@ def is_creatable_by(broker: Broker, call: Call, name: str, out: Out) -> bool:
 
 def create_missing(broker: Broker, call: Call, names: list[str], resume: Resume, now: Now, out: Out) -> None:
     """Create topics because a request names them, then continue the call."""
-    wanted = tuple(wanted_topic(broker, name) for name in names)
+    wanted = tuple(auto_created_topic(broker, name) for name in names)
     request = CreateTopicsRequest(topics=wanted, timeout_ms=CREATE_MS)
-    broker.controllers.ask(request, 2 * CREATE_MS, AutoCreateCall(broker, call, names, resume), now, out)
+    broker.controllers.send_request(request, 2 * CREATE_MS, AutoCreateCall(broker, call, names, resume), now, out)
     out.note("topics created because they were asked for", count=len(names))

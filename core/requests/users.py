@@ -19,7 +19,7 @@ from odradek.core.wire import scram as w
 
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Handle a DescribeUserScramCredentials request (key 50).  Without names it is about all users."""
+    """Handle a DescribeUserScramCredentials request (key 50). A request without names describes all users."""
     known = broker.metadata.image.credentials.users
     named = Counter(user.name for user in call.body.users or ()) or {name: 1 for name, _ in sorted(known)}
     results = []

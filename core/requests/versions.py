@@ -36,7 +36,8 @@ everything uncompressed (KAFKA-18659)."""
 
 
 def served_range(key: int) -> tuple[int, int]:
-    """First and last version of an API that this node answers: all that are final."""
+    """Return the lowest and the highest version of an API that this node serves. Versions that are not final yet are
+    left out."""
     return APIS[key].lowest, APIS[key].settled
 
 
@@ -89,8 +90,11 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def _error_of(broker: Broker, call: Call, at_controllers: bool) -> ErrorCode:
-    """A client may name the cluster and the broker that it expects at this address.  If another one has the address
-    now, the client must begin again with its bootstrap servers (KIP-1242)."""
+    """Validate an ApiVersions request, and return its error code.
+
+    A client may name the cluster and the broker that it expects at this address. If another one has the address now,
+    the client must begin again with its bootstrap servers (KIP-1242).
+    """
     body: ApiVersionsRequest = call.body
     if call.version >= 3 and not all(map(_is_software, (body.client_software_name, body.client_software_version))):
         return ErrorCode.INVALID_REQUEST
@@ -114,9 +118,9 @@ def fall_back(call: Call, out: Out) -> None:
 
 
 def _as_the_controller(broker: Broker, handlers: Handlers, ranges: tuple[ApiVersion, ...]) -> Iterator[ApiVersion]:
-    """Forwarded APIs are advertised only in versions that the active controller supports too: in a rolling upgrade it
-    may be older than this node, or newer."""
-    controller = broker.metadata.controller_at
+    """Yield the version ranges, with those of forwarded APIs narrowed to what the active controller supports too. In a
+    rolling upgrade it may be older than this node, or newer."""
+    controller = broker.metadata.controller_address
     controller_ranges = {} if controller is None else broker.links.ranges(CONTROL, controller.host, controller.port)
     for api in ranges:
         if not controller_ranges or not handlers[api.api_key, api.max_version].forwarded:

@@ -13,7 +13,7 @@ from collections.abc import Collection
 from typing import Final
 
 from odradek.core.base.machine import Out
-from odradek.core.connections.fetch_sessions import FINAL_EPOCH, NO_SESSION, FetchSession, Key, Wanted
+from odradek.core.connections.fetch_sessions import FINAL_EPOCH, NO_SESSION, CachedPartition, FetchSession, Key
 from odradek.core.connections.session import Call
 from odradek.core.kernel.broker import Broker
 from odradek.core.replica.leader import Leader
@@ -65,18 +65,18 @@ class WideFetch(FetchCall):
 
     __slots__ = ("named", "quiet")
 
-    def __init__(self, broker: Broker, call: Call, named: dict[TopicKey, list[int]], eyes: ClientView) -> None:
-        super().__init__(broker, call, FetchSession(NO_SESSION, False), False, eyes)
+    def __init__(self, broker: Broker, call: Call, named: dict[TopicKey, list[int]], view: ClientView) -> None:
+        super().__init__(broker, call, FetchSession(NO_SESSION, False), False, view)
         self.named = named
         """The requested partitions of each topic, in the order of the response."""
         self.quiet: dict[Leader, FetchPartition] = {}
         """The partitions that had nothing to read in the last `collect`, each with its entry in the request."""
 
-    def collect(self, out: Out) -> list[tuple[Key, Wanted, PartitionData]]:
+    def collect(self, out: Out) -> list[tuple[Key, CachedPartition, PartitionData]]:
         """Set the quiet partitions aside, and read the others."""
         broker = self.broker
         quiet = self.quiet = {}
-        loud = self.session.loud = {}
+        loud = self.session.dirty = {}
         for entry in self.body.topics:
             topic = broker.topic_of(entry.topic, entry.topic_id, not entry.topic)
             leaders: list[Leader | None] = []
@@ -87,18 +87,18 @@ class WideFetch(FetchCall):
                 if (
                     0 <= requested.partition < count
                     and (leader := leaders[requested.partition]) is not None
-                    and leader.log.start <= requested.fetch_offset == leader.high <= requested.high_watermark
+                    and leader.log.start <= requested.fetch_offset == leader.high_watermark <= requested.high_watermark
                     and leader.failure is None
                     and requested.current_leader_epoch in (leader.epoch, NO_EPOCH)
                     and requested.last_fetched_epoch == NO_EPOCH
                 ):
                     quiet[leader] = requested
                 else:
-                    loud[entry.topic, entry.topic_id, requested.partition] = Wanted(requested)
+                    loud[entry.topic, entry.topic_id, requested.partition] = CachedPartition(requested)
         return super().collect(out)
 
     def among(self, leaders: Collection[Leader]) -> list[Leader]:
-        """Those of these leaders whose partitions the fetch reads."""
+        """Return those of these leaders whose partitions the fetch reads."""
         keys = ((*topic, index) for topic, indexes in self.named.items() for index in indexes)
         return fetch.led_among(self.broker, keys, leaders)
 
@@ -118,14 +118,15 @@ class WideFetch(FetchCall):
         for leader in self.quiet:
             leader.listeners.pop(self, None)
 
-    def wanted_at(self, partition: TopicPartition) -> Wanted | None:
-        """What the client wants of a partition that this fetch waits for."""
+    def wanted_at(self, partition: TopicPartition) -> CachedPartition | None:
+        """Return the client's request for a partition that this fetch waits for, which may be a quiet one."""
         leader = self.broker.replicas.by_partition.get(partition)
         requested = self.quiet.get(leader) if isinstance(leader, Leader) else None
-        return super().wanted_at(partition) if requested is None else Wanted(requested)
+        return super().wanted_at(partition) if requested is None else CachedPartition(requested)
 
     def completed(self, topics: ByTopic) -> ByTopic:
-        """Put the quiet partitions between the others.  This happens in the same step as the last `collect`."""
+        """Return all partitions of the response in the order of the request: those that were read, and the quiet ones.
+        This happens in the same step as the last `collect`."""
         aborted = () if self.body.isolation_level == READ_COMMITTED else None
         whole: ByTopic = {}
         for key, indexes in self.named.items():
@@ -144,8 +145,8 @@ class WideFetch(FetchCall):
                 assert leader is not None
                 data = _data(
                     partition_index=index,
-                    high_watermark=leader.high,
-                    last_stable_offset=leader.log.stable(leader.high),
+                    high_watermark=leader.high_watermark,
+                    last_stable_offset=leader.log.last_stable_offset(leader.high_watermark),
                     log_start_offset=leader.log.earliest,
                     aborted_transactions=aborted,
                     records=NO_RECORDS,

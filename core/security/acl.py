@@ -182,8 +182,9 @@ class AclFilter(NamedTuple):
             and self.permission in (Permission.ANY, acl.permission)
         )
 
-    def found_in(self, acls: Collection[Acl]) -> list[Acl]:
-        """The entries that it selects, in order.  One pass for each field is much cheaper than `finds` for each."""
+    def select(self, acls: Collection[Acl]) -> list[Acl]:
+        """Return the entries that this filter selects, in order. One pass for each field is much cheaper than `finds`
+        for each entry."""
         name, matches = self.name, self.pattern_type == PatternType.MATCH
         for at in (3, 1, 4, 0, 5, 6, 2):  # The fields that differ most come first.
             value = self[at]
@@ -204,7 +205,7 @@ FILTER: Final = (*(f"{name}_filter" for name in ENTRY[:5]), *ENTRY[5:])
 
 
 def of_fields(message: Any, names: Sequence[str]) -> list[Any]:
-    """The values of these fields."""
+    """Return the values of the fields `names` of a message."""
     return [getattr(message, name) for name in names]
 
 

@@ -32,8 +32,8 @@ from odradek.core.types import Instant
 DENIED: Final = "access denied"
 NOT_LOADED: Final = "this node does not have the ACLs yet: the principals of nodes belong into super.users"
 
-REMEMBERED_CHARS_MAX: Final = 256
-"""Decisions about longer names are not remembered."""
+CACHED_CHARS_MAX: Final = 256
+"""Decisions about resource names longer than this are not cached."""
 
 _UNNAMED: Final = "\U0010ffff"
 """A Unicode noncharacter. A prefix with this appended stands for an arbitrary resource under that prefix: it matches
@@ -61,8 +61,8 @@ class Authorizer:
     """This is the authorizer of one node. It caches its decisions until the ACLs change."""
 
     __slots__ = (
-        "_decided",
-        "_decided_max",
+        "_cache",
+        "_cache_max",
         "_default",
         "_loaded",
         "_repeats",
@@ -76,7 +76,7 @@ class Authorizer:
 
     def __init__(self, config: BrokerConfig, limits: Limits, rules: AccessRules) -> None:
         self.enabled = bool(config.authorizer_class_name)
-        """False without `authorizer.class.name`. Everything is then allowed."""
+        """Whether `authorizer.class.name` is set. If it is not, everything is allowed."""
         self.denials = 0
         self._super_users = frozenset(user.strip() for user in config.super_users.split(";"))
         self._default = EVERYTHING if config.allow_everyone_if_no_acl_found else 0
@@ -84,9 +84,9 @@ class Authorizer:
         self.is_current: Callable[[], bool] = lambda: False
         """Returns whether this node has the ACLs that were committed before this process started."""
         self._loaded = False
-        self._decided: dict[tuple[str, str, int, str | None], int] = {}
+        self._cache: dict[tuple[str, str, int, str | None], int] = {}
         """Operations by principal, host and resource, as of the change `_seen` of the rules."""
-        self._decided_max = limits.access_decisions
+        self._cache_max = limits.access_decisions
         self._seen = 0
         self._repeats = Repeats()
 
@@ -95,9 +95,9 @@ class Authorizer:
         if not self.enabled:
             return True
         key = (session.principal, session.peer[0], resource_type, name)
-        operations = self._decided.get(key)
+        operations = self._cache.get(key)
         if operations is None or self._seen != self._rules.changes:
-            operations = self._remember(key)
+            operations = self._decide_and_cache(key)
         return operations >> operation & 1 == 1
 
     def operations(self, session: AclSubject, resource_type: int, name: str) -> int:
@@ -115,7 +115,7 @@ class Authorizer:
         principal, host, resource = (
             call.session.principal,
             call.session.peer[0],
-            (name or WILDCARD)[:REMEMBERED_CHARS_MAX],
+            (name or WILDCARD)[:CACHED_CHARS_MAX],
         )
         why = f"needs {right(operation, resource_type)}" if self._loaded else NOT_LOADED
         out.note(
@@ -123,9 +123,9 @@ class Authorizer:
         )
         return False
 
-    def _remember(self, key: tuple[str, str, int, str | None]) -> int:
-        if self._seen != self._rules.changes or len(self._decided) >= self._decided_max:
-            self._decided.clear()
+    def _decide_and_cache(self, key: tuple[str, str, int, str | None]) -> int:
+        if self._seen != self._rules.changes or len(self._cache) >= self._cache_max:
+            self._cache.clear()
             self._seen = self._rules.changes
         principal, host, resource_type, name = key
         self._loaded = self._loaded or self.is_current()
@@ -137,8 +137,8 @@ class Authorizer:
             operations = 0
             for candidate in self._examples(principal, host, resource_type) if name is None else (name,):
                 operations |= self._decide(principal, host, resource_type, candidate)
-        if len(name or "") <= REMEMBERED_CHARS_MAX:
-            self._decided[key] = operations
+        if len(name or "") <= CACHED_CHARS_MAX:
+            self._cache[key] = operations
         return operations
 
     def _decide(self, principal: str, host: str, resource_type: int, name: str) -> int:

@@ -63,7 +63,7 @@ class BrokerHeartbeatRequest:
 
 @message(key=63, versions=(0, 2), flexible=0)
 class BrokerHeartbeatResponse:
-    """Whether it is fenced, and may shut down."""
+    """Whether the broker is fenced, and whether it may shut down."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()
@@ -81,7 +81,7 @@ class UnregisterBrokerRequest:
 
 @message(key=64, versions=(0, 0), flexible=0)
 class UnregisterBrokerResponse:
-    """The outcome."""
+    """The error code of removing a broker's registration."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()
@@ -116,7 +116,7 @@ class ControllerRegistrationRequest:
 
 @message(key=70, versions=(0, 0), flexible=0)
 class ControllerRegistrationResponse:
-    """The outcome."""
+    """The error code of a controller's registration."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()
@@ -132,7 +132,7 @@ class UnregisterControllerRequest:
 
 @message(key=94, versions=(0, 0), flexible=0)
 class UnregisterControllerResponse:
-    """The outcome."""
+    """The error code of removing a controller's registration."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()

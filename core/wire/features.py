@@ -31,7 +31,7 @@ class UpdatableFeatureResult:
 
 @message(key=57, versions=(0, 2), flexible=0)
 class UpdateFeaturesResponse:
-    """The outcome."""
+    """The error code of the whole update, and in older versions the result for each feature."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()

@@ -16,6 +16,7 @@ class DismissLossesRequest:
 
 @message(key=20030, versions=(0, 0), flexible=0)
 class DismissLossesResponse:
-    """KAFKA_STORAGE_ERROR if the disk is full: a restart may then bring the reports back."""
+    """The error code of the dismissal. It is KAFKA_STORAGE_ERROR if the disk is full: a restart may then bring the
+    reports back."""
 
     error_code: int = int16()

@@ -16,7 +16,7 @@ class MetadataRequestTopic:
 
 @message(key=3, versions=(0, 13), flexible=9)
 class MetadataRequest:
-    """Request topics with the leaders of their partitions, and for the addresses of brokers."""
+    """Request topics with the leaders of their partitions, and the addresses of brokers."""
 
     topics: tuple[MetadataRequestTopic, ...] | None = array(MetadataRequestTopic, nullable=1)
     allow_auto_topic_creation: bool = boolean(since=4, default=True)

@@ -35,10 +35,11 @@ NOT_MIRRORED, MIRRORING, PROMOTING, PROMOTED = 0, 1, 2, 3
 STATE_NAMES: Final = ("not mirrored", "mirroring", "promoting", "promoted")
 
 ANY: Final = -1
-"""In place of a generation or an expected end: no condition."""
+"""The value of a generation or of `expected_end` that sets no condition."""
 
 NOT_CREATED: Final = 0
-"""In place of a generation in AppendMirrors: the `problem` of the only partition says why the topic is missing."""
+"""The generation with which AppendMirrors reports a topic that could not be created. The `problem` of its only
+partition says why."""
 
 CLIENT_IDS: Final = ("odradek-mirror", "odradek-cli", "odradek")
 """Only these clients may add partitions to a topic that is MIRRORING, or change settings that remove its records."""
@@ -50,7 +51,7 @@ OFFSET_MAX: Final = 2**62
 """The highest offset of a copy.  The rest is left to producers."""
 
 TEXT_MAX: Final = 255
-"""Characters of a source's cluster id; a longer `problem` is cut to as many."""
+"""The maximum number of characters in a source's cluster id. A longer `problem` is cut to this length."""
 
 
 @struct
@@ -61,7 +62,8 @@ class MirrorSetting:
 
 @struct
 class MirrorStart:
-    """`resets` is a condition: how often this partition has been reset so far."""
+    """One partition of a `MirrorChange`, and the offset at which its log begins. `resets` is a condition: how often the
+    partition has been reset so far."""
 
     partition_index: int = int32()
     resets: int = int32()
@@ -112,7 +114,8 @@ class AlterMirrorsRequest:
 
 @struct
 class MirrorChangeResult:
-    """`state` and `generation` are the topic's afterwards, also with an error."""
+    """The result of one `MirrorChange`. `state` and `generation` are those of the topic afterwards, also with an
+    error."""
 
     name: str = string()
     error_code: int = int16()
@@ -225,8 +228,11 @@ class AppendMirrorsResponse:
 
 @message(key=20002, versions=(0, 0), flexible=0)
 class DescribeMirrorsRequest:
-    """Ask one broker for the topics that are or were mirrored (None: all), in the order of names, from `first_topic`
-    and its `first_partition` on.  Other topics are left out.  `with_partitions`: also the partitions that it leads."""
+    """Request from one broker the topics that are or were mirrored (None: all); other topics are left out.
+
+    They come in the order of their names, from `first_topic` and its `first_partition` on.  With `with_partitions`, the
+    response also has the partitions that the broker leads.
+    """
 
     topics: tuple[str, ...] | None = array(string, nullable=True, default=None)
     with_partitions: bool = boolean()
@@ -236,8 +242,11 @@ class DescribeMirrorsRequest:
 
 @struct
 class MirrorStatus:
-    """A partition at its leader, and the mirror's last report.  `reported_ms` is when this leader got that, or -1;
-    `sealed`: its part of the promotion is done.  The leader has compacted its log before `compacted_end`."""
+    """The state of a mirrored partition at its leader, with the mirror's last report.
+
+    `reported_ms` is when this leader got the report, or -1.  `sealed` says whether the leader's part of the promotion
+    is done.  The leader has compacted its log before `compacted_end`.
+    """
 
     partition_index: int = int32()
     error_code: int = int16()
@@ -276,8 +285,11 @@ class DescribedMirror:
 
 @message(key=20002, versions=(0, 0), flexible=0)
 class DescribeMirrorsResponse:
-    """If `next_topic` is not None, there is more: ask again from there.  `now_ms` is the broker's clock.  The first
-    response for all topics has the `refused_topics` that mirrors have lately reported to this broker."""
+    """One page of mirrored topics. If `next_topic` is not None, the next page begins there.
+
+    `now_ms` is the broker's clock.  The first response for all topics has the `refused_topics` that mirrors have lately
+    reported to this broker.
+    """
 
     throttle_time_ms: int = int32()
     error_code: int = int16()
@@ -290,7 +302,8 @@ class DescribeMirrorsResponse:
 
 @struct
 class SourceEpoch:
-    """The batches from `first_offset` on that leaders append from `leader_epoch` on had this epoch at the source."""
+    """This maps a range of the copy to a leader epoch of the source: the batches from `first_offset` on, which leaders
+    append from `leader_epoch` on, had `source_epoch` there."""
 
     leader_epoch: int = int32()
     first_offset: int = int64()
@@ -299,8 +312,11 @@ class SourceEpoch:
 
 @struct
 class MirrorCheckpoint:
-    """What a leader must know after an election.  It replaces the checkpoint with this `version`, if `leader_epoch` is
-    still the partition's.  `shares_ids`: a copied producer id may be one of this cluster."""
+    """The state of a mirrored partition that its next leader needs after an election.
+
+    It replaces the checkpoint with this `version`, if `leader_epoch` is still the partition's.  `shares_ids` says
+    whether a copied producer id may also be one of this cluster.
+    """
 
     topic_id: bytes = uuid()
     partition_index: int = int32()
@@ -322,7 +338,7 @@ class CheckpointMirrorsRequest:
 
 @message(key=20003, versions=(0, 0), flexible=0)
 class CheckpointMirrorsResponse:
-    """Whether the controller has looked at them."""
+    """Whether the controller has processed the request. It does not say which checkpoints were stored."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()

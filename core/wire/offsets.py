@@ -21,7 +21,7 @@ class ListOffsetsTopic:
 
 @message(key=2, versions=(0, 11), flexible=6)
 class ListOffsetsRequest:
-    """Request the offset that belongs to a timestamp, or for the ends of logs."""
+    """Request the offset that belongs to a timestamp, or the start or end offset of a log."""
 
     replica_id: int = int32()
     isolation_level: int = int8(since=2)

@@ -11,7 +11,7 @@ from odradek.core.types import Buffer
 from odradek.core.wire.primitives import WireError
 
 TEXT_BYTES_MAX: Final = 255
-"""Longer names and values of attributes are cut."""
+"""The length in bytes to which the names of metrics, and the names and values of attributes, are cut."""
 
 VARINT, FIXED64, DELIMITED, FIXED32 = 0, 1, 2, 5
 DELTA: Final = 1
@@ -22,7 +22,8 @@ Attributes = dict[str, str]
 
 
 class Point(NamedTuple):
-    """One number.  `resource` describes the client.  `is_delta`: it is the change since the last push."""
+    """One data point of a gauge or a sum. `resource` describes the client, and `is_delta` says whether `value` is the
+    change since the last push."""
 
     name: str
     resource: Attributes
@@ -33,17 +34,18 @@ class Point(NamedTuple):
 
 
 class TooManyFields(Exception):
-    """The rest of the data was not read."""
+    """The data has more Protobuf fields than the reader may read, so the rest was not read."""
 
 
 class MetricsReader:
-    """Reads at most `fields` fields, at about a microsecond each."""
+    """A reader of pushed metrics that reads at most `fields` Protobuf fields, at about a microsecond each."""
 
     def __init__(self, fields: int) -> None:
         self._left = fields
 
     def points(self, data: Buffer) -> Iterator[Point]:
-        """Histograms and summaries are skipped.  Raises `WireError` and `TooManyFields`."""
+        """Yield the data points of all gauges and sums; histograms and summaries are skipped. Raises `WireError` and
+        `TooManyFields`."""
         for encoded in self._message(memoryview(data)).get((1, DELIMITED), ()):
             of_resource = self._message(encoded)
             resource = self._attributes(self._message(_last(of_resource, 1)), 1)

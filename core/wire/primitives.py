@@ -64,7 +64,7 @@ def uvarint(value: int) -> bytes:
 
 
 def read_uvarint(buf: memoryview | bytes, pos: int) -> tuple[int, int]:
-    """(value, next position) of an unsigned varint: at most five bytes and 32 bits.
+    """Read an unsigned varint of at most five bytes and 32 bits, and return its value and the position after it.
 
     Padding with zero groups (`80 00` for 0) is accepted, as in Kafka.  Bits above the 32nd are refused; Kafka drops
     them silently.  Raises `WireError`.  At the end of the buffer it raises `IndexError`, which the caller must handle.

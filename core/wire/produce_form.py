@@ -22,13 +22,14 @@ from odradek.core.wire.registry import APIS
 
 PRODUCE: Final = 0
 FORM_SINCE: Final = 7
-"""Older versions have other rules for batches, and other fields in the response."""
+"""The first version of Produce that can have a form. Older versions have other rules for batches, and other fields in
+the response."""
 
 _NO_TAGS: Final = bytes(3)
 """The end of a flexible request: partition, topic and request have no tagged fields."""
 
 _RESULT: Final = Struct(">ihqqq")
-"""Partition, error, base offset, append time, log start."""
+"""The layout of a partition's result in the response: partition, error, base offset, append time, log start."""
 
 
 class ProduceForm:
@@ -70,8 +71,8 @@ class ProduceForm:
         self._pack = Struct(f">ii{len(self._before)}s{_RESULT.format[1:]}{len(self._after)}s").pack
 
     def read(self, frame: memoryview) -> tuple[int, int, memoryview] | None:
-        """Correlation id, partition and records of a frame; None if it does not fit.  In a flexible version, records of
-        2 MiB or more do not."""
+        """Return the correlation id, partition and records of a request frame; None if the frame does not fit this
+        template. In a flexible version, records of 2 MiB or more never fit."""
         at, end = self._records_at, len(frame)
         if end < at:
             return None
@@ -94,7 +95,7 @@ class ProduceForm:
         return (correlation_id, partition, frame[at:end]) if at + length == end else None
 
     def success(self, correlation_id: int, partition: int, base_offset: int, log_start: int) -> bytes:
-        """A whole response frame, without an append time."""
+        """Build the whole frame of a successful response, without an append time."""
         return self._pack(
             self._size, correlation_id, self._before, partition, 0, base_offset, -1, log_start, self._after
         )

@@ -7,7 +7,7 @@ from odradek.core.wire.schema import array, boolean, int16, int32, int64, messag
 
 @message(key=22, versions=(0, 6), flexible=2)
 class InitProducerIdRequest:
-    """Request a producer id, or for the next epoch of the one in use."""
+    """Request a producer id, or the next epoch of the one in use."""
 
     transactional_id: str | None = string(nullable=True)
     transaction_timeout_ms: int = int32()
@@ -84,7 +84,7 @@ class AllocateProducerIdsRequest:
 
 @message(key=67, versions=(0, 0), flexible=0)
 class AllocateProducerIdsResponse:
-    """The block it may hand out."""
+    """The block of producer ids that the broker may hand out."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()

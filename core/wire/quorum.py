@@ -29,7 +29,7 @@ class VoteRequestTopicData:
 
 @message(key=52, versions=(0, 2), flexible=0)
 class VoteRequest:
-    """A candidate requests a vote, or whether it would get one."""
+    """A candidate requests a vote; in a pre-vote it only asks whether it would get one."""
 
     cluster_id: str | None = string(default=None, nullable=True)
     voter_id: int = int32(since=1, default=-1, ignorable=True)
@@ -60,7 +60,7 @@ class VoteResponseNodeEndpoint:
 
 @message(key=52, versions=(0, 2), flexible=0)
 class VoteResponse:
-    """The vote."""
+    """Whether the vote is granted, with the leader and epoch that the voter knows."""
 
     error_code: int = int16()
     topics: tuple[VoteResponseTopicData, ...] = array(VoteResponseTopicData)
@@ -292,7 +292,7 @@ class AddRaftVoterRequest:
 
 @message(key=80, versions=(0, 1), flexible=0)
 class AddRaftVoterResponse:
-    """The outcome."""
+    """The error code of adding a voter."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()
@@ -310,7 +310,7 @@ class RemoveRaftVoterRequest:
 
 @message(key=81, versions=(0, 0), flexible=0)
 class RemoveRaftVoterResponse:
-    """The outcome."""
+    """The error code of removing a voter."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()
@@ -352,7 +352,7 @@ class CurrentLeader:
 
 @message(key=82, versions=(0, 0), flexible=0)
 class UpdateRaftVoterResponse:
-    """The outcome, and the leader as known."""
+    """The error code of the update, and the current leader as far as the node knows it."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()

@@ -30,12 +30,14 @@ def refuse(what: str) -> None:
 
 
 def long_length(buf: memoryview, pos: int) -> tuple[int, int]:
-    """A compact length whose first byte, just before `pos`, had its high bit set."""
+    """Read a compact length of several bytes, whose first byte is just before `pos`. Returns its value and the position
+    after it."""
     return read_uvarint(buf, pos - 1)
 
 
 def long_string(buf: memoryview, pos: int) -> tuple[int, int]:
-    """As `long_length`, with the bound for strings."""
+    """Read the compact length of a string like `long_length`, and raise `WireError` if it exceeds
+    `STRING_BYTES_MAX`."""
     n, pos = read_uvarint(buf, pos - 1)
     if n > STRING_BYTES_MAX + 1:
         raise WireError(f"string of {n - 1} bytes, at most {STRING_BYTES_MAX} are allowed")
@@ -62,7 +64,8 @@ def begin_tags(buf: memoryview, pos: int, end: int, budget: Budget) -> tuple[int
 
 
 def next_tag(buf: memoryview, pos: int, end: int, last: int) -> tuple[int, int, int]:
-    """(tag, position of its content, position after it)."""
+    """Read the head of a tagged field, and return its tag and the positions at which its content begins and ends.
+    `last` is the previous tag."""
     tag, pos = read_uvarint(buf, pos)
     if tag <= last:
         raise WireError(f"tag {tag} follows tag {last}: tags must ascend")
@@ -164,7 +167,7 @@ class Reading:
             self._tags(cls, target, indent)
 
     def _defaults(self, cls: Any, target: str, indent: int) -> None:
-        """Values of the fields that this version does not carry, or may leave out."""
+        """Emit code that sets the defaults of the fields that this version does not carry, or may leave out."""
         read = {field.name for field in carried(cls, self.version)}
         alike: dict[str, list[str]] = {}
         for field in shape(cls).fields:
@@ -244,7 +247,8 @@ class Reading:
         return size, compact
 
     def _long(self, field: Field, size: str, indent: int) -> None:
-        """The rest of a compact length with more than one byte: two bytes without a call, for records also three."""
+        """Emit code that reads the rest of a compact length of several bytes. Two bytes need no call, and for records
+        three need none."""
         long = "long_string" if field.kind == "string" else "long_length"
         self._line(indent, f"if {size} > 127:")
         self._line(indent + 1, "b = buf[pos]")
@@ -258,7 +262,7 @@ class Reading:
             self._line(indent + 1, f"else: {size}, pos = {long}(buf, pos)")
 
     def _null(self, field: Field, target: str, size: str, compact: bool, indent: int) -> None:
-        """The branch for null, or for an invalid length."""
+        """Emit the branch for a length that means null, or is invalid."""
         if not field.is_nullable(self.version):
             self._line(indent, f"else: refuse('{field.name} is null or has a negative length')")
             return
@@ -269,7 +273,7 @@ class Reading:
         self._line(indent, f"else: refuse('{field.name} has a negative length')")
 
     def _text(self, field: Field, target: str, indent: int) -> None:
-        """A string, bytes or records."""
+        """Emit code that reads a string, bytes or records into `target`."""
         size, compact = self._length(field, indent)
         stop = self._name("e")
         if field.kind == "string":
@@ -349,5 +353,5 @@ class Reading:
 
 
 def tag_cost(field: Field, version: int) -> int:
-    """What a tagged field is charged if it is present."""
+    """Return the bytes of the decoding budget that a tagged field is charged if it is present."""
     return struct_cost(field.of, version) if field.kind == "nested" else 64

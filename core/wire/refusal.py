@@ -105,7 +105,7 @@ _UNKNOWN: Final[dict[str, Any]] = {
     **dict.fromkeys(("node_id", "port", "producer_epoch"), -1),
     "records": b"",
 }
-"""What a refusal has in fields whose default would look like a result."""
+"""The values that an error response has in fields whose default would look like a result."""
 
 
 def refusal(request: Any, version: int, code: int, message: str | None = None) -> Any:
@@ -140,7 +140,8 @@ def add_refused(
 
 
 def _refuser(holder: Any, answered: Answered, version: int, code: int, message: str | None) -> Callable[[Any], Any]:
-    """A function from an entry to its refusal.  The schema is read once, however long the lists are."""
+    """Return a function that builds the error entry of the response for an entry of the request. The schema is read
+    once, however long the lists are."""
     kind, inner = _field(holder, answered.told).of, answered.inner
     targets = [(key.partition(">")[0], _field(kind, key.rpartition(">")[2])) for key in answered.keys.split()]
     keys = [(source, target.name, target.is_nullable(version)) for source, target in targets]

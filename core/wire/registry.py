@@ -20,10 +20,11 @@ OWN_KEYS: Final = 20000
 
 
 class ApiSchema(NamedTuple):
-    """The messages of one API.  Versions are inclusive; `flexible` is the first flexible one, None when there is none.
+    """The name, versions and message classes of one API.
 
-    `area` is the module of `odradek.core.wire` with its classes.  `listeners`: those on which Apache Kafka serves it.
-    `unstable`: the highest version is not final in Kafka, and must not be advertised.
+    Versions are inclusive, and `flexible` is the first flexible one, or None.  `area` is the module of
+    `odradek.core.wire` with the classes.  `listeners` are those on which Apache Kafka serves the API.  If `unstable` is
+    set, the highest version is not final in Kafka, and must not be advertised.
     """
 
     key: int
@@ -173,10 +174,10 @@ _TABLE: Final = (
 )
 
 APIS: Final[dict[int, ApiSchema]] = {int(api.key): api for api in _TABLE}
-"""All rows by key, in ascending order."""
+"""The schema of every API by its key, in ascending order."""
 
 NAMES: Final[dict[str, ApiSchema]] = {api.name: api for api in _TABLE}
-"""All rows by Kafka's name."""
+"""The schema of every API by Kafka's name for it."""
 
 
 def shapes(key: int) -> tuple[Shape, Shape]:

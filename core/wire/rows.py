@@ -20,7 +20,8 @@ _END: Final = uvarint(1) + _NO_TAGS
 
 
 def encode_rows(response: type, rows: Sequence[Any], version: int) -> bytes:
-    """The bytes of some rows of the list that is the last field of this class."""
+    """Encode some elements of the array that is the last field of the class `response`, without the rest of the
+    message."""
     empty = encode_struct(response(), version)
     assert empty.endswith(_END)
     whole = encode_struct(response(**{shape(response).fields[-1].name: rows}), version)
@@ -28,7 +29,8 @@ def encode_rows(response: type, rows: Sequence[Any], version: int) -> bytes:
 
 
 def with_rows(frame: Chunks, chunks: Sequence[bytes], count: int) -> Chunks:
-    """The frame of a response whose list is empty, with `count` rows from `encode_rows` in that list."""
+    """Splice `chunks`, which hold `count` elements from `encode_rows`, into the frame of a response whose last array is
+    empty."""
     (empty,) = frame
     assert isinstance(empty, bytes)
     assert empty.endswith(_END)

@@ -232,13 +232,14 @@ def _declare(
 
 @dataclass_transform(kw_only_default=True)
 def struct(cls: type[T]) -> type[T]:
-    """A part of a message.  It has the versions of the message that holds it."""
+    """Declare a class as a part of a message. It has the versions of the message that holds it."""
     return _declare(cls)
 
 
 @dataclass_transform(kw_only_default=True)
 def message(*, key: int, versions: tuple[int, int], flexible: int | None = None) -> Callable[[type[T]], type[T]]:
-    """The body of a request or a response of the API `key`; the ending of the class name says which of the two."""
+    """Declare a class as the body of a request or a response of the API `key`; the ending of the class name says which
+    of the two."""
 
     def declare(cls: type[T]) -> type[T]:
         return _declare(cls, key, versions, flexible)
@@ -248,7 +249,8 @@ def message(*, key: int, versions: tuple[int, int], flexible: int | None = None)
 
 @dataclass_transform(kw_only_default=True)
 def record(*, versions: tuple[int, int], flexible: int | None = None) -> Callable[[type[T]], type[T]]:
-    """A structure on its own: a key or value of an internal topic, or bytes embedded in a message (see `structs`)."""
+    """Declare a class as a structure outside of frames: a key or value of an internal topic, or bytes embedded in a
+    message (see `structs`)."""
 
     def declare(cls: type[T]) -> type[T]:
         return _declare(cls, None, versions, flexible)
@@ -271,7 +273,7 @@ def fresh_default(field: Field) -> Any:
 
 
 def _init(self: Any, **values: Any) -> None:
-    """The first construction compiles the real `__init__`, which replaces this one."""
+    """Stand in for `__init__` until the first construction, which compiles the real one."""
     cls = type(self)
     cls.__init__ = make_init(cls)
     cls.__init__(self, **values)
@@ -316,7 +318,7 @@ def _compiled(cls: Any, head: str, before: str, after: str) -> Callable[..., Any
 
 
 def _eq(self: Any, other: Any) -> Any:
-    """The first comparison compiles the real `__eq__`, which replaces this one."""
+    """Stand in for `__eq__` until the first comparison, which compiles the real one."""
     cls = type(self)
     tests = [
         ("same(a.{0}, b.{0})" if field.kind in ("array", "records") else "a.{0} == b.{0}").format(field.name)

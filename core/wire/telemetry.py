@@ -40,7 +40,7 @@ class PushTelemetryRequest:
 
 @message(key=72, versions=(0, 0), flexible=0)
 class PushTelemetryResponse:
-    """The outcome."""
+    """The error code of a push of metrics."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()

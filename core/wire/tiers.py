@@ -7,8 +7,11 @@ from odradek.core.wire.schema import array, int16, int32, int64, message, string
 
 @struct
 class TierProposal:
-    """A partition, and the fields of `log.tier.Tier`.  Generation -1 begins a tier.  With the next `number` the tier
-    gets a new manifest; with any other only its `start` counts."""
+    """A leader's proposal for what one partition has in the object store, with the fields of `log.tier.Tier`.
+
+    Generation -1 begins a tier.  If `number` is the next one, the tier gets a new manifest; with any other number only
+    `start` counts.
+    """
 
     topic_id: bytes = uuid()
     partition_index: int = int32()
@@ -38,7 +41,7 @@ class AlterTiersRequest:
 
 @message(key=20010, versions=(0, 0), flexible=0)
 class AlterTiersResponse:
-    """The request was looked at.  Leaders learn from the metadata what was decided."""
+    """Whether the controller has processed the request. Leaders learn from the metadata what was decided."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()
@@ -51,7 +54,8 @@ class DescribeTiersRequest:
 
 @struct
 class DescribedTier:
-    """The records from `start` to before `end`: `size` bytes in so many `segments`."""
+    """What one partition has in the object store: the offsets from `start` to before `end`, which take `size` bytes in
+    `segments` segments."""
 
     partition_index: int = int32()
     start: int = int64()

@@ -76,7 +76,7 @@ class AddOffsetsToTxnRequest:
 
 @message(key=25, versions=(0, 4), flexible=3)
 class AddOffsetsToTxnResponse:
-    """The outcome."""
+    """The error code of adding the group to the transaction."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()

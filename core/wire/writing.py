@@ -173,7 +173,8 @@ class Writing:
             self._tags(tagged(cls, self.version), source, indent)
 
     def _differs(self, field: Field, value: str) -> str:
-        """A condition: the value is not the default.  For a struct, both None and a new instance count as default."""
+        """Return the source of a condition that is true if `value` is not the field's default. For a struct, both None
+        and a new instance count as default."""
         default = fresh_default(field)
         if self._is_flat(field):
             changed = " or ".join(f"{value}.{member.name} != {member.default!r}" for member in shape(field.of).fields)
@@ -226,7 +227,7 @@ class Writing:
         return 0 < len(fixed) == len(shape(field.of).fields)
 
     def _tag_wanted(self, field: Field, value: str) -> str:
-        """A condition: the tagged field must be written."""
+        """Return the source of a condition that is true if the tagged field must be written."""
         wanted = self._differs(field, value)
         if field.is_nullable(self.version) and fresh_default(field) is not None:
             return f"{value} is None or {wanted}"
@@ -267,11 +268,11 @@ class Writing:
         self._flush(indent)
 
     def _null_size(self, field: Field) -> tuple[str, str]:
-        """(the length that means null, what is added to a length)."""
+        """Return, as source text, the length that means null and what is added to any other length."""
         return ("0", " + 1") if self.flexible and field.flexible else ("-1", "")
 
     def _text(self, field: Field, value: str, indent: int) -> None:
-        """A string, bytes or records."""
+        """Emit code that writes a string, bytes or records."""
         held, size = self._name("v"), self._name("n")
         _, more = self._null_size(field)
         self._line(indent, f"{held} = {value}")
@@ -299,7 +300,7 @@ class Writing:
             self._line(indent, f"out.append({held})")
 
     def _null(self, field: Field) -> tuple[str, str]:
-        """What a run packs for a null length."""
+        """Return the `struct` format and the value that encode a null length."""
         if self.flexible and field.flexible:
             return ("x", "")
         return ("h" if field.kind == "string" else "i", "-1")

@@ -12,7 +12,7 @@ MARKS: Final = ((codecs.BOM_UTF8, "utf-8"), (codecs.BOM_UTF16_LE, "utf-16-le"), 
 def text_of(data: bytes) -> str:
     """The content of a file as text.  Without a mark it is UTF-8 or, if that is invalid, Latin-1: then every byte is a
     character, as in java.util.Properties.  Raises UnicodeError if the mark is wrong."""
-    mark, encoding = _marked(data) or (b"", _unmarked(data))
+    mark, encoding = _byte_order_mark(data) or (b"", _guess_encoding(data))
     try:
         return data[len(mark) :].decode(encoding)
     except UnicodeDecodeError:
@@ -21,13 +21,13 @@ def text_of(data: bytes) -> str:
         return data.decode("latin-1")
 
 
-def _marked(data: bytes) -> tuple[bytes, str] | None:
+def _byte_order_mark(data: bytes) -> tuple[bytes, str] | None:
     return next(((mark, encoding) for mark, encoding in MARKS if data.startswith(mark)), None)
 
 
-def _unmarked(head: bytes) -> str:
-    """UTF-16 without a mark is recognized by the first character, which is ASCII in all texts read here: one of its two
-    bytes is 0."""
+def _guess_encoding(head: bytes) -> str:
+    """Guess the encoding of a text that has no byte-order mark. The first character is ASCII in all texts read here, so
+    in UTF-16 one of its two bytes is 0."""
     if len(head) > 1 and not head[0] and head[1]:
         return "utf-16-be"
     return "utf-16-le" if len(head) > 1 and head[0] and not head[1] else "utf-8"
@@ -47,7 +47,7 @@ class Utf8:
         self._end_of_line = b""
 
     def __call__(self, piece: bytes) -> bytes:
-        """The converted bytes that are known after this piece."""
+        """Take the next piece of the stream, and return the bytes that can be converted so far."""
         data = piece
         if self._head is not None:
             self._head += piece
@@ -63,7 +63,7 @@ class Utf8:
         return (self._guess and len(head) < 2) or any(mark != head and mark.startswith(head) for mark, _ in MARKS)
 
     def _begin(self, head: bytes) -> bytes:
-        mark, encoding = _marked(head) or (b"", _unmarked(head) if self._guess else "utf-8")
+        mark, encoding = _byte_order_mark(head) or (b"", _guess_encoding(head) if self._guess else "utf-8")
         self._is_text = bool(mark) or encoding != "utf-8"
         if encoding != "utf-8":
             self._decoder = codecs.getincrementaldecoder(encoding)()

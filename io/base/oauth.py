@@ -49,7 +49,8 @@ class UnexpectedStatus(ValueError):
 
 
 def download(settings: ListenerSettings, name: str, form: bytes | None = None, login: str = "") -> str:
-    """The text at the address in a setting; with `form`, the response to posting that form. Raises `ConfigError`."""
+    """Return the text at the URL in the setting `name`; with `form`, the response to posting that form. `login` is the
+    Authorization header. Raises `ConfigError`."""
     url = settings[name]
     try:
         parts = urlsplit(url)
@@ -61,7 +62,7 @@ def download(settings: ListenerSettings, name: str, form: bytes | None = None, l
         else:
             headers = {"Accept": "application/json", "User-Agent": user_agent()}
             headers |= {"Authorization": login} if login else {}
-            data = _answer(settings, urllib.request.Request(url, form, headers))
+            data = _read_response(settings, urllib.request.Request(url, form, headers))
         if len(data) > BYTES_MAX:
             raise ValueError(f"it has more than {BYTES_MAX} bytes")
         return text_of(data)
@@ -71,7 +72,7 @@ def download(settings: ListenerSettings, name: str, form: bytes | None = None, l
         raise settings.error(name, f"cannot read {url}: {why or error}") from cause
 
 
-def _answer(settings: ListenerSettings, request: urllib.request.Request) -> bytes:
+def _read_response(settings: ListenerSettings, request: urllib.request.Request) -> bytes:
     opener = urllib.request.OpenerDirector()
     opener.add_handler(urllib.request.ProxyHandler())
     opener.add_handler(urllib.request.HTTPHandler())
@@ -89,7 +90,8 @@ def _answer(settings: ListenerSettings, request: urllib.request.Request) -> byte
 
 
 def _context(settings: ListenerSettings) -> ssl.SSLContext:
-    """As in Kafka, the `ssl.*` options of the JAAS module are for the provider."""
+    """Make the TLS context for connecting to the identity provider. As in Kafka, its settings are the `ssl.*` options
+    of the JAAS module."""
     from odradek.io.base.tls.contexts import client_context  # noqa: PLC0415 - only https needs them
     from odradek.io.base.tls.stores import key_pair  # noqa: PLC0415
 
@@ -104,35 +106,38 @@ class TokenSource:
     def __init__(self, settings: ListenerSettings) -> None:
         self._settings = settings
         self._token = ""
-        self._until = 0.0
+        self._renew_at = 0.0
         self._encodes: list[bool] = [settings[URLENCODE]] if settings.source(URLENCODE) else [False, True]
-        """The ways to write id and secret that are tried.  Kafka does not URL-encode them by default; RFC 6749 and
-        earlier releases do."""
+        """Whether the client id and secret are URL-encoded, for each attempt in order. Kafka does not encode them by
+        default; RFC 6749 and earlier releases do."""
 
     def token(self) -> str:
         """A current token.  Raises `ConfigError`."""
         settings = self._settings
         if is_file(settings[TOKEN_URL]):
             return self._checked(download(settings, TOKEN_URL).strip())
-        if monotonic() >= self._until:
-            self._request()
+        if monotonic() >= self._renew_at:
+            self._renew()
         return self._token
 
-    def _request(self) -> None:
-        settings, text = self._settings, self._answer()
+    def _renew(self) -> None:
+        settings, text = self._settings, self._post_grant()
         try:
             response = json.loads(text)
             self._token = self._checked(response["access_token"])
-            self._until = monotonic() + min(86_400.0, float(response.get("expires_in", LIFETIME_S))) / 2
+            self._renew_at = monotonic() + min(86_400.0, float(response.get("expires_in", LIFETIME_S))) / 2
         except (ValueError, TypeError, KeyError, OverflowError, RecursionError):
             raise settings.error(TOKEN_URL, "its answer is not JSON with an access_token") from None
 
-    def _answer(self) -> str:
-        settings, given = self._settings, options(self._settings)
-        form = {"grant_type": "client_credentials", **({"scope": given["scope"]} if "scope" in given else {})}
+    def _post_grant(self) -> str:
+        settings, jaas_options = self._settings, options(self._settings)
+        form = {
+            "grant_type": "client_credentials",
+            **({"scope": jaas_options["scope"]} if "scope" in jaas_options else {}),
+        }
         as_grant = (settings[RETRIEVER] or "").endswith(".JwtBearerJwtRetriever")
         if not (as_grant or settings[f"{ASSERTION}file"] or settings[f"{ASSERTION}claim.iss"]):
-            return self._answer_to_secret(urlencode(form).encode(), given)
+            return self._post_with_secret(urlencode(form).encode(), jaas_options)
         from odradek.io.base.tls.assertions import assertion  # noqa: PLC0415 - costs time and memory
 
         signed = assertion(settings)
@@ -142,15 +147,16 @@ class TokenSource:
             form |= {"grant_type": JWT_GRANT, "assertion": signed}
         else:
             form |= {"client_assertion_type": JWT_CLIENT, "client_assertion": signed}
-            form |= {"client_id": given["clientId"]} if "clientId" in given else {}
+            form |= {"client_id": jaas_options["clientId"]} if "clientId" in jaas_options else {}
         return download(settings, TOKEN_URL, urlencode(form).encode())
 
-    def _answer_to_secret(self, form: bytes, given: dict[str, str]) -> str:
+    def _post_with_secret(self, form: bytes, jaas_options: dict[str, str]) -> str:
         settings = self._settings
-        if "clientId" not in given or "clientSecret" not in given:
+        if "clientId" not in jaas_options or "clientSecret" not in jaas_options:
             raise settings.error(TOKEN_URL, "it needs sasl.oauthbearer.client.credentials.client.id and .client.secret")
         first, *other = dict.fromkeys(
-            _basic(given["clientId"], given["clientSecret"], encoded) for encoded in self._encodes
+            _basic_authorization(jaas_options["clientId"], jaas_options["clientSecret"], encoded)
+            for encoded in self._encodes
         )
         try:
             return download(settings, TOKEN_URL, form, first)
@@ -168,6 +174,6 @@ class TokenSource:
         return text
 
 
-def _basic(client_id: str, secret: str, encoded: bool) -> str:
+def _basic_authorization(client_id: str, secret: str, encoded: bool) -> str:
     pair = ":".join(quote_plus(part, errors="replace") if encoded else part for part in (client_id, secret))
     return f"Basic {b64encode(pair.encode(errors='replace')).decode()}"

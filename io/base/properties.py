@@ -63,7 +63,7 @@ def logical_lines(text: str) -> list[str]:
 
 
 def split(line: str) -> tuple[str, str]:
-    """Key and value: the key ends at the first '=', ':' or blank that is not escaped."""
+    """Split a line into key and value. The key ends at the first '=', ':' or blank that is not escaped."""
     at = 0
     while at < len(line) and line[at] not in "=:" + BLANKS:
         at += 2 if line[at] == "\\" else 1

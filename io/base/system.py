@@ -19,7 +19,8 @@ class Poller(Protocol):
     def modify(self, fd: int, events: int, /) -> None: ...
     def unregister(self, fd: int, /) -> None: ...
     def poll(self, timeout: float, /) -> list[tuple[int, int]]:
-        """Descriptors that become ready within `timeout` seconds, and for what.  A descriptor may occur twice."""
+        """Return the descriptors that become ready within `timeout` seconds, each with its events. A descriptor may
+        occur twice."""
 
     def fileno(self) -> int:
         """A descriptor that is readable while `poll` has something to report."""
@@ -46,8 +47,8 @@ class System(Protocol):
     READ: int
     WRITE: int
     BROKEN: int
-    """The events that a `Poller` reports.  Without a BROKEN event, an error is reported as the event that the
-    descriptor waits for."""
+    """The poller event for a failed descriptor. On a system without such an event, an error is reported as the event
+    that the descriptor waits for: READ or WRITE."""
 
     def poller(self) -> Poller: ...
 

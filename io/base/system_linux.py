@@ -14,10 +14,10 @@ WRITE = select.EPOLLOUT
 BROKEN = select.EPOLLERR | select.EPOLLHUP
 
 WRITE_AND_WAIT = 7
-"""All three flags of sync_file_range."""
+"""The flags WAIT_BEFORE, WRITE and WAIT_AFTER of sync_file_range, combined."""
 
 NO_WRITE_BACK = (errno.EINVAL, errno.ENOSYS, errno.EOPNOTSUPP, errno.EPERM, errno.ESPIPE)
-"""The file system or a sandbox refuses the call; nothing was lost."""
+"""The errors with which a file system or a sandbox refuses sync_file_range. No write is lost in these cases."""
 
 sync_file = os.fdatasync
 sync_directory = os.fsync
@@ -32,7 +32,8 @@ def write_back(fd: int, at: int, size: int, /) -> None:
 
 @cache
 def _sync_file_range() -> Callable[[int, int, int], int] | None:
-    """A function that returns 0 or an errno; None without ctypes, or if the C library lacks the call."""
+    """Return a wrapper of sync_file_range that returns 0 or an errno; None without ctypes, or if the C library lacks
+    the call."""
     try:
         import ctypes  # noqa: PLC0415 - only a node that writes much needs it
 
@@ -48,7 +49,7 @@ def poller() -> select.epoll:
 
 
 class Bell:
-    """An eventfd.  `ring` and `hear` are calls into C."""
+    """This `Bell` wakes the event loop through an eventfd. `ring` and `hear` are direct calls into C."""
 
     __slots__ = ("fd", "hear", "ring")
 
@@ -74,7 +75,8 @@ def boot_id() -> str:
 
 
 def parent_end() -> int | None:
-    """A pidfd needs Linux 5.3, also when Python is built.  WSL 1 and some sandboxes refuse the call."""
+    """Return a pidfd of the parent process, or None if there is none. It needs Linux 5.3, also when Python is built,
+    and WSL 1 and some sandboxes refuse the call."""
     try:
         return os.pidfd_open(os.getppid()) if hasattr(os, "pidfd_open") else None
     except OSError:
@@ -89,7 +91,8 @@ def raise_file_limit() -> int:
 
 
 def held_port() -> socket.socket:
-    """If two sockets with SO_REUSEADDR are bound to one port, only one can listen, and this one never does."""
+    """Reserve a free port with a socket that is bound with SO_REUSEADDR and never listens. A server with the same
+    option can still bind to the port and listen."""
     sock = socket.socket()
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     sock.bind(("127.0.0.1", 0))

@@ -19,7 +19,7 @@ FULL_SYNC = getattr(fcntl, "F_FULLFSYNC", None)
 """macOS's call that also flushes the cache of the disk, which its fsync does not (fsync(2), fcntl(2))."""
 
 NO_FULL_SYNC = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL)
-"""The errors of this call on a file system that does not support it, such as a network file system."""
+"""The errors of F_FULLFSYNC on a file system that does not support it, such as a network file system."""
 
 FILES_MAX = 10_240
 """macOS's OPEN_MAX.  It accepts no higher limit if the hard limit is infinite (setrlimit(2))."""
@@ -30,18 +30,21 @@ PIECE_BYTES = 256 * 1024
 BLOCK_BYTES = 4096
 
 PORTS = range(20_000, 32_768)
-"""Below the ports that macOS and Linux give to sockets that ask for any port."""
+"""The ports from which `held_port` chooses. They are below those that macOS and Linux give to sockets that bind to port
+0."""
 
 
 class Poller:
-    """A kqueue on macOS.  It reports nothing about a descriptor that waits for no event, not even an error."""
+    """This `Poller` uses the default selector, which is a kqueue on macOS. It reports nothing about a descriptor that
+    waits for no event, not even an error."""
 
     def __init__(self) -> None:
         self.selector = selectors.DefaultSelector()
         self.fds = self.selector.get_map()
 
     def register(self, fd: int, events: int, /) -> None:
-        """The number may be that of a closed socket, which the system has removed by itself."""
+        """Set the events that a descriptor waits for. An earlier entry is removed first: it may belong to a closed
+        socket with the same number, which the system has removed by itself."""
         self.unregister(fd)
         if events:
             self.selector.register(fd, events)
@@ -91,7 +94,7 @@ def bell() -> Bell:
 
 
 def sync_file(fd: int, /) -> None:
-    """On a file system without a full sync, use fsync."""
+    """Make a file durable with F_FULLFSYNC, or with fsync where that is not supported."""
     if FULL_SYNC is not None:
         try:
             fcntl.fcntl(fd, FULL_SYNC)
@@ -106,11 +109,12 @@ sync_directory = sync_file
 
 
 def write_back(fd: int, at: int, size: int, /) -> None:
-    """POSIX has no call for a part of a file."""
+    """Do nothing: POSIX has no call that writes back a part of a file."""
 
 
 def send_file(to: int, fd: int, at: int, size: int, /) -> int:
-    """Read and send: after an interrupted sendfile, Python on macOS does not report how much was sent."""
+    """Read a piece of the file and write it to the socket. sendfile is not used: if it is interrupted, Python on macOS
+    does not report how much was sent."""
     size = min(size, PIECE_BYTES)
     try:
         data = os.pread(fd, size, at)
@@ -131,19 +135,19 @@ def parent_end() -> None:
 
 def raise_file_limit() -> int:
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    most = FILES_MAX if hard == resource.RLIM_INFINITY else min(hard, FILES_MAX)
-    if soft < most:
+    limit = FILES_MAX if hard == resource.RLIM_INFINITY else min(hard, FILES_MAX)
+    if soft < limit:
         try:
-            resource.setrlimit(resource.RLIMIT_NOFILE, (most, hard))
+            resource.setrlimit(resource.RLIMIT_NOFILE, (limit, hard))
         except (OSError, ValueError):  # kern.maxfilesperproc is lower.
             return soft
-    return most
+    return limit
 
 
 def held_port() -> socket.socket:
-    """On macOS a bound socket keeps every other socket from its port, so this one is a UDP socket: it reserves the port
-    against other callers of this function.  The TCP port is tried without SO_REUSEADDR, with which macOS would give out
-    a port on which another program listens for all addresses."""
+    """Reserve a free port against other callers of this function, with a UDP socket: on macOS a bound TCP socket would
+    keep the server from the port too. The TCP port is tested without SO_REUSEADDR, with which macOS would give out a
+    port on which another program listens for all addresses."""
     for port in random.Random().sample(PORTS, len(PORTS)):  # The global generator belongs to the test.
         sock = socket.socket(type=socket.SOCK_DGRAM)
         try:

@@ -2,7 +2,7 @@
 
 
 def sized(count: int) -> str:
-    """A number of bytes with a unit."""
+    """Format a number of bytes with a decimal unit, such as "1.5 MB"."""
     for unit, size in (("GB", 1_000_000_000), ("MB", 1_000_000), ("kB", 1_000)):
         if count >= size:
             return f"{count / size:.1f} {unit}"
@@ -10,7 +10,7 @@ def sized(count: int) -> str:
 
 
 def lasting(seconds: float) -> str:
-    """A duration with a unit."""
+    """Format a duration with a fitting unit, such as "3 min"."""
     for unit, length in (("years", 365 * 86_400), ("days", 86_400), ("h", 3600), ("min", 60)):
         if seconds >= 2 * length:
             return f"{seconds / length:,.0f} {unit}"

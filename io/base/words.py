@@ -8,7 +8,8 @@ SYNONYMS = {"ls": "list", "rm": "delete", "remove": "delete", "add": "create", "
 
 
 def command_first(argv: list[str]) -> list[str]:
-    """`-b HOST topic list` becomes `topic -b HOST list`.  Such options without a further word are dropped."""
+    """Move leading connection options behind the command: `-b HOST topic list` becomes `topic -b HOST list`. If no
+    command follows the options, the result is empty."""
     at = 0
     while at < len(argv) and (argv[at].partition("=")[0] in LEADING or argv[at][:2] in LEADING):
         at += 2 if argv[at] in LEADING else 1

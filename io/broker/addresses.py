@@ -4,14 +4,14 @@ import socket
 from collections.abc import Sequence
 
 from odradek.core.config.address import Address
-from odradek.core.config.node import EVERYWHERE
+from odradek.core.config.node import WILDCARD_HOSTS
 from odradek.core.configs import BrokerConfig, Listener
 from odradek.core.raft.voters import Endpoint, Endpoints
 
 
 def reachable(listener: Listener) -> str:
     """The host under which others reach a listener: the name of this machine if it listens on every address."""
-    return socket.gethostname() if listener.host in EVERYWHERE else listener.host
+    return socket.gethostname() if listener.host in WILDCARD_HOSTS else listener.host
 
 
 def controller_endpoints(config: BrokerConfig) -> Endpoints:
@@ -28,7 +28,10 @@ def placed(config: BrokerConfig, clients: Sequence[socket.socket], quorum: Seque
     advertises the address that the client connected to.  A node of a cluster advertises the same address as the other
     nodes report for it: clients that get two addresses of one broker would switch back and forth.
     """
-    listeners, controllers = _found(config.listeners, clients), _found(config.controller_listeners, quorum)
+    listeners, controllers = (
+        _bound_listeners(config.listeners, clients),
+        _bound_listeners(config.controller_listeners, quorum),
+    )
     named = [
         listener.name for listener in config.listeners if "listeners" in config.properties and _is_name(listener.host)
     ]
@@ -55,7 +58,7 @@ def _completed(advertised: Sequence[Listener], opened: Sequence[Listener]) -> tu
     )
 
 
-def _found(listeners: Sequence[Listener], sockets: Sequence[socket.socket]) -> tuple[Listener, ...]:
+def _bound_listeners(listeners: Sequence[Listener], sockets: Sequence[socket.socket]) -> tuple[Listener, ...]:
     return tuple(
         Listener(listener.name, reachable(listener), sock.getsockname()[1])
         for listener, sock in zip(listeners, sockets, strict=True)
@@ -63,7 +66,7 @@ def _found(listeners: Sequence[Listener], sockets: Sequence[socket.socket]) -> t
 
 
 def introduction(config: BrokerConfig, clients: Sequence[socket.socket], quorum: Sequence[socket.socket]) -> str:
-    """Where the node listens; for a node of a cluster, also its id and roles."""
+    """Describe the node for its ready line: where it listens and, for a node of a cluster, its id and roles."""
     where = ", ".join(map(shown, clients or quorum))
     if config.alone and clients:
         return where
@@ -78,7 +81,8 @@ def shown(sock: socket.socket) -> str:
 
 
 def own_address(config: BrokerConfig, clients: Sequence[socket.socket]) -> str:
-    """Where a node reaches itself without TLS and SASL; the listener between brokers is preferred.  Empty: nowhere."""
+    """Return the HOST:PORT at which a node reaches itself without TLS and SASL, or '' if there is none. The
+    inter-broker listener is preferred."""
     pairs = config.properties.get("listener.security.protocol.map", "").upper().replace(" ", "").split(",")
     protocols = dict(pair.partition(":")[::2] for pair in pairs)
     plain = {

@@ -80,7 +80,7 @@ class Cleaning:
 
     def _perform(self, effect: Clean) -> Event:
         try:
-            result = self._ask(effect)
+            result = self._run_job(effect)
         except (EOFError, BrokenPipeError, pickle.UnpicklingError):
             result = f"the worker ended with status {self._end_worker()}"
         except OSError as error:
@@ -92,7 +92,7 @@ class Cleaning:
             os.unlink(os.path.join(self._root, unfinished(effect.job.revision)))
         return Failed(effect.then, result)
 
-    def _ask(self, effect: Clean) -> object:
+    def _run_job(self, effect: Clean) -> object:
         """Send the job to the worker, which is started if necessary. Returns the result, or the reason for a failure as
         text."""
         process = self.process

@@ -32,7 +32,8 @@ SYNC_BYTES = 8 * MIB
 
 SPARE_BYTES = 64 * MIB
 SPARE_PART = 20
-"""A pass fails rather than take the last free bytes from producers: this many, or this fraction of a small disk."""
+"""The reserve of free space is `SPARE_BYTES`, or the disk's size divided by this number if that is less. A compaction
+pass fails rather than take the reserve from producers."""
 
 
 class WorkerFiles:
@@ -92,7 +93,8 @@ class WorkerFiles:
         self._files.close()
 
     def _pace(self, size: int) -> None:
-        """Bytes that are read count like those that are written, as in Kafka."""
+        """Sleep as long as the job's rate limit requires, and count `size` bytes against it. Reads count like writes,
+        as in Kafka."""
         now = time.monotonic()
         if self._free_at > now:
             time.sleep(self._free_at - now)

@@ -19,12 +19,14 @@ MODULES: Final = (
     *("io.broker.disk", "io.broker.inbox", "io.broker.net", "io.broker.outbox"),
     *("core.cluster.controllers", "core.requests.forward", "core.requests.pieces"),
 )
-"""The path of a small produce, and the subclasses of its classes.  A class and its base must both be compiled, or
-neither: mypyc refuses an interpreted subclass, and corrupts memory in a subclass of an interpreted exception."""
+"""The modules that are compiled: those that serve a small produce request, and those with subclasses of their classes.
+A class and its base must both be compiled, or neither: mypyc refuses an interpreted subclass, and corrupts memory in a
+subclass of an interpreted exception."""
 
 ROOT: Final = Path(__file__).parents[2]
 MANIFEST: Final = "odradek-compiled.txt"
-"""The fingerprint, then one line for each module: its name and its file."""
+"""The file that describes a build. It has the fingerprint of the sources, then a line with the name and the file of
+each module."""
 
 
 class UnusableBuild(Exception):

@@ -105,8 +105,8 @@ def _make(path: str) -> None:
 
 
 def _check_ours(path: str) -> None:
-    """A directory that is not empty must have our marker.  Hidden files and a snapshot may remain of an interrupted
-    formatting, and a new disk has lost+found."""
+    """Raise `Unusable` unless the directory is empty or has Odradek's marker. Hidden files and a snapshot, which an
+    interrupted formatting may leave, do not count, nor does the lost+found of a new disk."""
     try:
         names = sorted(name for name in os.listdir(path) if not name.startswith(".") and name != LOST_AND_FOUND)
     except OSError as error:
@@ -154,7 +154,7 @@ def _lock(path: str) -> int:
 
 
 def _write(path: str, name: str, data: bytes) -> None:
-    """Write the whole file, or none."""
+    """Write a file atomically and durably. Raises `Unusable`."""
     temporary_path = os.path.join(path, f".{name}.tmp")
     try:
         with open(temporary_path, "wb") as file:

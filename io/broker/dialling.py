@@ -68,7 +68,7 @@ class Dialler:
         attempt = self.attempts[dial.conn] = Attempt(dial, now + self.ms_max * MS)
         attempt.addresses.extend(_addresses(dial.host, dial.port, socket.AI_NUMERICHOST))
         if attempt.addresses:
-            self._next(attempt, now)
+            self._try_next_address(attempt, now)
         else:
             trio.lowlevel.spawn_system_task(self._look_up, attempt)
 
@@ -88,7 +88,7 @@ class Dialler:
             attempt, addresses = self.found.popleft()
             if self.attempts.get(attempt.dial.conn) is attempt:
                 attempt.addresses.extend(addresses)
-                self._next(attempt, now)
+                self._try_next_address(attempt, now)
 
     def ready(self, fd: int, now: Instant) -> None:
         """Handle a socket that has connected, or has failed to connect."""
@@ -100,13 +100,13 @@ class Dialler:
             if error.errno == ENOTCONN:
                 return  # The event was for an earlier socket with this descriptor.
             attempt.why = error.strerror or "refused"
-            self._take(attempt).close()
-            self._next(attempt, now)
+            self._detach_socket(attempt).close()
+            self._try_next_address(attempt, now)
             return
         del self.attempts[attempt.dial.conn]
-        self.made(attempt.dial, self._take(attempt), peer, now)
+        self.made(attempt.dial, self._detach_socket(attempt), peer, now)
 
-    def _next(self, attempt: Attempt, now: Instant) -> None:
+    def _try_next_address(self, attempt: Attempt, now: Instant) -> None:
         """Try the next address; each gets an equal share of the remaining time."""
         while attempt.addresses and now < attempt.by:
             family, address = attempt.addresses.popleft()
@@ -128,7 +128,7 @@ class Dialler:
         del self.attempts[attempt.dial.conn]
         self.failed(attempt.dial, attempt.why)
 
-    def _take(self, attempt: Attempt) -> socket.socket:
+    def _detach_socket(self, attempt: Attempt) -> socket.socket:
         """Take the attempt's socket out of the poller, and return it."""
         sock, attempt.sock = attempt.sock, None
         assert sock is not None
@@ -143,7 +143,7 @@ class Dialler:
             return False
         attempt.lookup.cancel()
         if attempt.sock is not None:
-            self._take(attempt).close()
+            self._detach_socket(attempt).close()
         return True
 
     @property
@@ -156,8 +156,8 @@ class Dialler:
         for attempt in [attempt for attempt in self.attempts.values() if attempt.until <= now]:
             attempt.why = "no answer in time"
             if attempt.sock is not None:
-                self._take(attempt).close()
-                self._next(attempt, now)
+                self._detach_socket(attempt).close()
+                self._try_next_address(attempt, now)
             else:
                 attempt.lookup.cancel()
                 del self.attempts[attempt.dial.conn]

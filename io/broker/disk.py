@@ -26,7 +26,7 @@ from odradek.io.broker.files import NO_DESCRIPTOR, Files, OpenFile, check, paren
 from odradek.io.broker.syncing import CloseJob, Health, Job, ReplaceJob, Syncer, SyncJob
 
 IOV_MAX = 1024
-"""Buffers in one `writev`: the limit of the kernel."""
+"""The kernel's limit on the number of buffers in one `writev`."""
 
 ARRIVALS = 64
 """The maximum number of descriptors that files leave free for new connections."""
@@ -35,7 +35,8 @@ ARRIVALS_PART = 16
 """Files leave at most one in this many descriptors free for new connections."""
 
 Syncs = dict[OpenFile | FileName, SyncJob]
-"""The files that one batch has to sync: by open file, so that a new file with an old name counts as another."""
+"""The sync jobs of one batch of effects. The key is the open file if there is one, so that a new file with an old name
+counts as another."""
 
 
 class Named(Protocol):
@@ -57,11 +58,12 @@ class Disk:
     def __init__(self, root: str, wake: Callable[[], None], descriptors: int) -> None:
         self.events: list[Event] = []
         self.cumulated = 0
-        """How many of the `events` are the `Done` of a cumulative append, at least.  The hub resets it with them."""
+        """A lower bound on how many of `events` are the `Done` of a cumulative append. The hub resets it when it takes
+        the events."""
         self.root = root
         self.descriptors = descriptors
         """The budget of descriptors that files and connections share. Connections have priority (`make_way`)."""
-        self.health = Health(self._disown)
+        self.health = Health(self._remove_marker)
         self.files = Files(root, descriptors)
         self.commit = Syncer("commit", self.files, self.health, wake)
         """The thread for replaces, and for the syncs that are not background syncs."""
@@ -103,16 +105,16 @@ class Disk:
     # Effects -----------------------------------------------------------------------------------------------------
 
     def append(self, effect: Append) -> None:
-        """Queue the chunks; `flush` writes all chunks of a file together."""
+        """Queue the chunks of an append; `flush` writes all chunks of a file together."""
         name, chunks, then, cumulative = effect
-        if (self.held or self.health.dead) and self._held(effect):
+        if (self.held or self.health.dead) and self._hold_or_fail(effect):
             return
         file = self.dirty.get(name)
         if file is None:
             try:
                 file = self.dirty[name] = self.files.created(name)
             except OSError as error:
-                self._refused(effect, error)
+                self._wait_or_fail(effect, error)
                 return
         elif cumulative and file.pending[-1][2]:
             before = file.pending[-1][0]
@@ -122,13 +124,13 @@ class Disk:
         file.pending.append(([*chunks], then, cumulative))
 
     def sync(self, effect: Sync) -> None:
-        """Queue the file; `flush` submits it, after the appends that were requested before."""
-        if self._held(effect):
+        """Queue the sync of a file; `flush` submits it, after the appends that were requested before."""
+        if self._hold_or_fail(effect):
             return
         try:
             file = self.files.existing(effect.file)
         except OSError as error:
-            self._refused(effect, error)
+            self._wait_or_fail(effect, error)
             return
         self.owed = True
         jobs = self.syncs[effect.behind]
@@ -142,13 +144,13 @@ class Disk:
 
     def read(self, effect: Read) -> None:
         """Read a range of a file. A missing file reads as empty."""
-        if self._held(effect):
+        if self._hold_or_fail(effect):
             return
         try:
-            self._settle(effect.file)
+            self._write_pending(effect.file)
             file = self.files.borrowed(effect.file)
         except OSError as error:
-            self._refused(effect, error)
+            self._wait_or_fail(effect, error)
             return
         if file is None:
             self.events.append(Done(effect.then, b""))
@@ -163,10 +165,10 @@ class Disk:
 
     def truncate(self, effect: Truncate) -> None:
         """Shorten a file. Unsent slices keep the old descriptor, which records the new end in `OpenFile.cut`."""
-        if self._held(effect):
+        if self._hold_or_fail(effect):
             return
         try:
-            file = self._settled(effect.file)
+            file = self._open_written(effect.file)
             if file is not None and file.size > effect.size:
                 os.ftruncate(file.fd, effect.size)
                 file.size = effect.size
@@ -175,20 +177,20 @@ class Disk:
                     file.cut = min(file.cut, effect.size)
                     self.files.forget(effect.file)
         except OSError as error:
-            self._refused(effect, error)
+            self._wait_or_fail(effect, error)
             return
         self.events.append(Done(effect.then))
 
     def replace(self, effect: Replace) -> None:
-        """The commit thread replaces the file; its other effects wait until then."""
-        if self._held(effect):
+        """Queue the replacement of a file for the commit thread. Other effects on the file wait until it is done."""
+        if self._hold_or_fail(effect):
             return
         try:
             check(effect.file)
-            self._settle(effect.file)
+            self._write_pending(effect.file)
             self.files.make_directories(effect.file)
         except OSError as error:
-            self._refused(effect, error)
+            self._wait_or_fail(effect, error)
             return
         directories = parents(effect.file)
         self.files.changed_entry(directories[0])
@@ -198,16 +200,16 @@ class Disk:
         self.replaces.append(ReplaceJob(effect.file, effect.data, self.files.unsynced(directories), effect.then))
 
     def remove(self, effect: Remove) -> None:
-        """Unlink at once.  The background thread frees the blocks, unless a reader still has the file open, and makes
+        """Unlink a file at once. The background thread frees its blocks, unless a reader still has it open, and makes
         the removal durable."""
-        if self._held(effect):
+        if self._hold_or_fail(effect):
             return
         try:
-            self._settled(effect.file)
+            self._open_written(effect.file)
             directory = parents(effect.file)[0]
             file = self.files.remove(effect.file, keep=any(parents(name)[0] == directory for name in self.replacing))
         except OSError as error:
-            self._refused(effect, error)
+            self._wait_or_fail(effect, error)
             return
         if file is not None and file.pins == 1:
             self.behind.submit([CloseJob(file)])
@@ -235,11 +237,12 @@ class Disk:
     # Slices to send ----------------------------------------------------------------------------------------------
 
     def pin(self, name: FileName) -> OpenFile | None:
-        """The file for a slice that will be sent: it stays readable until `unpin`, also after it was removed."""
+        """Open a file for a slice that will be sent, or return None if it cannot be opened. It stays readable until
+        `unpin`, even after it was removed."""
         if self.health.dead or name in self.replacing:
             return None
         try:
-            self._settle(name)
+            self._write_pending(name)
             file = self.files.borrowed(name)
         except OSError:
             return None
@@ -267,7 +270,8 @@ class Disk:
     # Called by the hub -------------------------------------------------------------------------------------------
 
     def flush(self) -> None:
-        """At the end of a batch: write the appends, and submit the syncs."""
+        """Write the queued appends, and submit the queued syncs. The hub calls this at the end of each batch of
+        effects."""
         while True:
             if self.waiting:
                 self.system_exhausted = False
@@ -275,9 +279,9 @@ class Disk:
             if self.dirty:
                 self._write_all()
             if self.owed:
-                self._hand_over()
+                self._submit_queued()
             if self.waiting or self.files.open > self.files.limit:
-                self._make_room()
+                self._free_descriptors()
             # These steps can free a descriptor without a thread, so no wake-up would come for the files that wait.
             if not self.waiting or self.system_exhausted or not self.files.room():
                 break
@@ -299,7 +303,7 @@ class Disk:
 
     @property
     def busy(self) -> bool:
-        """Whether a thread works, or work waits for `flush`."""
+        """Whether a sync thread has jobs, or work waits for `flush`."""
         queued = self.dirty or self.syncs[0] or self.syncs[1] or self.replaces or self.waiting
         return bool(queued or self.commit.waiting or self.behind.waiting)
 
@@ -311,14 +315,14 @@ class Disk:
 
     # Details -----------------------------------------------------------------------------------------------------
 
-    def _disown(self) -> None:
+    def _remove_marker(self) -> None:
         """Remove the log's marker file after a disk failure, because data in the page cache may now be lost at any
         time. The next process must not assume that the logs are complete just because the system is still running (see
         `events.Started`)."""
         with contextlib.suppress(OSError):
             os.unlink(os.path.join(self.root, MARKER))
 
-    def _hand_over(self) -> None:
+    def _submit_queued(self) -> None:
         self.owed = False
         for file in self.full:
             file.full = False
@@ -330,8 +334,9 @@ class Disk:
             self.commit.submit(self.replaces)
             self.replaces = []
 
-    def _held(self, effect: Named) -> bool:
-        """Whether the effect failed because the directory is dead, or was queued behind others on its file."""
+    def _hold_or_fail(self, effect: Named) -> bool:
+        """Fail the effect if the directory is dead, or queue it if its file is on hold. Returns False if the effect can
+        be performed now."""
         if self.health.dead:
             self.events.append(Failed(effect.then, "EIO"))
             return True
@@ -360,7 +365,7 @@ class Disk:
             del self.waiting[name]
             self._release(name)
 
-    def _make_room(self) -> None:
+    def _free_descriptors(self) -> None:
         """Sync the least recently used files in order to close them: only as many as are needed, and at most a quarter
         of the limit at once."""
         files = self.files
@@ -375,14 +380,14 @@ class Disk:
         if jobs:
             self.behind.submit(jobs)
 
-    def _settle(self, name: FileName) -> None:
+    def _write_pending(self, name: FileName) -> None:
         """Write the appends that were requested for the file before."""
         if name in self.dirty:
             self._write(self.dirty.pop(name))
 
-    def _settled(self, name: FileName) -> OpenFile | None:
-        """The file, after writing the appends that were requested before."""
-        self._settle(name)
+    def _open_written(self, name: FileName) -> OpenFile | None:
+        """Write the queued appends of a file, and return the open file; None if it does not exist."""
+        self._write_pending(name)
         return self.files.existing(name)
 
     def _write_all(self) -> None:
@@ -391,10 +396,8 @@ class Disk:
             self._write(file)
 
     def _write(self, file: OpenFile) -> None:
-        """Write the appends of one file in as few calls as possible.
-
-        When the disk is full for one, those after it fail too: their position in the file depended on it.
-        """
+        """Write the queued appends of one file in as few calls as possible. If the disk is full for an append, the
+        later ones fail too: their position in the file depended on it."""
         pending, file.pending = file.pending, []
         kept_size = file.size
         why = "ENOSPC" if file.full else "EIO" if self.health.dead else ""
@@ -417,10 +420,10 @@ class Disk:
             self.events.append(Done(then))
             kept_size = end
             complete_appends += 1
-        self._cut_back(file, kept_size)
+        self._undo_append(file, kept_size)
         self.events.extend(Failed(then, why) for _, then, _ in pending[complete_appends:])
 
-    def _cut_back(self, file: OpenFile, size: int) -> None:
+    def _undo_append(self, file: OpenFile, size: int) -> None:
         """Restore the file to its state before the failed append. Until the node knows of the failure, no other append
         may be written at that position."""
         file.full = True
@@ -476,8 +479,9 @@ class Disk:
         else:
             del self.held[file.name]
 
-    def _refused(self, effect: Named, error: OSError) -> None:
-        """Without a free descriptor the effect waits for one; any other error fails it."""
+    def _wait_or_fail(self, effect: Named, error: OSError) -> None:
+        """Handle an error in performing an effect. If no descriptor is free, the effect waits for one; any other error
+        fails it."""
         if error.errno in NO_DESCRIPTOR and self.files.open:
             self.system_exhausted |= self.files.open < self.files.limit
             self.held[effect.file] = deque([effect])
@@ -486,7 +490,7 @@ class Disk:
             self.events.append(Failed(effect.then, self._reason(error)))
 
     def _reason(self, error: OSError) -> str:
-        """The name of the errno.  After any error but a full disk, the directory is dead."""
+        """Return the errno name of an error. Any error but a full disk also marks the directory as dead."""
         if error.errno in (errno.ENOSPC, errno.EDQUOT):
             return "ENOSPC"
         self.health.fail()

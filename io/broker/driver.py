@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from odradek.io.broker.objects.transfers import Transfers
 
 ROUNDS_PER_TURN = 8
-"""Rounds of a busy hub after which timers are checked, and other tasks can run if they have waited for `TURN_MS`."""
+"""After this many rounds, a busy hub checks its timers, and lets other tasks run if they have waited for `TURN_MS`."""
 
 LINGER_MS = 3
 """While requests follow one another within this time, the hub waits for the next one in its own poller. A wake-up
@@ -49,7 +49,8 @@ GATHERED_MAX = 64
 """When this many frames are read, the node gets them before another connection is read."""
 
 LARGE_APPEND_BYTES = 256 << 10
-"""`Limits.large_append_bytes` for a node in this hub, which checks timers as soon as it has nothing to read."""
+"""The value of `Limits.large_append_bytes` for a node that runs in a hub, which checks timers as soon as it has nothing
+to read."""
 
 SPACE_MEASURED_MS = 1_000
 """Maximum age of the node's information about free disk space when a request arrives."""
@@ -88,13 +89,15 @@ class Hub:
         self.on_ready = on_ready
         self.busy_poll_us = busy_poll_us
         self.rounds_per_turn = ROUNDS_PER_TURN
-        """Rounds between two chances for other tasks to run. A task that must run often lowers it meanwhile."""
+        """The number of rounds between two opportunities for other tasks to run. A task that must run often lowers it
+        while it runs."""
         self.after_round: Callable[[Instant], None] | None = None
         """A hook that is called at the end of each round, with the instant at which the round began."""
         self.after_frames: Callable[[Instant, int], None] | None = None
         """A hook that is called after a step that took frames, with the step's start and the number of frames."""
         self.timed: Sized = ()
-        """`after_frames` is called only if this collection is not empty after the step."""
+        """The requests whose durations are being measured. `after_frames` is called only if there are any after the
+        step."""
         self.request_time: RequestTime | None = None
         self.on_note: dict[str, Callable[[dict[str, Any]], None]] = {}
         """Hooks by the text of a note. Each is called with the fields of the note."""
@@ -146,7 +149,7 @@ class Hub:
             while self.why is None:
                 with trio.CancelScope() as self.timer:
                     self.armed = None
-                    await self._turn()
+                    await self._run_rounds()
             self.net.flush(self.now.mono)
             return self.why
         finally:
@@ -166,7 +169,7 @@ class Hub:
             self._round([], Stopping())
             self.ring()
 
-    async def _turn(self) -> None:
+    async def _run_rounds(self) -> None:
         """Run rounds as long as there is work, and sleep when there is none.  Timers are checked before sleeping or, if
         there is always work, every few rounds."""
         poll = self.net.poller.poll
@@ -206,7 +209,7 @@ class Hub:
         return self._turn_end(mono) if mono - idle_since < LINGER_MS * MS else 0
 
     def _turn_end(self, began: Instant) -> Instant:
-        """Until when a busy hub may go on without other tasks."""
+        """Return the instant until which a busy hub may run without yielding to other tasks."""
         return began + TURN_MS * MS if self.rounds_per_turn == ROUNDS_PER_TURN else 0
 
     def _round(self, ready: list[tuple[int, int]], *events: Event) -> None:
@@ -216,12 +219,12 @@ class Hub:
         for event in events:
             self._feed(event)
         if mono >= self.measure_from:
-            self._measure(mono)
+            self._measure_disk_space(mono)
         by_fd = self.net.by_fd
         for fd, mask in ready:
             conn = by_fd.get(fd)
             if conn is not None:
-                self._socket(conn, mask, mono)
+                self._serve_socket(conn, mask, mono)
                 if self.request_time is not None:
                     self._deliver()
                     self.request_time.served(conn.id, mono)
@@ -247,14 +250,14 @@ class Hub:
                 self._feed(event)
             self._settle(mono)
 
-    def _measure(self, mono: Instant) -> None:
+    def _measure_disk_space(self, mono: Instant) -> None:
         """Report the free disk space to the node.  If it cannot be determined, a write will fail with the reason."""
         self.measure_from = mono + SPACE_MEASURED_MS * MS
         with suppress(OSError):
             space = os.statvfs(self.disk.root)
             self._feed(SpaceMeasured(space.f_frsize * space.f_blocks, space.f_frsize * space.f_bavail))
 
-    def _socket(self, conn: Connection, mask: int, mono: Instant) -> None:
+    def _serve_socket(self, conn: Connection, mask: int, mono: Instant) -> None:
         """Read from a connection that is ready.  Its frames wait in `gathered`."""
         if mask & conn.interest & READ:
             frames = self.net.receive(conn, mono)
@@ -332,11 +335,12 @@ class Hub:
             after(began, sum(self.taken) if isinstance(event, Offered) else 1)
 
     def _feed_backlog(self, conn: Connection) -> None:
-        """Feed frames that were read and had to wait, for the node or for the peer to take earlier responses."""
+        """Feed the node the frames of a connection that had to wait, because the node had paused it or the peer had not
+        read earlier responses."""
         while conn.backlog and not conn.paused and not conn.closing and conn.outbox.size <= conn.full:
             self._feed_frames(Received(conn.id, conn.backlog.popleft()))
         if conn in self.net.unread and not conn.backlog:
-            self._socket(conn, READ, self.now.mono)
+            self._serve_socket(conn, READ, self.now.mono)
             self._deliver()
         self.net.touched[conn] = None
 
@@ -362,7 +366,8 @@ class Hub:
         self._settle(mono)
 
     def _arm(self, due: Instant | None) -> None:
-        """Set the one timer.  A timer that is set too early stays: this costs one wake-up, and moving it costs more."""
+        """Set the hub's single timer to `due`, unless it is already set earlier: an early wake-up costs less than
+        moving the timer."""
         if due is not None and (self.armed is None or due < self.armed):
             self.armed = due
             self.timer.deadline = trio.current_time() + max(0, due - time.monotonic_ns()) / 1e9

@@ -18,7 +18,8 @@ NO_SETTINGS = re.compile(
     r"KAFKA_(VERSION|HOME|CLUSTER_ID|(\w+_)?OPTS|JMX_\w+|(TOOLS_)?LOG4J_\w+|SSL_\w+_(FILENAME|CREDENTIALS)"
     r"|CREATE_TOPICS(_SEPARATOR)?|(\w+_)?(SERVICE_(HOST|PORT\w*)|PORT_[0-9]+_(TCP|UDP)\w*))"
 )
-"""Variables for Java and for the launcher, and those that Kubernetes makes for a service named kafka."""
+"""The `KAFKA_*` variables that are not settings: those for Java and for the launcher, and those that Kubernetes makes
+for a service named kafka."""
 
 LEVELS = {"TRACE": "debug", "WARN": "warning", "FATAL": "error", "OFF": "error", "ALL": "debug"}
 MODULES = {"Plain": ("plain",), "Scram": ("scram-sha-256", "scram-sha-512"), "OAuthBearer": ("oauthbearer",)}
@@ -27,7 +28,8 @@ _QUOTED = r'"(?:[^"\\]|\\.)*+"'
 
 
 def variables(environment: Mapping[str, str]) -> dict[str, str]:
-    """The settings that variables name: `_` is a dot, `__` an underscore, `___` a hyphen."""
+    """Return the settings in the `KAFKA_*` variables. In a variable's name, `_` stands for a dot, `__` for an
+    underscore and `___` for a hyphen."""
     settings = {}
     for variable, value in environment.items():
         if variable.startswith("KAFKA_") and not NO_SETTINGS.fullmatch(variable) and not value.startswith("tcp://"):
@@ -63,8 +65,8 @@ def with_jaas_file(properties: Mapping[str, str], environment: Mapping[str, str]
 
 
 def client_login(mechanism: str, environment: Mapping[str, str]) -> str | None:
-    """The module for this mechanism, else the first, in the section `KafkaClient` of the JAAS file that KAFKA_OPTS
-    names: a value for `sasl.jaas.config`.  Raises `ConfigError`."""
+    """Return a value for `sasl.jaas.config` from the section `KafkaClient` of the JAAS file that KAFKA_OPTS names: the
+    login module for this mechanism, else the first, else None. Raises `ConfigError`."""
     modules = _modules(_jaas_sections(environment).get("KafkaClient", ""))
     fitting = [module for module, mechanisms in modules if mechanism.strip().lower() in mechanisms]
     return next(iter(fitting or [module for module, _ in modules]), None)
@@ -90,7 +92,8 @@ def cluster_id(environment: Mapping[str, str]) -> str | None:
 
 
 def _value(variable: str, text: str) -> str:
-    """Kafka's image writes the value into a properties file, so backslashes work as there."""
+    """Resolve the backslash escapes in a variable's value. They work as in a properties file, because Kafka's image
+    writes the value into one."""
     try:
         lines = parse(f"value={text}")
     except BadProperties:

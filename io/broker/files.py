@@ -21,13 +21,14 @@ FILE_FLAGS = os.O_RDWR | os.O_APPEND | os.O_NOFOLLOW | os.O_CLOEXEC
 DIRECTORY_FLAGS = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 NAME_BYTES_MAX = 255
 NO_DESCRIPTOR = (errno.EMFILE, errno.ENFILE)
-"""Errors that closing another file resolves."""
+"""The errors for a lack of descriptors, which closing another file resolves."""
 
 IDLE_LOOK = 32
 """How many files, the least recently used first, are checked for one that can be closed at once."""
 
 Pending = list[tuple[list[Buffer], object, bool]]
-"""Appends to write: chunks, token, and whether they are cumulative; consecutive cumulative ones are merged."""
+"""The appends that wait to be written, each as its chunks, its token and whether it is cumulative. Consecutive
+cumulative appends are merged."""
 
 
 class OpenFile:
@@ -66,12 +67,13 @@ class OpenFile:
 
     @property
     def idle(self) -> bool:
-        """Whether only the table refers to it, and no appends wait."""
+        """Whether only the table of open files refers to this file, and no appends wait."""
         return self.pins == 1 and not self.pending
 
     @property
     def closable(self) -> bool:
-        """Whether closing it loses no write error: the kernel reports an error once, to an open descriptor."""
+        """Whether the file can be closed without losing a write error: the kernel reports an error once, to an open
+        descriptor."""
         return self.synced >= self.written or self.written == 1
 
 
@@ -106,8 +108,8 @@ class Files:
         return file
 
     def borrowed(self, name: FileName) -> OpenFile | None:
-        """The file, pinned, for a caller that reads it and unpins it soon. If no descriptor is free, the file is opened
-        beyond the limit, and is not added to the table."""
+        """Return the file, pinned, for a caller that reads it and unpins it soon; None if it does not exist. If no
+        descriptor is free, the file is opened beyond the limit, and is not added to the table."""
         try:
             file = self.existing(name)
         except OSError as error:
@@ -132,7 +134,8 @@ class Files:
         return file
 
     def forget(self, name: FileName) -> None:
-        """The next access opens this name again; current users keep the old descriptor."""
+        """Remove a file from the table, so that the next access opens its name again. Current users keep the old
+        descriptor."""
         file = self.table.pop(name, None)
         if file is not None:
             self.unpin(file)
@@ -174,12 +177,12 @@ class Files:
         """Record that an entry of this directory was added, removed or renamed."""
         self.changed[directory] = self.changed.get(directory, 1) + 1
 
-    def unsynced(self, above: tuple[str, ...]) -> tuple[tuple[str, int], ...]:
+    def unsynced(self, directories: tuple[str, ...]) -> tuple[tuple[str, int], ...]:
         """Those of the directories whose entries may not be durable, each with its current count of changes."""
         changed, synced = self.changed, self.synced
         return tuple(
             (directory, changed.get(directory, 1))
-            for directory in above
+            for directory in directories
             if synced.get(directory, 0) < changed.get(directory, 1)
         )
 
@@ -302,7 +305,7 @@ class Files:
 
 
 NODES = "nodes"
-"""The directory with the data of the other nodes of this machine (see `machine`)."""
+"""The directory with the data of the other nodes of this machine (see `supervisor/`)."""
 
 LOST_AND_FOUND = "lost+found"
 """The root of a new ext4 file system has this directory, which only root may read."""
@@ -312,14 +315,14 @@ DRIVERS_OWN = frozenset({"meta.properties", NODES, LOST_AND_FOUND})
 names."""
 
 
-def temporary(last: str) -> str:
+def temporary(base_name: str) -> str:
     """The name under which the new content of a file is written before it is renamed."""
-    return f".{last}.tmp"
+    return f".{base_name}.tmp"
 
 
-def is_temporary(last: str) -> bool:
+def is_temporary(base_name: str) -> bool:
     """Whether a file was left by a `Replace` that a crash interrupted."""
-    return last.startswith(".") and last.endswith(".tmp")
+    return base_name.startswith(".") and base_name.endswith(".tmp")
 
 
 def parents(name: str) -> tuple[str, ...]:
@@ -332,7 +335,8 @@ def parents(name: str) -> tuple[str, ...]:
 
 
 def check(name: FileName) -> None:
-    """File names are made of ids and numbers by our own code: any other name is a bug, and halts the node."""
+    """Raise `Broken` unless the name is valid for a file of the data directory. Our own code makes all names from ids
+    and numbers, so any other name is a bug, and halts the node."""
     parts = name.split("/")
     valid = name.isascii() and name.isprintable() and name not in DRIVERS_OWN and "\\" not in name
     if not valid or any(not part or part.startswith(".") or len(part) > NAME_BYTES_MAX - 5 for part in parts):

@@ -20,7 +20,7 @@ _USER = re.compile(rf"(SCRAM-SHA-(?:256|512))=\[((?:{_PAIR.pattern})+)\][\s,;]*"
 
 
 def first_users(texts: list[str]) -> tuple[UserScramCredentialRecord, ...]:
-    """The credentials in the values of the option; each may have several.  Raises ValueError."""
+    """Parse the values of `--add-scram` into credentials; a value may name several users. Raises ValueError."""
     users: list[UserScramCredentialRecord] = []
     rest = " ".join(texts).strip()
     while rest:
@@ -32,17 +32,17 @@ def first_users(texts: list[str]) -> tuple[UserScramCredentialRecord, ...]:
     return tuple(users)
 
 
-def _user(mechanism: str, given: dict[str, str]) -> UserScramCredentialRecord:
-    iterations = given.get("iterations", str(ITERATIONS_MIN))
+def _user(mechanism: str, fields: dict[str, str]) -> UserScramCredentialRecord:
+    iterations = fields.get("iterations", str(ITERATIONS_MIN))
     if not re.fullmatch("[0-9]{4,5}", iterations) or not ITERATIONS_MIN <= int(iterations) <= ITERATIONS_MAX:
         raise ValueError(f"use {ITERATIONS_MIN} to {ITERATIONS_MAX} iterations")
     try:
-        salt, salted = (b64decode(given.get(name, ""), validate=True) for name in ("salt", "saltedpassword"))
+        salt, salted = (b64decode(fields.get(name, ""), validate=True) for name in ("salt", "saltedpassword"))
     except ValueError:
         raise ValueError("salt and saltedpassword are base64") from None
-    if bool(given.get("password")) == bool(salted) or (salted and not salt):
+    if bool(fields.get("password")) == bool(salted) or (salted and not salt):
         raise ValueError("give either a password, or saltedpassword and salt")
-    request = upsertion(given.get("name", ""), given.get("password", ""), mechanism, int(iterations), salt)
+    request = upsertion(fields.get("name", ""), fields.get("password", ""), mechanism, int(iterations), salt)
     request.salted_password = salted or request.salted_password
     try:
         return credential(request)

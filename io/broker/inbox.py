@@ -13,10 +13,10 @@ from typing import Protocol
 from odradek.core.limits import Limits
 
 FRAME_BYTES_MIN = 8
-"""A request header has an api key, a version and a correlation id: eight bytes."""
+"""The minimum size of a request: its header has an api key, a version and a correlation id."""
 
 ANSWER_BYTES_MIN = 4
-"""A response header has a correlation id."""
+"""The minimum size of a response: its header has a correlation id."""
 
 SPARE_BYTES_MAX = 2 << 20
 """One buffer up to this size is kept for the next large frame: a new one must be cleared, and copied as it grows."""
@@ -174,12 +174,12 @@ class Receiver:
             inbox.rest = bytes(view[at:end])
         else:
             inbox.rest = b""
-            self._own(inbox, size, view[at + LENGTH_BYTES : end])
+            self._allocate_buffer(inbox, size, view[at + LENGTH_BYTES : end])
         return frames
 
-    def _own(self, inbox: Inbox, size: int, prefix: memoryview) -> None:
+    def _allocate_buffer(self, inbox: Inbox, size: int, prefix: memoryview) -> None:
         received = len(prefix)
-        body = self._reused(size, received) or bytearray(min(size, GROWTH * received))
+        body = self._take_spare(size, received) or bytearray(min(size, GROWTH * received))
         memoryview(body)[:received] = prefix
         inbox.body = body
         inbox.filled = received
@@ -187,8 +187,9 @@ class Receiver:
         self.growing[inbox] = None
         self.partial_bytes += len(body)
 
-    def _reused(self, size: int, received: int) -> bytearray | None:
-        """The spare buffer with this size, if it has about this size and is no longer in use."""
+    def _take_spare(self, size: int, received: int) -> bytearray | None:
+        """Take the spare buffer and resize it to `size`. Returns None if it is much smaller than that, exceeds the
+        budget, or is still in use."""
         body = self.spare
         if size > len(body) + received or self.partial_bytes + size > self.total:
             return None

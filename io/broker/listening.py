@@ -40,18 +40,18 @@ class Listeners:
         (self._quorum if quorum else self._clients).append(sock)
 
     def join(self) -> None:
-        """The node joins the quorum: accept connections of other nodes.  Raises OSError, as `serve` does, if another
-        process listens there by now."""
+        """Start accepting connections of other nodes, when the node joins the quorum. Raises OSError, as `serve` does,
+        if another process listens on the port by now."""
         for sock in self._quorum:
             self._open(sock)
 
     def serve(self) -> None:
-        """The node can serve: accept clients."""
+        """Start accepting clients, when the node is ready to serve."""
         for sock in self._clients:
             self._open(sock)
 
     def no_more_clients(self) -> None:
-        """The node is stopping: close the sockets for clients."""
+        """Close the sockets for clients, when the node begins to stop."""
         for sock in self._clients:
             self._close(sock)
         self._clients.clear()

@@ -130,7 +130,7 @@ class Network:
         self.receiver = Receiver(limits)
         self.answers = Receiver(attrs.evolve(limits, frame_bytes_max=limits.answer_bytes_max), ANSWER_BYTES_MIN)
         """The receiver for responses, on the connections that this node opened."""
-        self.dialler = Dialler(self.poller, limits.dial_ms_max, ring, self._dialled, self._not_dialled)
+        self.dialler = Dialler(self.poller, limits.dial_ms_max, ring, self._dialled, self._dial_failed)
         self.events: list[Event] = []
         self.listeners = Listeners(self.poller)
         self.entrances: dict[int, Entrance] = {}
@@ -201,18 +201,19 @@ class Network:
             self._connected(conn, name, None, now)
 
     def _connected(self, conn: Connection, listener: str, dialled: str | None, now: Instant) -> None:
-        """With TLS, the node learns of a connection only after its handshake."""
+        """Start the TLS handshake of a new connection, or report the connection to the node at once if its listener has
+        no TLS."""
         if self.handshakes is not None and listener in self.handshakes.listeners:
-            self.handshakes.begin(conn, listener, dialled, partial(self._greeted, conn), now)
+            self.handshakes.begin(conn, listener, dialled, partial(self._handshake_ended, conn), now)
         else:
             self._opened(conn, None, now)
 
-    def _greeted(self, conn: Connection, greeted: "Greeted | None", now: Instant) -> None:
-        if greeted is not None:
-            conn.stream = greeted.stream
-            greeted.stream.on_unread = partial(self._has_unread, conn)
-            self._has_unread(conn, greeted.stream.unread)
-            self._opened(conn, greeted.subject, now)
+    def _handshake_ended(self, conn: Connection, handshake: "Greeted | None", now: Instant) -> None:
+        if handshake is not None:
+            conn.stream = handshake.stream
+            handshake.stream.on_unread = partial(self._has_unread, conn)
+            self._has_unread(conn, handshake.stream.unread)
+            self._opened(conn, handshake.subject, now)
             return
         conn.sock.close()
         if conn.id > 0:
@@ -267,14 +268,14 @@ class Network:
     def _dialled(self, dial: Dial, sock: socket.socket, peer: Address, now: Instant) -> None:
         self._connected(Connection(dial.conn, sock, peer, self.answers, NEVER), dial.listener, dial.host, now)
 
-    def _not_dialled(self, dial: Dial, why: str) -> None:
+    def _dial_failed(self, dial: Dial, why: str) -> None:
         self.events.append(Closed(dial.conn))
         self.tell("cannot connect", level="debug", conn=dial.conn, peer=f"{dial.host}:{dial.port}", why=why)
 
     # Reading -----------------------------------------------------------------------------------------------------
 
     def receive(self, conn: Connection, now: Instant) -> list[memoryview]:
-        """The frames that one read completed."""
+        """Read from a connection, and return the frames that are now complete."""
         inbox, receiver = conn.inbox, conn.receiver
         if receiver.partial_bytes and receiver.starved(inbox):
             self.starving[conn] = None
@@ -356,7 +357,8 @@ class Network:
                 self.resumed[conn] = None
 
     def _register(self, conn: Connection) -> None:
-        """Wait for what the connection can use, or close it when everything is sent."""
+        """Register a connection with the poller for the events that it can use now. A closing connection is closed once
+        everything is sent."""
         outbox = conn.outbox
         if conn.closing and not outbox.queue:
             self.drop(conn, "closed by the broker")
@@ -401,7 +403,7 @@ class Network:
         self._arm(conn, now)
 
     def drop(self, conn: Connection, why: str, level: str = "debug") -> None:
-        """Close at once, whatever is queued."""
+        """Close a connection at once, discarding its queued responses."""
         del self.by_id[conn.id]
         del self.by_fd[conn.sock.fileno()]
         host = conn.peer[0]
@@ -452,19 +454,19 @@ class Network:
             if conn is None or conn.armed != armed:
                 continue
             conn.armed = 0
-            due, why = self._due(conn)
+            due, why = self._earliest_deadline(conn)
             if due <= now:
                 self.drop(conn, why, level="info")
             else:
                 self._arm(conn, now)
 
     def _arm(self, conn: Connection, now: Instant) -> None:
-        due = max(self._due(conn)[0], now)
+        due = max(self._earliest_deadline(conn)[0], now)
         if due < NEVER and (not conn.armed or due < conn.armed):
             conn.armed = due
             heapq.heappush(self.due, (due, conn.id))
 
-    def _due(self, conn: Connection) -> tuple[Instant, str]:
+    def _earliest_deadline(self, conn: Connection) -> tuple[Instant, str]:
         """The earliest deadline of a connection, and its reason."""
         limits = self.limits
         client = conn.id > 0

@@ -18,7 +18,8 @@ VALUE_CHARS_MAX = 500
 ITEMS_MAX = 50
 
 LEVEL_CHANGED = "log level changed"
-"""The note with which a node sets the level, to its field `to`.  It is written at every level."""
+"""The text of the note with which a node changes the log level to the note's field `to`. This note is written at every
+level."""
 
 
 class Notes:
@@ -26,7 +27,7 @@ class Notes:
 
     def __init__(self, stream: TextIO, level: str, form: str = "text") -> None:
         self.stream = stream
-        self.shown = _from(level)
+        self.shown = _levels_from(level)
         """The levels that are written."""
         self.line = _json_line if form == "json" else _text_line
         self.counts: dict[str, int] = {}
@@ -52,14 +53,15 @@ class Notes:
         self._source = source
 
     def tell(self, text: str, *, level: str = "info", **fields: Any) -> None:
-        """Write one line.  If the stream cannot be written to, logging stops and the node continues."""
+        """Count a note, and log it as one line if its level is shown. If the stream cannot be written to, logging stops
+        and the node continues."""
         self.counts[text] = self.counts.get(text, 0) + 1
         if level == "error" and self._error_log is not None:
             line = _json_line(_time_stamp(), level, text, {"source": self._source} | fields)
             with suppress(OSError):  # A single write, so that the lines of several processes do not mix.
                 os.write(self._error_log, f"{line}\n".encode())
         if text == LEVEL_CHANGED:
-            self.shown = _from(fields["to"])
+            self.shown = _levels_from(fields["to"])
         elif level not in self.shown:
             return
         try:
@@ -74,7 +76,7 @@ def _time_stamp() -> str:
     return f"{time.strftime('%Y-%m-%dT%H:%M:%S', time.gmtime(now))}.{int(now * 1000) % 1000:03}Z"
 
 
-def _from(level: str) -> frozenset[str]:
+def _levels_from(level: str) -> frozenset[str]:
     return frozenset(LEVELS[LEVELS.index(level) :])
 
 
@@ -87,15 +89,17 @@ def _json_line(stamp: str, level: str, text: str, fields: dict[str, Any]) -> str
     import json  # noqa: PLC0415 - a node that logs text starts without it
 
     line = {"time": stamp, "level": level, "message": text}
-    return json.dumps(line | {f"{name}_" if name in line else name: _plain(value) for name, value in fields.items()})
+    return json.dumps(
+        line | {f"{name}_" if name in line else name: _json_value(value) for name, value in fields.items()}
+    )
 
 
-def _plain(value: Any) -> Any:
+def _json_value(value: Any) -> Any:
     """A value for JSON: numbers and short lists stay as they are, and everything else becomes text."""
     if value is None or isinstance(value, int) or (isinstance(value, float) and math.isfinite(value)):
         return value
     if type(value) in (tuple, list) and len(value) <= ITEMS_MAX:
-        return [_plain(item) for item in value]
+        return [_json_value(item) for item in value]
     return _cut(_text(value)).encode(errors="backslashreplace").decode()
 
 

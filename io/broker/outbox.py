@@ -79,7 +79,7 @@ class Outbox:
         self.lost = False
         """Whether the file of a slice could not be pinned. `flush` raises `Lost` when the queue is empty."""
 
-    def put(self, chunks: Chunks, shelf: Shelf) -> None:
+    def put(self, chunks: Chunks, disk: Shelf) -> None:
         """Queue one response.  Buffers are kept, not copied."""
         put = self.queue.append
         size = 0
@@ -88,20 +88,20 @@ class Outbox:
                 put(chunk)
                 size += len(chunk)
             elif chunk.size > 0:
-                file = shelf.pin(chunk.file)
+                file = disk.pin(chunk.file)
                 if file is None:
                     self.lost = True
                     break
                 put(Held(file, chunk.at, chunk.size))
                 self.slices += 1
                 self.size += chunk.size
-                if shelf.scarce(file):
+                if disk.scarce(file):
                     with contextlib.suppress(Lost):  # `flush` reports it.
-                        self.queue[-1] = self._read(Held(file, chunk.at, chunk.size), shelf)
+                        self.queue[-1] = self._read(Held(file, chunk.at, chunk.size), disk)
         self.size += size
         self.memory += size
 
-    def flush(self, sock: Stream, shelf: Shelf, budget: int) -> bool:
+    def flush(self, sock: Stream, disk: Shelf, budget: int) -> bool:
         """Send until the socket is full (False), or nothing is left or `budget` bytes were sent (True).
 
         Raises `Lost` (`NotRead` with the reason if the disk is at fault), or the socket's OSError.
@@ -118,24 +118,24 @@ class Outbox:
             while queue and budget > 0:
                 head = queue[0]
                 if type(head) is Held and head.size >= SENDFILE_BYTES_MIN:
-                    budget -= self._send_slice(sock, head, shelf, budget)
+                    budget -= self._send_slice(sock, head, disk, budget)
                 else:
-                    budget -= self._send_gathered(sock, shelf)
+                    budget -= self._send_gathered(sock, disk)
         except BlockingIOError:
             return False
         if self.lost and not queue:
             raise Lost
         return True
 
-    def clear(self, shelf: Shelf) -> None:
-        """Drop everything: the connection closed."""
+    def clear(self, disk: Shelf) -> None:
+        """Discard everything that is queued, after the connection has closed."""
         for chunk in self.queue:
             if isinstance(chunk, Held):
-                shelf.unpin(chunk.file)
+                disk.unpin(chunk.file)
         self.queue.clear()
         self.size = self.memory = self.slices = 0
 
-    def _send_slice(self, sock: Stream, head: Held, shelf: Shelf, budget: int) -> int:
+    def _send_slice(self, sock: Stream, head: Held, disk: Shelf, budget: int) -> int:
         if head.at + head.size > head.file.cut:
             raise Lost
         try:
@@ -155,12 +155,12 @@ class Outbox:
         if sent == head.size:
             self.queue.popleft()
             self.slices -= 1
-            shelf.unpin(head.file)
+            disk.unpin(head.file)
         else:
             self.queue[0] = Held(head.file, head.at + sent, head.size - sent)
         return sent
 
-    def _send_gathered(self, sock: Stream, shelf: Shelf) -> int:
+    def _send_gathered(self, sock: Stream, disk: Shelf) -> int:
         """Send the first buffers, and small slices among them, in one call."""
         buffers: list[Buffer] = []
         total = 0
@@ -170,7 +170,7 @@ class Outbox:
             if isinstance(chunk, Held):
                 if chunk.size >= SENDFILE_BYTES_MIN:
                     break
-                chunk = queue[i] = self._read(chunk, shelf)
+                chunk = queue[i] = self._read(chunk, disk)
             buffers.append(chunk)
             total += len(chunk)
             if total >= GATHER_BYTES_MAX:
@@ -182,11 +182,11 @@ class Outbox:
         self._drop(sent)
         return max(sent, 1)
 
-    def _read(self, slice_: Held, shelf: Shelf) -> bytes:
+    def _read(self, slice_: Held, disk: Shelf) -> bytes:
         if slice_.at + slice_.size > slice_.file.cut:
             raise Lost
         data = self._read_at(slice_, slice_.size)
-        shelf.unpin(slice_.file)
+        disk.unpin(slice_.file)
         self.memory += len(data)
         self.slices -= 1
         return data

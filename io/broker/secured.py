@@ -23,7 +23,7 @@ from odradek.core.config.authentication import (
     TOKEN_URL,
     UNSIGNED,
     ListenerSettings,
-    row_of,
+    definition_of,
 )
 from odradek.core.config.secured import accepting, dialled, mechanisms, own_logins, unverified
 from odradek.core.configs import BrokerConfig, ConfigError
@@ -52,7 +52,7 @@ class Source(Protocol):
     """A `Source` is a file or an endpoint whose content may change, so that it must be read again."""
 
     def is_due(self) -> bool:
-        """Whether to read it now."""
+        """Whether the source should be read again now."""
 
     def load(self) -> Provided | None:
         """Read the source, and return the event for the node, if any. Blocks, and raises `ConfigError`."""
@@ -64,19 +64,19 @@ class IssuerKeys:
     def __init__(self, settings: ListenerSettings) -> None:
         self._settings = settings
         self._text = ""
-        self._asked = 0.0
+        self._requested_at = 0.0
         self.wanted = False
         """Whether to download again soon, because a token has named an unknown key or a download has failed."""
 
     def is_due(self) -> bool:
         pause = self._settings["sasl.oauthbearer.jwks.endpoint.refresh.ms"] / 1000
         pause = min(pause, DOWNLOAD_S_MIN) if self.wanted else pause
-        return is_file(self._settings[KEYS_URL]) or monotonic() >= self._asked + pause
+        return is_file(self._settings[KEYS_URL]) or monotonic() >= self._requested_at + pause
 
     def load(self) -> Provided | None:
         from odradek.core.security.sasl.web_tokens import signing_keys  # noqa: PLC0415 - costs time and memory
 
-        self._asked, self.wanted = monotonic(), True
+        self._requested_at, self.wanted = monotonic(), True
         text = download(self._settings, KEYS_URL)
         try:
             is_new = (not text or text != self._text) and signing_keys(text)
@@ -106,9 +106,9 @@ class Secured:
     """`Secured` holds all sources of a node. The constructor reads each for the first time, and raises
     `ConfigError`."""
 
-    def __init__(self, config: BrokerConfig, tell: Callable[..., None]) -> None:
+    def __init__(self, config: BrokerConfig, log: Callable[..., None]) -> None:
         self._config = config
-        self._tell = tell
+        self._log = log
         self._certificates = _certificates(config)
         bearers = [
             settings.of(OAUTHBEARER) for settings in accepting(config, "SASL") if OAUTHBEARER in mechanisms(settings)
@@ -123,35 +123,38 @@ class Secured:
         ]
         self._first = [source.load() for _, source in self._sources]
         for name in config.without_effect:
-            if name.startswith(PREFIX) and row_of(name):
-                tell("no listener of this node uses a setting: check its name", level="warning", name=name)
+            if name.startswith(PREFIX) and definition_of(name):
+                log("no listener of this node uses a setting: check its name", level="warning", name=name)
         for bearer in bearers:
             if bearer[UNSIGNED]:
-                tell(
+                log(
                     "unsigned tokens are accepted: any client can be any user",
                     level="warning",
                     listener=bearer.listener,
                 )
             elif bearer[KEYS_URL].lower().startswith("http:"):
-                tell(
+                log(
                     "the keys of tokens are downloaded without TLS: use https",
                     level="warning",
                     listener=bearer.listener,
                 )
             for claim in unverified(bearer):
-                tell(UNVERIFIED_NOTES[claim], level="warning", listener=bearer.listener, set=EXPECTED + claim)
+                log(UNVERIFIED_NOTES[claim], level="warning", listener=bearer.listener, set=EXPECTED + claim)
 
     def attach(self, hub: Hub) -> None:
-        """Prepare a hub that does not run yet."""
+        """Install the listeners' TLS and SASL handling, and the first keys and tokens, in a hub that does not run
+        yet."""
         self._hub, net, config = hub, hub.net, self._config
         receivers = {listener.listener: _receiver(listener, hub.limits) for listener in accepting(config, "SASL")}
-        for settings in (*config.listeners, *config.controller_listeners):
-            if settings.name in config.secured:
-                net.entrances[settings.port] = Entrance(settings.name, receivers.get(settings.name, net.receiver))
+        for bound_listener in (*config.listeners, *config.controller_listeners):
+            if bound_listener.name in config.secured:
+                net.entrances[bound_listener.port] = Entrance(
+                    bound_listener.name, receivers.get(bound_listener.name, net.receiver)
+                )
         if self._certificates:
             from odradek.io.broker.tls.handshakes import Handshakes  # noqa: PLC0415 - costs time and memory
 
-            net.handshakes = Handshakes(net.poller, hub.limits, hub.ring, self._tell, self._certificates)
+            net.handshakes = Handshakes(net.poller, hub.limits, hub.ring, self._log, self._certificates)
         hub.on_note[LOGGED_IN] = lambda fields: net.admit(fields["conn"])
         hub.on_note[KEY_WANTED] = self._key_wanted
         net.events += filter(None, (*self._first, *map(self._validity, self._certificates)))
@@ -164,16 +167,16 @@ class Secured:
         self._keys[fields["listener"]].wanted = True
 
     async def run(self) -> None:
-        """Keep everything current, until the task is cancelled."""
+        """Reload certificates, keys and tokens whenever they are due, until the task is cancelled."""
         async with trio.open_nursery() as nursery:
             for listener, source in self._sources:
-                nursery.start_soon(self._follow, listener, source)
+                nursery.start_soon(self._keep_current, listener, source)
             for listener, certificates in self._certificates.items():
-                nursery.start_soon(self._follow, listener, certificates)
-                nursery.start_soon(self._remind, listener, certificates)
+                nursery.start_soon(self._keep_current, listener, certificates)
+                nursery.start_soon(self._warn_of_expiry, listener, certificates)
 
-    async def _follow(self, listener: str, source: Source) -> None:
-        tell, failure = partial(self._tell, listener=listener), ""
+    async def _keep_current(self, listener: str, source: Source) -> None:
+        log, failure = partial(self._log, listener=listener), ""
         while True:
             await trio.sleep(LOOK_S)
             if not source.is_due():
@@ -182,7 +185,7 @@ class Secured:
                 provided = await trio.to_thread.run_sync(source.load, abandon_on_cancel=True)
             except ConfigError as error:
                 if error.message != failure:
-                    tell("not renewed, the last version stays", level="error", setting=error.name, why=error.message)
+                    log("not renewed, the last version stays", level="error", setting=error.name, why=error.message)
                 failure = error.message
                 continue
             renewed = source is self._certificates.get(listener)
@@ -191,13 +194,13 @@ class Secured:
                 self._hub.net.events.append(event)
                 self._hub.ring()
             if renewed:
-                tell("certificates renewed", level="warning" if failure else "info")
+                log("certificates renewed", level="warning" if failure else "info")
             failure = ""
 
-    async def _remind(self, listener: str, certificates: Certificates) -> None:
+    async def _warn_of_expiry(self, listener: str, certificates: Certificates) -> None:
         while True:
             if ending := certificates.ending:
-                self._tell("the certificate must be renewed", level="warning", listener=listener, expires=ending)
+                self._log("the certificate must be renewed", level="warning", listener=listener, expires=ending)
             await trio.sleep(86_400 if ending else 60)
 
 

@@ -44,7 +44,7 @@ from odradek.io.broker.net import bind
 from odradek.io.broker.notes import Notes
 
 FILES_RESERVED = 64
-"""Descriptors for everything but logs, clients and other nodes."""
+"""The number of descriptors that are reserved for everything but logs, clients and other nodes."""
 
 FILES_FOR_BUCKET = 64
 """Descriptors for the threads that move objects: their files and connections."""
@@ -69,15 +69,15 @@ KAFKA_LINES = """
 [node {0}] Transitioning from RECOVERY to RUNNING.
 [node {0}] Kafka Server started
 [KafkaServer id={0}] started"""
-"""Testcontainers and scripts wait for these words of Apache Kafka."""
+"""The log lines of Apache Kafka for which Testcontainers and scripts wait."""
 
 GC_THRESHOLDS = (20_000, 50, 100)
-"""Objects between two collections.  With the defaults, thousands of live objects would be checked every few
+"""The thresholds of the garbage collector. With the defaults, thousands of live objects would be checked every few
 requests."""
 
 Declarations = Callable[[argparse.Namespace], Callable[[str, bool], None] | None]
-"""Reads the topics that the options declare, if any.  Its result creates them, given the node's address and whether
-further brokers may be starting.  Both raise `Failed`."""
+"""A function that reads the topics that the options declare, if any. It returns a function that creates them, given the
+node's address and whether further brokers may be starting. Both raise `Failed`."""
 
 
 class CannotStart(Exception):
@@ -108,8 +108,8 @@ def main(argv: list[str], declarations: Declarations | None = None) -> int:
     # Signals wait until a node can handle them: no file stays half written or half removed.
     before = signal.pthread_sigmask(signal.SIG_BLOCK, endings())
     try:
-        chosen = options(argv)
-        return serve(chosen, declarations(chosen) if declarations else None)
+        args = options(argv)
+        return serve(args, declarations(args) if declarations else None)
     except Failed as error:
         print(f"odradek: {error}", file=sys.stderr)
         return 1
@@ -178,21 +178,21 @@ def options(argv: list[str]) -> argparse.Namespace:
     parser.add_argument("--ready-json", action="store_true", help="print the ready line as one JSON object")
     parser.add_argument("--kafka-lines", action="store_true", help=argparse.SUPPRESS)
     parser.add_argument("--owned", metavar="DIR", help=argparse.SUPPRESS)
-    chosen, rest = parser.parse_known_args(argv)
+    args, rest = parser.parse_known_args(argv)
     if rest:
         parser.error(unrecognized(rest, parser._option_string_actions))
-    return chosen
+    return args
 
 
-def serve(chosen: argparse.Namespace, create: Callable[[str, bool], None] | None = None) -> int:
+def serve(args: argparse.Namespace, create: Callable[[str, bool], None] | None = None) -> int:
     """Claim the addresses and the directory, run the node, and release both."""
-    if chosen.exit_with_parent:
+    if args.exit_with_parent:
         end_with_parent()
-    busy_poll_us = _number(chosen.busy_poll_us, "--busy-poll-us", 10_000)
-    config = _configuration(chosen)
+    busy_poll_us = _number(args.busy_poll_us, "--busy-poll-us", 10_000)
+    config = _configuration(args)
     notes = Notes(sys.stderr, config.logger_level, config.logger_format)
     notes.open_error_log(f"node {config.node_id}")
-    if chosen.env or chosen.kafka_lines:
+    if args.env or args.kafka_lines:
         from odradek.io.broker.environment import ignored_variables  # noqa: PLC0415 - start-up time
 
         for name, reason in ignored_variables(os.environ):
@@ -200,35 +200,37 @@ def serve(chosen: argparse.Namespace, create: Callable[[str, bool], None] | None
     clients = [_bind(listener, config.alone) for listener in config.listeners]
     quorum = [_bind(listener, config.alone) for listener in config.controller_listeners]
     http = _bind_http(config.http_listener, [*clients, *quorum]) if config.http_listener else None
-    ipv6_sockets = _beside(config.listeners, clients, config.alone, notes)
+    ipv6_sockets = _bind_ipv6_loopback(config.listeners, clients, config.alone, notes)
     config = placed(config, clients, quorum)
-    path = tempfile.mkdtemp(prefix="odradek-") if chosen.ephemeral else config.log_dirs[0]
-    doomed = path if chosen.ephemeral else None
+    path = tempfile.mkdtemp(prefix="odradek-") if args.ephemeral else config.log_dirs[0]
+    to_delete = path if args.ephemeral else None
     try:
         try:
             claim = DataDir(path, config.node_id)
         except Unusable as error:
             raise CannotStart(str(error)) from None
         try:
-            _format(claim, config, _cluster_id() if chosen.env else None, None if config.alone else chosen.add_scram)
-            if chosen.add_scram and (config.alone or not chosen.env):
-                _add_users(claim, config, chosen.add_scram)
+            _format(claim, config, _cluster_id() if args.env else None, None if config.alone else args.add_scram)
+            if args.add_scram and (config.alone or not args.env):
+                _add_users(claim, config, args.add_scram)
             description = introduction(config, clients, quorum)
-            life = _Life(config, claim, description, notes, busy_poll_us, http)
-            if chosen.kafka_lines:
-                life.said += KAFKA_LINES.format(config.node_id)
+            runner = _NodeRunner(config, claim, description, notes, busy_poll_us, http)
+            if args.kafka_lines:
+                runner.description += KAFKA_LINES.format(config.node_id)
             if create is not None:
-                life.populate = partial(_populating, chosen, create, own_address(config, clients), config.alone, notes)
-            if chosen.ready_json:
-                life.json = _ready_json(config, clients, claim, http)
-            why = life.run([*clients, *ipv6_sockets], quorum, owned=chosen.owned is not None, doomed=doomed)
-            if life.orphaned and chosen.owned:
-                doomed = _owned(chosen.owned, path)
+                runner.populate = partial(
+                    _create_declared, args, create, own_address(config, clients), config.alone, notes
+                )
+            if args.ready_json:
+                runner.json = _ready_json(config, clients, claim, http)
+            why = runner.run([*clients, *ipv6_sockets], quorum, owned=args.owned is not None, doomed=to_delete)
+            if runner.orphaned and args.owned:
+                to_delete = _directory_to_remove(args.owned, path)
         finally:
             claim.release()
     finally:
-        if doomed is not None:
-            shutil.rmtree(doomed, ignore_errors=True)
+        if to_delete is not None:
+            shutil.rmtree(to_delete, ignore_errors=True)
     if why and config.logger_format == "json":
         notes.tell("stopped", level="error", why=why)
         return 1
@@ -237,15 +239,15 @@ def serve(chosen: argparse.Namespace, create: Callable[[str, bool], None] | None
     return 0
 
 
-def _populating(
-    chosen: argparse.Namespace, create: Callable[[str, bool], None], brokers: str, alone: bool, notes: Notes
+def _create_declared(
+    args: argparse.Namespace, create: Callable[[str, bool], None], brokers: str, alone: bool, notes: Notes
 ) -> None:
     """Create the declared topics. Without `--init` a failure is only a warning, as in the images that read
     KAFKA_CREATE_TOPICS."""
     try:
         create(brokers, not alone)
     except Failed as error:
-        if chosen.init:
+        if args.init:
             raise
         notes.tell("declared topics were not created", level="warning", why=str(error))
 
@@ -268,8 +270,9 @@ def _cluster_id() -> str | None:
 
 
 def _format(claim: DataDir, config: BrokerConfig, cluster_id: str | None, users: str | None) -> None:
-    """A single node creates its own cluster id.  A node of a cluster must be formatted with the common id: otherwise
-    each would begin a cluster of its own.  `cluster_id` is enough for that, unless the first voters must be named."""
+    """Format the data directory if it is new; otherwise check its cluster id. A single node creates its own id. A node
+    of a cluster needs the common id, or each would begin a cluster of its own. `cluster_id` is enough for that, unless
+    the first voters must be named."""
     if claim.identity is not None:
         if cluster_id not in (None, stored_id := claim.identity.cluster_id):
             raise CannotStart(f"{claim.path} belongs to the cluster {stored_id}: set CLUSTER_ID to that")
@@ -304,14 +307,14 @@ def _with_users(identity: Identity, text: str) -> Identity:
         raise CannotStart(f"--add-scram: {error}", code=2) from None
 
 
-class _Life:
-    """A `_Life` runs one node from start to halt, with the tasks that run beside its hub."""
+class _NodeRunner:
+    """A `_NodeRunner` runs one node from start to halt, with the tasks that run beside its hub."""
 
     def __init__(
         self,
         config: BrokerConfig,
         claim: DataDir,
-        said: str,
+        description: str,
         notes: Notes,
         busy_poll_us: int,
         http: socket.socket | None,
@@ -322,17 +325,20 @@ class _Life:
         assert claim.identity is not None
         cluster_id = claim.identity.cluster_id
         if http is not None:
-            said += f", metrics at http://{shown(http)}/metrics"
+            description += f", metrics at http://{shown(http)}/metrics"
         if config.testing_faults_enable:
-            said += ", accepts faults from clients"
-        self.said = f"{said}, data in {claim.path}, durability {config.durability}, cluster id {cluster_id}"
+            description += ", accepts faults from clients"
+        self.description = (
+            f"{description}, data in {claim.path}, durability {config.durability}, cluster id {cluster_id}"
+        )
         """The description of the node in the ready line."""
         self.orphaned = False
         """Whether the process that owned this one has ended, so that this process must remove the data."""
         self.json = ""
         """The ready line as JSON, with `--ready-json`; otherwise empty."""
         self.populate: Callable[[], None] | None = None
-        """Runs in a thread when the node is ready, before the ready line."""
+        """The function that creates the declared topics. It runs in a thread when the node is ready, before the ready
+        line is printed."""
         self._serving = trio.Event()
         self._failure = ""
         warned = dict(config.warnings)
@@ -386,10 +392,10 @@ class _Life:
         with trio.open_signal_receiver(*stop_signals) as signals:
             signal.pthread_sigmask(signal.SIG_UNBLOCK, stop_signals)
             async with trio.open_nursery() as nursery:
-                nursery.start_soon(self._obey, signals, to_delete)
+                nursery.start_soon(self._handle_signals, signals, to_delete)
                 if owned:
-                    nursery.start_soon(self._watch, 0)
-                    nursery.start_soon(self._watch, system.parent_end())
+                    nursery.start_soon(self._stop_when_orphaned, 0)
+                    nursery.start_soon(self._stop_when_orphaned, system.parent_end())
                 if self.populate is not None:
                     nursery.start_soon(self._populate, self.populate)
                 for task in self.tasks:
@@ -421,11 +427,11 @@ class _Life:
 
     def _announce(self) -> None:
         try:
-            print(self.json or f"odradek {VERSION} ready on {self.said}", flush=True)
+            print(self.json or f"odradek {VERSION} ready on {self.description}", flush=True)
         except OSError:
             return  # Standard output is closed.
 
-    async def _obey(self, signals: AsyncIterator[int], to_delete: str | None) -> None:
+    async def _handle_signals(self, signals: AsyncIterator[int], to_delete: str | None) -> None:
         """Stop the node at the first signal, and end the process at once at the second."""
         stopping = False
         async for number in signals:
@@ -437,9 +443,9 @@ class _Life:
             self.hub.stop()
             self.report()
 
-    async def _watch(self, fd: int | None) -> None:
-        """Stop when this descriptor becomes readable: at the end of stdin, or of the parent process.  None: compare the
-        id of the parent process periodically."""
+    async def _stop_when_orphaned(self, fd: int | None) -> None:
+        """Stop the node when `fd` becomes readable, which means the end of stdin or of the parent process. If `fd` is
+        None, poll the id of the parent process instead."""
         if fd is not None:
             await trio.lowlevel.wait_readable(fd)
         else:
@@ -463,41 +469,41 @@ def _attach_bucket(hub: Hub, config: BrokerConfig) -> None:
     hub.transfers.join(hub.acts)
 
 
-def _owned(owned: str, path: str) -> str:
+def _directory_to_remove(owned: str, path: str) -> str:
     """What to remove when the owner has ended: its directory if the data is in it, otherwise the data."""
     inside = os.path.commonpath((os.path.realpath(owned), os.path.realpath(path))) == os.path.realpath(owned)
     return owned if inside else path
 
 
-def _configuration(chosen: argparse.Namespace) -> BrokerConfig:
+def _configuration(args: argparse.Namespace) -> BrokerConfig:
     try:
-        return parse_broker(properties_of(chosen))
+        return parse_broker(properties_of(args))
     except ConfigError as error:
         raise CannotStart(f"{error.name}: {error.message}") from None
 
 
-def properties_of(chosen: argparse.Namespace) -> dict[str, str]:
+def properties_of(args: argparse.Namespace) -> dict[str, str]:
     """The file's properties, overridden by the variables of `--env`, and these by the options."""
     properties: dict[str, str] = {}
-    if chosen.config is not None:
+    if args.config is not None:
         try:
-            properties = read_properties(chosen.config)
+            properties = read_properties(args.config)
         except OSError as error:
-            raise CannotStart(f"cannot read the config file {chosen.config}: {error.strerror}") from None
+            raise CannotStart(f"cannot read the config file {args.config}: {error.strerror}") from None
         except BadProperties as error:
             raise CannotStart(str(error)) from None
-    if chosen.env:
+    if args.env:
         from odradek.io.broker.environment import with_environment  # noqa: PLC0415 - start-up time
 
         try:
             properties = with_environment(properties, os.environ)
         except ConfigError as error:
             raise CannotStart(f"{error.name}: {error.message}") from None
-    for name, equals, value in (text.partition("=") for text in chosen.override):
+    for name, equals, value in (text.partition("=") for text in args.override):
         if not name or not equals:
             raise CannotStart("--override needs NAME=VALUE", code=2)
         properties[name] = value
-    if (chosen.env or chosen.kafka_lines) and os.environ.get("KAFKA_OPTS"):
+    if (args.env or args.kafka_lines) and os.environ.get("KAFKA_OPTS"):
         from odradek.io.broker.environment import with_jaas_file  # noqa: PLC0415 - start-up time
 
         try:
@@ -511,24 +517,25 @@ def properties_of(chosen: argparse.Namespace) -> dict[str, str]:
             properties = resolved(properties, os.environ)
         except ConfigError as error:
             raise CannotStart(f"{error.name}: {error.message}") from None
-    if chosen.listen is not None:
-        _replace(properties, "listeners", _address(chosen.listen, "--listen"))
-    if chosen.advertise is not None:
-        _replace(properties, "advertised.listeners", _address(chosen.advertise, "--advertise"))
-    if chosen.data_dir is not None:
-        if chosen.ephemeral and chosen.data_dir != os.environ.get("ODRADEK_DATA_DIR"):
+    if args.listen is not None:
+        _set_client_listener(properties, "listeners", _address(args.listen, "--listen"))
+    if args.advertise is not None:
+        _set_client_listener(properties, "advertised.listeners", _address(args.advertise, "--advertise"))
+    if args.data_dir is not None:
+        if args.ephemeral and args.data_dir != os.environ.get("ODRADEK_DATA_DIR"):
             raise CannotStart("--ephemeral uses a temporary directory: remove --data-dir", code=2)
-        properties["log.dirs"] = chosen.data_dir
-    if chosen.durability is not None:
-        properties["durability"] = chosen.durability
-    elif chosen.ephemeral:
+        properties["log.dirs"] = args.data_dir
+    if args.durability is not None:
+        properties["durability"] = args.durability
+    elif args.ephemeral:
         properties.setdefault("durability", "replicated")
-    return properties | _observing(chosen)
+    return properties | _observability_settings(args)
 
 
-def _replace(properties: dict[str, str], setting: str, address: str) -> None:
-    """An option sets the listener for clients; the listeners for nodes stay as in the file.  If the file has TLS or
-    SASL for clients, the option only moves their first listener."""
+def _set_client_listener(properties: dict[str, str], setting: str, address: str) -> None:
+    """Put the address from `--listen` or `--advertise` into `setting`, as the listener for clients. The listeners for
+    nodes stay as in the file. If the file has TLS or SASL for clients, only the address of their first listener
+    changes."""
     if secured := first_beside_secured(properties):
         rest = [
             entry
@@ -585,7 +592,7 @@ def _bind(listener: Listener, queues: bool, flag: str = "--listen") -> socket.so
         raise CannotStart(message) from None
 
 
-def _beside(
+def _bind_ipv6_loopback(
     listeners: Sequence[Listener], sockets: Sequence[socket.socket], alone: bool, notes: Notes
 ) -> list[socket.socket]:
     """Bind a second socket for each listener on `localhost`, on the same port of the IPv6 loopback address: many
@@ -609,7 +616,7 @@ def _beside(
 
 
 def _address(text: str, flag: str) -> str:
-    """HOST:PORT, checked."""
+    """Return the text if it is HOST:PORT. Raises `CannotStart`."""
     if parse_address(text) is None:
         raise CannotStart(f"{flag} {ascii(text)[:80]} is not HOST:PORT, such as 127.0.0.1:9092 or [::1]:9092", code=2)
     return text
@@ -623,13 +630,13 @@ def _number(text: str | None, flag: str, maximum: int) -> int:
     return int(text)
 
 
-def _observing(chosen: argparse.Namespace) -> dict[str, str]:
+def _observability_settings(args: argparse.Namespace) -> dict[str, str]:
     """The settings that the options for HTTP and for the log stand for."""
     try:
-        if chosen.http:
-            http_address(chosen.http)
+        if args.http:
+            http_address(args.http)
     except ConfigError as error:
         raise CannotStart(f"--http {error.message}", code=2) from None
-    level = chosen.log_level or ("info" if chosen.verbose else None)
-    given = {"http.listener": chosen.http, "logger.level": level, "logger.format": chosen.log_format}
+    level = args.log_level or ("info" if args.verbose else None)
+    given = {"http.listener": args.http, "logger.level": level, "logger.format": args.log_format}
     return {name: value for name, value in given.items() if value is not None}

@@ -237,8 +237,8 @@ class Syncer:
         return ""
 
     def _replace(self, job: ReplaceJob) -> str:
-        """Returns "" or the errno name.  When the disk is full, the old content stays, and the directory remains
-        usable."""
+        """Perform a `ReplaceJob`, and return "" or the errno name of its failure. When the disk is full, the old
+        content stays, and the directory remains usable."""
         if self.health.dead:
             return "EIO"
         parent, _, base_name = job.name.rpartition("/")
@@ -277,7 +277,7 @@ class Syncer:
         os.rename(temporary_name, base_name, src_dir_fd=directory, dst_dir_fd=directory)
 
     def _close(self, file: OpenFile) -> None:
-        """Only the holder of the last pin may close a file, and the hub counts pins: so this frees the blocks, and
-        leaves the count unchanged."""
+        """Close the descriptor of a removed file, which frees its blocks. The job holds the last pin. The count of open
+        files is left unchanged, because only the hub changes it."""
         os.close(file.fd)
         file.fd = -1

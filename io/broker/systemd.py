@@ -20,7 +20,8 @@ REPORT_S_MIN = 0.01
 
 RECOVERY_STAGES = (Stage.NEW, Stage.OPENING, Stage.LOADING, Stage.RECOVERING)
 RECOVERY_US = 300_000_000
-"""How much more time each report asks for during recovery.  No report is sent while the hub reads logs."""
+"""The time by which each report during recovery extends systemd's start timeout. No report is sent while the hub reads
+logs."""
 
 
 class Systemd:

@@ -23,7 +23,7 @@ from odradek.core.security.acl import (
 )
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.listings import output_option, show_rows
-from odradek.io.cli.terminal import Parser, client, reaching, run, verbs
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, run, verbs
 from odradek.io.client import Client
 from odradek.io.client.admin.acls import ROLES, create_acls, delete_acls, list_acls
 
@@ -46,51 +46,51 @@ def main(argv: list[str]) -> int:
 
 
 def add(argv: list[str]) -> int:
-    """`acl add`."""
-    chosen = _parser(
+    """Run `odradek acl add`, which creates an ACL for each combination of the options."""
+    args = _parser(
         "add",
         "Create an ACL for each combination of resource, principal, host and operation.",
         "--allow-principal User:shop --producer --topic orders",
         "--allow-principal User:billing --consumer --topic orders --group billing",
         "--deny-principal 'User:*' --operation Delete --topic audit. --prefixed",
     ).parse_args(argv)
-    if not _resources(chosen):
+    if not _resources(args):
         raise Usage("name a resource: --topic, --group, --transactional-id or --cluster")
-    if chosen.principal or not (chosen.allow_principal or chosen.deny_principal):
+    if args.principal or not (args.allow_principal or args.deny_principal):
         raise Usage("name principals with --allow-principal or --deny-principal")
-    if not (chosen.operation or chosen.roles):
+    if not (args.operation or args.roles):
         raise Usage("name rights: --producer, --consumer, or --operation (All for every one)")
-    if "consumer" in chosen.roles and not (chosen.TOPIC and chosen.GROUP):
+    if "consumer" in args.roles and not (args.TOPIC and args.GROUP):
         raise Usage("--consumer needs --topic and --group")
-    acls = [_entry(acl_filter) for acl_filter in _filters(chosen, PatternType.LITERAL)]
-    with client(chosen) as connected:
+    acls = [_entry(acl_filter) for acl_filter in _filters(args, PatternType.LITERAL)]
+    with client(args) as connected:
         create_acls(connected, acls)
-    _show(acls, chosen, "Added")
+    _show(acls, args, "Added")
     return 0
 
 
 def listing(argv: list[str]) -> int:
-    """`acl list`."""
+    """Run `odradek acl list`, which shows the ACLs that match the options."""
     examples = ("", "--principal User:shop", "--topic orders --resource-pattern-type match")
-    chosen = _parser("list", "Show the ACLs that match all options.", *examples).parse_args(argv)
-    with client(chosen) as connected:
-        _show(_found(connected, chosen), chosen)
+    args = _parser("list", "Show the ACLs that match all options.", *examples).parse_args(argv)
+    with client(args) as connected:
+        _show(_matching_acls(connected, args), args)
     return 0
 
 
 def remove(argv: list[str]) -> int:
-    """`acl remove`."""
+    """Run `odradek acl remove`, which deletes the ACLs that match the options."""
     examples = ("--allow-principal User:shop --producer --topic orders", "--principal User:shop --dry-run")
     parser = _parser("remove", "Delete the ACLs that match all options.", *examples)
     parser.add_argument("--dry-run", action="store_true", help="only show them")
-    chosen = parser.parse_args(argv)
-    if not (_resources(chosen) or chosen.principal or chosen.allow_principal or chosen.deny_principal):
+    args = parser.parse_args(argv)
+    if not (_resources(args) or args.principal or args.allow_principal or args.deny_principal):
         raise Usage("name a resource or a principal: this would delete the ACLs of all")
-    with client(chosen) as connected:
-        acls = _found(connected, chosen) if chosen.dry_run else delete_acls(connected, _filters(chosen))
+    with client(args) as connected:
+        acls = _matching_acls(connected, args) if args.dry_run else delete_acls(connected, _filters(args))
     if not acls:
         raise Failed("no ACL matches: `odradek acl list` shows them")
-    _show(acls, chosen, "Would remove" if chosen.dry_run else "Removed")
+    _show(acls, args, "Would remove" if args.dry_run else "Removed")
     return 0
 
 
@@ -103,7 +103,7 @@ def _parser(verb: str, summary: str, *examples: str) -> Parser:
     parser.add_argument(
         "--resource-pattern-type",
         dest="pattern",
-        type=word(PatternType),
+        type=enum_type(PatternType),
         metavar="TYPE",
         help="literal or prefixed; to select also any, or match: all that cover the name",
     )
@@ -112,17 +112,20 @@ def _parser(verb: str, summary: str, *examples: str) -> Parser:
         parser.add_argument(option, action="append", default=[], metavar="User:NAME")
     for option in ("--allow-host", "--deny-host"):
         parser.add_argument(option, action="append", default=[], metavar="IP", help="(all)")
-    parser.add_argument("--operation", action="append", default=[], type=word(Operation), help="Read, Write, …, All")
+    parser.add_argument(
+        "--operation", action="append", default=[], type=enum_type(Operation), help="Read, Write, …, All"
+    )
     for role in ROLES:
         text = f"the operations of a {role}"
         parser.add_argument(f"--{role}", dest="roles", action="append_const", const=role, default=[], help=text)
     output_option(parser, "one object for each ACL")
-    reaching(parser, controllers=True)
+    add_cluster_options(parser, controllers=True)
     return parser
 
 
-def word(words: type[IntEnum]) -> Callable[[str], IntEnum]:
-    """A type for argparse: `DescribeConfigs`, `describe-configs` and `DESCRIBE_CONFIGS` are the same word."""
+def enum_type(words: type[IntEnum]) -> Callable[[str], IntEnum]:
+    """Make an argparse type that parses a member of this enum. `DescribeConfigs`, `describe-configs` and
+    `DESCRIBE_CONFIGS` are the same member."""
 
     def read(text: str) -> IntEnum:
         for member in words:
@@ -133,29 +136,29 @@ def word(words: type[IntEnum]) -> Callable[[str], IntEnum]:
     return read
 
 
-def _resources(chosen: argparse.Namespace) -> list[tuple[ResourceType, str | None]]:
-    named = [(kind, name) for kind in NAMED.values() for name in getattr(chosen, kind.name)]
-    return [*named, (ResourceType.CLUSTER, CLUSTER_NAME)] if chosen.cluster else named
+def _resources(args: argparse.Namespace) -> list[tuple[ResourceType, str | None]]:
+    named = [(kind, name) for kind in NAMED.values() for name in getattr(args, kind.name)]
+    return [*named, (ResourceType.CLUSTER, CLUSTER_NAME)] if args.cluster else named
 
 
-def _filters(chosen: argparse.Namespace, pattern: PatternType = PatternType.ANY) -> list[AclFilter]:
-    """All combinations of the options."""
-    if (chosen.allow_host and not chosen.allow_principal) or (chosen.deny_host and not chosen.deny_principal):
+def _filters(args: argparse.Namespace, pattern: PatternType = PatternType.ANY) -> list[AclFilter]:
+    """Build an ACL filter for each combination of resource, principal, host and operation in the options."""
+    if (args.allow_host and not args.allow_principal) or (args.deny_host and not args.deny_principal):
         raise Usage("--allow-host needs --allow-principal, and --deny-host needs --deny-principal")
     grantees = [
-        *product(chosen.allow_principal, chosen.allow_host or [None], [Permission.ALLOW]),
-        *product(chosen.deny_principal, chosen.deny_host or [None], [Permission.DENY]),
-        *product(chosen.principal, [None], [Permission.ANY]),
+        *product(args.allow_principal, args.allow_host or [None], [Permission.ALLOW]),
+        *product(args.deny_principal, args.deny_host or [None], [Permission.DENY]),
+        *product(args.principal, [None], [Permission.ANY]),
     ] or [(None, None, Permission.ANY)]
     filters = []
-    for kind, name in _resources(chosen) or [(ResourceType.ANY, None)]:
+    for kind, name in _resources(args) or [(ResourceType.ANY, None)]:
         operations = [
-            *chosen.operation,
-            *(operation for role in chosen.roles for operation in ROLES[role].get(kind, ())),
+            *args.operation,
+            *(operation for role in args.roles for operation in ROLES[role].get(kind, ())),
         ]
-        if chosen.roles and not operations:
-            raise Usage(f"--{chosen.roles[0]} has no rights on {kind.name}: use --operation")
-        pattern_type = pattern if kind is ResourceType.CLUSTER else chosen.pattern or pattern
+        if args.roles and not operations:
+            raise Usage(f"--{args.roles[0]} has no rights on {kind.name}: use --operation")
+        pattern_type = pattern if kind is ResourceType.CLUSTER else args.pattern or pattern
         for (principal, host, permission), operation in product(grantees, operations or [Operation.ANY]):
             filters.append(AclFilter(kind, name, pattern_type, principal, host, operation, permission))
     return list(dict.fromkeys(filters))
@@ -185,13 +188,13 @@ def _entry(acl_filter: AclFilter) -> Acl:
     return acl
 
 
-def _found(connected: Client, chosen: argparse.Namespace) -> list[Acl]:
-    return sorted({acl for acl_filter in _filters(chosen) for acl in list_acls(connected, acl_filter)})
+def _matching_acls(connected: Client, args: argparse.Namespace) -> list[Acl]:
+    return sorted({acl for acl_filter in _filters(args) for acl in list_acls(connected, acl_filter)})
 
 
-def _show(acls: Sequence[Acl], chosen: argparse.Namespace, done: str = "") -> None:
+def _show(acls: Sequence[Acl], args: argparse.Namespace, done: str = "") -> None:
     names: list[dict[object, str]] = [{member: member.name for member in words or ()} for words in WORDS]
     rows = [[known.get(value, value) for known, value in zip(names, acl, strict=True)] for acl in acls]
-    if done and chosen.output == "text":
+    if done and args.output == "text":
         print(f"{done}:")
-    show_rows(chosen.output, [name.upper() for name in COLUMNS], rows, COLUMNS)
+    show_rows(args.output, [name.upper() for name in COLUMNS], rows, COLUMNS)

@@ -7,7 +7,7 @@ from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown, sized
 from odradek.io.cli.listings import output_option, show_errors, show_result
 from odradek.io.cli.progress import Progress, StatusLine
-from odradek.io.cli.terminal import Parser, client, reaching, run, warn
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, run, warn
 from odradek.io.tools.backup.archive import read_manifest
 from odradek.io.tools.backup.increments import EarlierBackup
 from odradek.io.tools.backup.save import save
@@ -19,7 +19,7 @@ def main(argv: list[str]) -> int:
 
 
 def backup(argv: list[str]) -> int:
-    """`backup DIR`."""
+    """Parse the options of `odradek backup DIR`, write the backup, and print its totals."""
     parser = Parser(
         "odradek backup",
         "Save topics with their records and settings, the offsets of groups, ACLs and quotas, while the cluster runs.",
@@ -30,15 +30,15 @@ def backup(argv: list[str]) -> int:
     topic_option(parser)
     parser.add_argument("--since", type=Path, metavar="DIR", help="read only what this backup lacks, and link the rest")
     output_option(parser, "one object")
-    reaching(parser, streams=True)
-    chosen = parser.parse_args(argv)
-    if chosen.home.exists() and any(entry.name != "lost+found" for entry in chosen.home.iterdir()):
-        raise Failed(f"{chosen.home} is not empty: name a new directory")
-    earlier = None if chosen.since is None else EarlierBackup(chosen.since, read_manifest(chosen.since))
+    add_cluster_options(parser, streams=True)
+    args = parser.parse_args(argv)
+    if args.home.exists() and any(entry.name != "lost+found" for entry in args.home.iterdir()):
+        raise Failed(f"{args.home} is not empty: name a new directory")
+    earlier = None if args.since is None else EarlierBackup(args.since, read_manifest(args.since))
     progress = Progress("saved", quiet=not sys.stderr.isatty())
-    with client(chosen) as connected:
+    with client(args) as connected:
         try:
-            manifest, errors = save(connected, chosen.home, chosen.topic, progress, StatusLine(), earlier)
+            manifest, errors = save(connected, args.home, args.topic, progress, StatusLine(), earlier)
         finally:
             progress.end()
     counts = {"topics": len(manifest.topics), "groups": len(manifest.groups), "bytes": progress.bytes}
@@ -46,8 +46,8 @@ def backup(argv: list[str]) -> int:
     if earlier is not None:
         logs = [log for topic in manifest.topics.values() for log in topic.logs]
         counts["linked_bytes"] = sum(part.bytes for log in logs for part in log.parts)
-        text += f" Another {sized(counts['linked_bytes'])} came from {chosen.since}."
-    show_result(chosen.output, text, **counts, omitted=manifest.omitted, result="saved")
+        text += f" Another {sized(counts['linked_bytes'])} came from {args.since}."
+    show_result(args.output, text, **counts, omitted=manifest.omitted, result="saved")
     warn(shown(omission) for omission in manifest.omitted if omission not in errors)
     return show_errors(errors)
 

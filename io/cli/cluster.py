@@ -14,7 +14,7 @@ from odradek.io.base.text import shown
 from odradek.io.cli.lazily import verb_in as _in
 from odradek.io.cli.listings import output_option, show_gaps, show_result
 from odradek.io.cli.tables import table
-from odradek.io.cli.terminal import Parser, client, reaching, run, verbs
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, run, verbs
 from odradek.io.client.admin.cluster import Described, Quorum, Replica, describe_as_allowed
 from odradek.io.client.admin.releases import releases
 
@@ -39,21 +39,21 @@ def main(argv: list[str]) -> int:
 
 
 def describe(argv: list[str]) -> int:
-    """`cluster describe`."""
+    """Run `odradek cluster describe`, which shows the quorum, the brokers, the features and each node's release."""
     parser = Parser(
         f"{PROG} describe",
         "Show the quorum as kafka-metadata-quorum does, then the brokers, the features and each node's release.",
         "examples:\n  odradek cluster describe\n  odradek cluster describe -o json | jq '.quorum.leader'",
     )
     output_option(parser, "one object")
-    reaching(parser, controllers=True)
-    chosen = parser.parse_args(argv)
-    with client(chosen) as connected:
+    add_cluster_options(parser, controllers=True)
+    args = parser.parse_args(argv)
+    with client(args) as connected:
         description, gaps = describe_as_allowed(connected)
         running = {node.node: node.release for node in releases(connected, description)}
     text = f"{_text(description)}\n{table(('Node', 'Release'), running.items())}".removesuffix("\n")
     by_node = [{"node": node, "release": release} for node, release in running.items()]
-    show_result(chosen.output, text, **_object(description), releases=by_node)
+    show_result(args.output, text, **_object(description), releases=by_node)
     return show_gaps("the controllers", gaps)
 
 
@@ -75,8 +75,8 @@ def _text(description: Described) -> str:
     return "\n".join([status_text(description), *parts])
 
 
-def status_text(found: Described) -> str:
-    lines = [("ClusterId", found.id), *(() if found.quorum is None else _status(found.quorum))]
+def status_text(description: Described) -> str:
+    lines = [("ClusterId", description.id), *(() if description.quorum is None else _status(description.quorum))]
     return "".join(f"{name + ':':<24}{shown(value)}\n" for name, value in lines)
 
 
@@ -110,8 +110,8 @@ def _members(replicas: Iterable[Replica]) -> str:
 
 def _member(replica: Replica) -> dict[str, object]:
     """A replica in the format of Kafka's tool, which includes the endpoints only if they are known."""
-    found: dict[str, object] = {"id": replica.id, "directoryId": _directory(replica)}
-    return {**found, "endpoints": replica.endpoints} if replica.endpoints else found
+    fields: dict[str, object] = {"id": replica.id, "directoryId": _directory(replica)}
+    return {**fields, "endpoints": replica.endpoints} if replica.endpoints else fields
 
 
 def _directory(replica: Replica) -> str | None:
@@ -121,7 +121,7 @@ def _directory(replica: Replica) -> str | None:
 def replication_rows(quorum: Quorum) -> list[tuple[object, ...]]:
     leader = _leader(quorum)
     end = -1 if leader is None else leader.end
-    standing = [
+    roles = [
         *(("Leader", replica) for replica in quorum.voters if replica is leader),
         *(("Follower", replica) for replica in quorum.voters if replica is not leader),
         *(("Observer", replica) for replica in quorum.observers),
@@ -136,7 +136,7 @@ def replication_rows(quorum: Quorum) -> list[tuple[object, ...]]:
             replica.caught_up_ms,
             role,
         )
-        for role, replica in standing
+        for role, replica in roles
     ]
 
 

@@ -13,17 +13,18 @@ import time
 from odradek.io.base.errors import Failed
 from odradek.io.cli.dev_control import VERBS, NodeControl, control
 from odradek.io.cli.starting import prepare, provide, ready_json, start_options
-from odradek.io.cli.terminal import Parser, counted
+from odradek.io.cli.terminal import Parser, int_range
 from odradek.io.testing import Broker, BrokerFailed, Cluster
 
 NODES_MAX = 9
 
-LOOK_S = 0.2
+POLL_S = 0.2
 """Time between two checks of which nodes still run."""
 
 
 def dev(argv: list[str]) -> int:
-    """`cluster dev`."""
+    """Run `odradek cluster dev`: start a local cluster and keep it until ^C, or pass a verb such as `restart` to one
+    that runs."""
     if argv and argv[0] in VERBS:
         return control(argv)
     parser = Parser(
@@ -34,42 +35,42 @@ def dev(argv: list[str]) -> int:
         "  odradek cluster dev --nodes 5 --data-dir ./cluster     # kept, and used again the next time\n"
         "  odradek cluster dev restart 2     # from another terminal; also stop, kill, start, pause, resume",
     )
-    parser.add_argument("-n", "--nodes", type=counted(1, NODES_MAX), default=3, metavar="N", help="how many (3)")
+    parser.add_argument("-n", "--nodes", type=int_range(1, NODES_MAX), default=3, metavar="N", help="how many (3)")
     parser.add_argument("--data-dir", metavar="DIR", help="keep the data there (a temporary directory)")
     parser.add_argument(
         "--base-port",
-        type=counted(0, 65_535 - 2 * NODES_MAX),
+        type=int_range(0, 65_535 - 2 * NODES_MAX),
         default=9092,
         metavar="PORT",
         help="the first port for clients; the other nodes and the quorum use the next ones; 0: any free ports (9092)",
     )
     parser.add_argument("--faults", action="store_true", help="accept the faults of odradek fault")
     start_options(parser)
-    chosen = parser.parse_args(argv)
-    check_size(chosen)
-    declared = prepare(chosen, registry=False)
+    args = parser.parse_args(argv)
+    check_size(args)
+    declared = prepare(args, registry=False)
     cluster = Cluster(
-        chosen.nodes, durability="sync" if chosen.data_dir else "replicated", home=chosen.data_dir,
-        base_port=chosen.base_port, faults=chosen.faults,
+        args.nodes, durability="sync" if args.data_dir else "replicated", home=args.data_dir,
+        base_port=args.base_port, faults=args.faults,
     )  # fmt: skip
     signal.signal(signal.SIGINT, signal.default_int_handler)  # Shells let a background command (`&`) ignore SIGINT.
-    orders = None
+    commands = None
     try:
         cluster.start()
-        orders = node_control(cluster)
-        kept = f", data in {chosen.data_dir}" if chosen.data_dir else ""
+        commands = node_control(cluster)
+        kept = f", data in {args.data_dir}" if args.data_dir else ""
         provide(declared, cluster.bootstrap_servers)
-        text = f"{chosen.nodes} nodes ready on {cluster.bootstrap_servers}{kept}, cluster id {cluster.cluster_id}"
-        print(ready_json(cluster) if chosen.ready_json else text, flush=True)
-        watch(cluster.nodes, orders)
+        text = f"{args.nodes} nodes ready on {cluster.bootstrap_servers}{kept}, cluster id {cluster.cluster_id}"
+        print(ready_json(cluster) if args.ready_json else text, flush=True)
+        watch(cluster.nodes, commands)
         raise Failed("all nodes have ended")
     except BrokerFailed as error:
         raise Failed(str(error)) from None
     except (KeyboardInterrupt, SystemExit):
         return _stop(cluster)
     finally:
-        if orders is not None:
-            orders.close()
+        if commands is not None:
+            commands.close()
         cluster.close()
 
 
@@ -90,24 +91,22 @@ def _stop(cluster: Cluster) -> int:
     return 0
 
 
-def check_size(chosen: argparse.Namespace) -> None:
+def check_size(args: argparse.Namespace) -> None:
     """Raise `Failed` if the data directory was used with another number of nodes. The settings name all voters, so with
     another number two leaders could be elected."""
-    if chosen.data_dir is None or not os.path.isdir(chosen.data_dir):
+    if args.data_dir is None or not os.path.isdir(args.data_dir):
         return
-    stored = sum(re.fullmatch(r"node-\d+", name) is not None for name in os.listdir(chosen.data_dir))
-    if stored not in (0, chosen.nodes):
-        raise Failed(f"{chosen.data_dir} has the data of {stored} nodes: use --nodes {stored}, or another directory")
+    stored = sum(re.fullmatch(r"node-\d+", name) is not None for name in os.listdir(args.data_dir))
+    if stored not in (0, args.nodes):
+        raise Failed(f"{args.data_dir} has the data of {stored} nodes: use --nodes {stored}, or another directory")
 
 
 def watch(nodes: tuple[Broker, ...], orders: NodeControl | None = None) -> None:
-    """Serve commands from the control socket `orders`, and report each node that exits by itself.
-
-    Returns when the last running node has exited in that way.
-    """
+    """Serve commands from the control socket `orders`, and report each node that exits by itself. Returns when the
+    last running node has exited in that way."""
     wait = time.sleep if orders is None else orders.serve
     while True:
-        wait(LOOK_S)
+        wait(POLL_S)
         for number, node in enumerate(nodes, 1):
             if node.exit_code is not None:
                 print(f"node {number} ended with exit code {node.exit_code}: {node.last_words()}", flush=True)

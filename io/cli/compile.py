@@ -81,7 +81,8 @@ def _build(work: Path) -> None:
 
 
 def _publish(work: Path, home: Path) -> None:
-    """mypyc makes one library with all code, and a small one for each module."""
+    """Move the compiled libraries from `work` to `home`, and write the manifest last. mypyc makes one library with all
+    code, and a small one for each module."""
     suffix = EXTENSION_SUFFIXES[0]
     lines = [fingerprint(work / "odradek")]
     (home / MANIFEST).unlink(missing_ok=True)

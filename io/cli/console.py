@@ -14,9 +14,9 @@ from ipaddress import ip_network
 
 from odradek.io.base.errors import Usage
 from odradek.io.cli import profile_files
-from odradek.io.cli.schema import naming_registry, registry_client
-from odradek.io.cli.terminal import SECURITY, Parser, client, counted, reaching, run
-from odradek.io.cli.web_options import serving, site
+from odradek.io.cli.schema import add_registry_options, registry_client
+from odradek.io.cli.terminal import SECURITY, Parser, add_cluster_options, client, int_range, run
+from odradek.io.cli.web_options import add_server_options, site
 from odradek.io.client import Client
 from odradek.io.client.link import REQUEST_TIMEOUT_S
 from odradek.io.web.console.options import COLOURS, LOOPBACK, Options
@@ -37,38 +37,38 @@ def main(argv: list[str]) -> int:
 
 
 def _serve(argv: list[str]) -> int:
-    chosen = parser().parse_args(argv)
+    args = parser().parse_args(argv)
     require("console", "odradek console")
     from odradek.io.web.console.app import OtherCluster, console  # noqa: PLC0415 - needs the extra
 
-    where = site(chosen)
+    where = site(args)
     signal.signal(signal.SIGINT, signal.default_int_handler)  # Shells let a background command (`&`) ignore SIGINT.
     with where.sock, suppress(KeyboardInterrupt, SystemExit):
-        options = options_of(chosen, where.loopback)
-        registry = registry_client(chosen) if chosen.registry else None
-        others = [OtherCluster(*_other_cluster(chosen, text)) for text in chosen.cluster]
+        options = options_of(args, where.loopback)
+        registry = registry_client(args) if args.registry else None
+        others = [OtherCluster(*_other_cluster(args, text)) for text in args.cluster]
         if len({options.name, *(other.name for other in others)}) <= len(others):
             raise Usage("two clusters have the same name: see --name and --cluster")
-        with client(chosen) as first:
+        with client(args) as first:
             first.nodes()
-        if not (where.loopback or chosen.users or chosen.user_header):
+        if not (where.loopback or args.users or args.user_header):
             print("odradek: other machines can use this console without a login: see --users", file=sys.stderr)
-        with console(partial(_client_of_pages, chosen), where, options, registry, others) as server:
+        with console(partial(_client_of_pages, args), where, options, registry, others) as server:
             mode = "" if options.writable or options.writers else " (read-only)"
             print(f"console ready on {server.url}{options.base_path}{mode}", flush=True)
             server.wait()
     return 0
 
 
-def _client_of_pages(chosen: argparse.Namespace) -> Client:
+def _client_of_pages(args: argparse.Namespace) -> Client:
     """Create a client for the console's pages. It waits at least `REQUEST_TIMEOUT_S` for a response: the short default
     of `--timeout` is meant for retries, and a large cluster may need longer."""
-    page_client = client(chosen)
-    page_client.deadline.wait_s_max = max(chosen.timeout, REQUEST_TIMEOUT_S)
+    page_client = client(args)
+    page_client.deadline.wait_s_max = max(args.timeout, REQUEST_TIMEOUT_S)
     return page_client
 
 
-def _other_cluster(chosen: argparse.Namespace, text: str) -> tuple[str, Callable[[], Client], RegistryClient | None]:
+def _other_cluster(args: argparse.Namespace, text: str) -> tuple[str, Callable[[], Client], RegistryClient | None]:
     """Turn `--cluster PROFILE[=URL]` into a name, a client factory and a registry client. Security settings come only
     from that profile, so the credentials of the first cluster are not sent to another cluster."""
     name, _, url = text.partition("=")
@@ -77,62 +77,64 @@ def _other_cluster(chosen: argparse.Namespace, text: str) -> tuple[str, Callable
 
     def connect() -> Client:
         found = Client(
-            profile[profile_files.SERVERS], client_id="odradek-cli", patience_s=chosen.timeout, security=security
+            profile[profile_files.SERVERS], client_id="odradek-cli", patience_s=args.timeout, security=security
         )
-        found.deadline.wait_s_max = max(chosen.timeout, REQUEST_TIMEOUT_S)
+        found.deadline.wait_s_max = max(args.timeout, REQUEST_TIMEOUT_S)
         return found
 
     try:
         connect().close()
-        return name, connect, RegistryClient(url, ca=chosen.registry_ca, timeout_s=chosen.timeout) if url else None
+        return name, connect, RegistryClient(url, ca=args.registry_ca, timeout_s=args.timeout) if url else None
     except ValueError as error:
         raise Usage(f"--cluster {name}: {error}") from None
 
 
-def options_of(chosen: argparse.Namespace, loopback: bool) -> Options:
+def options_of(args: argparse.Namespace, loopback: bool) -> Options:
     """Validate the command line and build the console's options; raises `Usage`. A console behind a proxy is reached by
     other machines, even if it listens on loopback."""
-    if chosen.users and chosen.user_header:
+    if args.users and args.user_header:
         raise Usage("use --users or --user-header, not both")
-    if chosen.writer and not (chosen.users or chosen.user_header):
+    if args.writer and not (args.users or args.user_header):
         raise Usage("--writer needs a login: add --users or --user-header")
-    if chosen.trusted_proxy and not chosen.user_header:
+    if args.trusted_proxy and not args.user_header:
         raise Usage("--trusted-proxy needs --user-header")
-    if chosen.user_header is not None and not re.fullmatch(r"[\w-]+", chosen.user_header, re.ASCII):
-        raise Usage(f"--user-header: {chosen.user_header!r} is not the name of a header")
-    if not re.fullmatch(r"(/[\w.~-]+)*/?", chosen.base_path, re.ASCII):
-        raise Usage(f"--base-path: {chosen.base_path!r} is not a path such as /kafka")
-    masks = tuple(name.strip() for names in chosen.mask for name in names.split(","))
+    if args.user_header is not None and not re.fullmatch(r"[\w-]+", args.user_header, re.ASCII):
+        raise Usage(f"--user-header: {args.user_header!r} is not the name of a header")
+    if not re.fullmatch(r"(/[\w.~-]+)*/?", args.base_path, re.ASCII):
+        raise Usage(f"--base-path: {args.base_path!r} is not a path such as /kafka")
+    masks = tuple(name.strip() for names in args.mask for name in names.split(","))
     if any(not name or name.startswith("$.") for name in masks):
         raise Usage("--mask takes the name of a field, such as email, without its path")
-    private = loopback and not (chosen.user_header or chosen.allow_host or chosen.base_path)
+    private = loopback and not (args.user_header or args.allow_host or args.base_path)
     return Options(
-        name=chosen.name,
-        colour=chosen.colour,
-        writable=chosen.writable or (private and not chosen.read_only and not chosen.writer),
-        writers=tuple(chosen.writer),
-        user_header=chosen.user_header,
-        proxies=tuple(chosen.trusted_proxy) or LOOPBACK,
+        name=args.name,
+        colour=args.colour,
+        writable=args.writable or (private and not args.read_only and not args.writer),
+        writers=tuple(args.writer),
+        user_header=args.user_header,
+        proxies=tuple(args.trusted_proxy) or LOOPBACK,
         masks=masks,
-        hide_contents=chosen.hide_contents,
-        interval_s=chosen.interval,
-        base_path=chosen.base_path.rstrip("/"),
+        hide_contents=args.hide_contents,
+        interval_s=args.interval,
+        base_path=args.base_path.rstrip("/"),
     )
 
 
 def parser() -> Parser:
-    found = Parser("odradek console", "Serve web pages for a cluster that speaks Kafka's protocol, until ^C.", EXAMPLES)
-    reaching(found, timeout_s=PATIENCE_S, streams=True)
-    naming_registry(found, default=None)
-    add = found.add_argument
+    result = Parser(
+        "odradek console", "Serve web pages for a cluster that speaks Kafka's protocol, until ^C.", EXAMPLES
+    )
+    add_cluster_options(result, timeout_s=PATIENCE_S, streams=True)
+    add_registry_options(result, default=None)
+    add = result.add_argument
     add("--name", default="local", help="the name of the cluster on every page, and in Burrow's API (local)")
     add("--colour", "--color", choices=COLOURS, default=COLOURS[0], help="the colour of that name (blue)")
     further = "also serve the cluster of this profile, with the schema registry at URL; may be repeated"
     add("--cluster", action="append", default=[], metavar="PROFILE[=URL]", help=further)
-    add("--interval", type=counted(1, 3600), default=10, metavar="S", help="seconds between two snapshots (10)")
+    add("--interval", type=int_range(1, 3600), default=10, metavar="S", help="seconds between two snapshots (10)")
     add("--base-path", default="", metavar="PATH", help="the path of a proxy that does not remove it, such as /kafka")
-    serving(found, "127.0.0.1:8080")
-    rights = found.add_argument_group("what visitors may do")
+    add_server_options(result, "127.0.0.1:8080")
+    rights = result.add_argument_group("what visitors may do")
     add = rights.add_mutually_exclusive_group().add_argument
     add("--read-only", action="store_true", help="allow no changes (the default beyond loopback and behind a proxy)")
     add("--writable", action="store_true", help="allow changes to every visitor")
@@ -143,4 +145,4 @@ def parser() -> Parser:
     several("--trusted-proxy", type=ip_network, metavar="CIDR", help="where that proxy connects from (loopback)")
     several("--mask", metavar="NAME,…", help="hide the values of these fields and headers; * matches any text")
     add("--hide-contents", action="store_true", help="show no messages at all")
-    return found
+    return result

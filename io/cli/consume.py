@@ -15,8 +15,8 @@ from odradek.io.base.text import shown
 from odradek.io.cli.decoder_options import DECODERS_HELP, decoder_options
 from odradek.io.cli.formats import HELP, BadFormat, Field, Printer, ValueLines, parse, printed, printer
 from odradek.io.cli.progress import Progress
-from odradek.io.cli.registry_options import REGISTRY, naming_registry
-from odradek.io.cli.terminal import Parser, client, counted, put, reaching, run, warn
+from odradek.io.cli.registry_options import REGISTRY, add_registry_options
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range, put, run, warn
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.fetcher import Chunk, Fetcher
@@ -258,7 +258,7 @@ def _parse_output_options(values: list[str]) -> tuple[Moment | None, bool]:
 
 def partitions(text: str) -> list[int]:
     """A type for argparse: `0` or `0,3,5`."""
-    return [counted(0, 2**31 - 1)(part) for part in text.split(",")]
+    return [int_range(0, 2**31 - 1)(part) for part in text.split(",")]
 
 
 def _parser() -> Parser:
@@ -274,7 +274,7 @@ def _parser() -> Parser:
         metavar="PLACE|json",
         help="where to begin (start), and json for the output; see below",
     )
-    add("-n", "--count", "--num", type=counted(0, EVERYTHING), metavar="N", help="stop after N records in total")
+    add("-n", "--count", "--num", type=int_range(0, EVERYTHING), metavar="N", help="stop after N records in total")
     add("-e", "--exit", action="store_true", help="stop when the end of every partition is reached")
     add("-p", "--partition", type=partitions, action="append", default=[], metavar="N[,N…]", help="only these (all)")
     member = parser.add_mutually_exclusive_group().add_argument
@@ -286,6 +286,6 @@ def _parser() -> Parser:
     add("--isolation", choices=ISOLATION, help="whether open and aborted transactions are read")
     add("--decode", action="store_true", help="print keys and values by their schemas, see below")
     decoder_options(parser, "raw; with --decode, auto")
-    naming_registry(parser, REGISTRY)
-    reaching(parser, settings=("isolation.level",), streams=True)
+    add_registry_options(parser, REGISTRY)
+    add_cluster_options(parser, settings=("isolation.level",), streams=True)
     return parser

@@ -13,7 +13,7 @@ from functools import partial
 from odradek.io.base.errors import Failed
 from odradek.io.cli.cluster_dev import NODES_MAX, check_size, watch
 from odradek.io.cli.starting import prepare, provide, ready_json, start_options
-from odradek.io.cli.terminal import Parser, counted, pair, run
+from odradek.io.cli.terminal import Parser, int_range, pair, run
 from odradek.io.client import Client
 from odradek.io.testing import Broker, BrokerFailed, Cluster
 from odradek.io.web.extras import require
@@ -34,13 +34,13 @@ def main(argv: list[str]) -> int:
 
 
 def _dev(argv: list[str]) -> int:
-    chosen = _parser().parse_args(argv)
+    args = _parser().parse_args(argv)
     require("console", "odradek dev")
-    check_size(chosen)
+    check_size(args)
     signal.signal(signal.SIGINT, signal.default_int_handler)  # Shells let a background command (`&`) ignore SIGINT.
     try:
         with ExitStack() as stack:
-            _serve(chosen, stack)
+            _serve(args, stack)
     except BrokerFailed as error:
         raise Failed(str(error)) from None
     except (KeyboardInterrupt, SystemExit):
@@ -48,11 +48,11 @@ def _dev(argv: list[str]) -> int:
     raise Failed("all nodes have ended")
 
 
-def _serve(chosen: argparse.Namespace, stack: ExitStack) -> None:
-    declared = prepare(chosen, registry=True)
-    console_site = Site(stack.enter_context(_listening(chosen.console_port, "--console-port")))
-    registry_site = Site(stack.enter_context(_listening(chosen.registry_port, "--registry-port")))
-    brokers = stack.enter_context(closing(_brokers(chosen)))
+def _serve(args: argparse.Namespace, stack: ExitStack) -> None:
+    declared = prepare(args, registry=True)
+    console_site = Site(stack.enter_context(_listening(args.console_port, "--console-port")))
+    registry_site = Site(stack.enter_context(_listening(args.registry_port, "--registry-port")))
+    brokers = stack.enter_context(closing(_brokers(args)))
     if isinstance(brokers, Broker):
         brokers.launch()
 
@@ -65,16 +65,16 @@ def _serve(chosen: argparse.Namespace, stack: ExitStack) -> None:
         brokers.wait_until_ready()
     else:
         brokers.start()
-    if chosen.data_dir:
+    if args.data_dir:
         stack.callback(brokers.stop)
     connect = partial(Client, brokers.bootstrap_servers, client_id="odradek-dev")
     registry = stack.enter_context(SchemaRegistry(connect, registry_site))
     options = Options(writable=True, interval_s=INTERVAL_S)
     impatient = partial(connect, patience_s=PATIENCE_S)
     pages = stack.enter_context(console(impatient, console_site, options, RegistryClient(registry.url)))
-    kept = f"the data stays in {chosen.data_dir}" if chosen.data_dir else "the data is then removed"
+    kept = f"the data stays in {args.data_dir}" if args.data_dir else "the data is then removed"
     provide(declared, brokers.bootstrap_servers, registry.url)
-    if chosen.ready_json:
+    if args.ready_json:
         print(ready_json(brokers, schema_registry_url=registry.url, console_url=pages.url), flush=True)
     else:
         print(f"Kafka            {brokers.bootstrap_servers}")
@@ -84,17 +84,18 @@ def _serve(chosen: argparse.Namespace, stack: ExitStack) -> None:
     watch((brokers,) if isinstance(brokers, Broker) else brokers.nodes)
 
 
-def _brokers(chosen: argparse.Namespace) -> Broker | Cluster:
-    """Create the cluster, or a standalone broker if there is one node: that has no quorum to wait for."""
-    config, home = dict(chosen.config), chosen.data_dir
+def _brokers(args: argparse.Namespace) -> Broker | Cluster:
+    """Create a cluster or, for one node, a standalone broker, which has no quorum to wait for. It is not started
+    yet."""
+    config, home = dict(args.config), args.data_dir
     durability = "sync" if home else "replicated"
-    if chosen.port:  # A node's own message would name an option that this command does not have.
-        for port in range(chosen.port, chosen.port + (1 if chosen.nodes == 1 else 2 * chosen.nodes)):
+    if args.port:  # A node's own message would name an option that this command does not have.
+        for port in range(args.port, args.port + (1 if args.nodes == 1 else 2 * args.nodes)):
             _listening(port, "--port").close()
-    if chosen.nodes > 1:
-        return Cluster(chosen.nodes, config=config, durability=durability, home=home, base_port=chosen.port)
+    if args.nodes > 1:
+        return Cluster(args.nodes, config=config, durability=durability, home=home, base_port=args.port)
     broker = Broker(config=config, durability=durability, home=os.path.join(home, "node-1") if home else None)
-    broker.port = chosen.port
+    broker.port = args.port
     return broker
 
 
@@ -105,10 +106,10 @@ def _listening(port: int, flag: str) -> socket.socket:
 def _parser() -> Parser:
     parser = Parser("odradek dev", "Run a broker, the schema registry and the console on 127.0.0.1 until ^C.", EXAMPLES)
     add = parser.add_argument
-    add("-n", "--nodes", type=counted(1, NODES_MAX), default=1, metavar="N", help="how many brokers (1)")
+    add("-n", "--nodes", type=int_range(1, NODES_MAX), default=1, metavar="N", help="how many brokers (1)")
     add("--data-dir", metavar="DIR", help="keep the data there (a temporary directory)")
     add("-c", "--config", type=pair, action="append", default=[], metavar="KEY=VALUE", help="a setting of the brokers")
-    port = partial(add, type=counted(0, 65_535 - 2 * NODES_MAX), metavar="PORT")
+    port = partial(add, type=int_range(0, 65_535 - 2 * NODES_MAX), metavar="PORT")
     port("--port", default=9092, help="for Kafka clients; further nodes use the next ones; 0: any free port (9092)")
     port("--registry-port", default=8081, help="for the schema registry (8081)")
     port("--console-port", default=8080, help="for the console (8080)")

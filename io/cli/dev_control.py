@@ -13,7 +13,7 @@ import tempfile
 from contextlib import suppress
 
 from odradek.io.base.errors import Failed
-from odradek.io.cli.terminal import Parser, counted
+from odradek.io.cli.terminal import Parser, int_range
 from odradek.io.testing import Broker, BrokerFailed, Cluster
 
 VERBS = {
@@ -24,26 +24,26 @@ VERBS = {
     "pause": "paused",
     "resume": "resumed",
 }
-ORDER_S_MAX = 2.0
-ANSWER_S_MAX = 300.0
+REQUEST_S_MAX = 2.0
+RESPONSE_S_MAX = 300.0
 
 
 def control(argv: list[str]) -> int:
-    """`cluster dev VERB NODE…`."""
+    """Run `odradek cluster dev VERB NODE…`: send the command to the running cluster, and print its response."""
     parser = Parser(
         "odradek cluster dev",
         "Act on nodes of the cluster that odradek cluster dev runs.  They keep their ports and data.",
         "examples:\n  odradek cluster dev restart 2\n  odradek cluster dev kill 1 3 && odradek cluster dev start 1 3",
     )
     parser.add_argument("verb", choices=tuple(VERBS))
-    parser.add_argument("nodes", nargs="+", type=counted(1, 99), metavar="NODE")
-    parser.add_argument("--base-port", type=counted(1, 65_535), default=9092, help="the port of its node 1 (9092)")
-    chosen = parser.parse_args(argv)
+    parser.add_argument("nodes", nargs="+", type=int_range(1, 99), metavar="NODE")
+    parser.add_argument("--base-port", type=int_range(1, 65_535), default=9092, help="the port of its node 1 (9092)")
+    args = parser.parse_args(argv)
     with socket.socket(socket.AF_UNIX) as sock:
-        sock.settimeout(ANSWER_S_MAX)
-        if sock.connect_ex(_path(chosen.base_port)):
-            raise Failed(f"no odradek cluster dev runs on port {chosen.base_port}: start it, or use --base-port")
-        sock.sendall(f"{chosen.verb} {' '.join(map(str, chosen.nodes))}\n".encode())
+        sock.settimeout(RESPONSE_S_MAX)
+        if sock.connect_ex(_path(args.base_port)):
+            raise Failed(f"no odradek cluster dev runs on port {args.base_port}: start it, or use --base-port")
+        sock.sendall(f"{args.verb} {' '.join(map(str, args.nodes))}\n".encode())
         with sock.makefile(encoding="utf-8") as response:
             word, _, text = response.read().partition(" ")
     if word != "ok":
@@ -83,15 +83,15 @@ class NodeControl:
         if not select.select([self._socket], [], [], wait_s)[0]:
             return
         with self._socket.accept()[0] as peer, peer.makefile("rb") as request, suppress(OSError):
-            peer.settimeout(ORDER_S_MAX)
+            peer.settimeout(REQUEST_S_MAX)
             verb, _, numbers = request.readline(1000).decode("latin-1").partition(" ")
             try:
-                response = f"ok {self._obey(verb, list(dict.fromkeys(numbers.split())))}"
+                response = f"ok {self._execute(verb, list(dict.fromkeys(numbers.split())))}"
             except BrokerFailed as error:
                 response = f"no {' '.join(str(error).split())}"
             peer.sendall(response.encode())
 
-    def _obey(self, verb: str, numbers: list[str]) -> str:
+    def _execute(self, verb: str, numbers: list[str]) -> str:
         if verb not in VERBS or not self._nodes.keys() >= set(numbers):
             raise BrokerFailed(f"this cluster has the nodes {', '.join(self._nodes)}")
         nodes = [self._nodes[number] for number in numbers]

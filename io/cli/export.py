@@ -5,9 +5,9 @@ from pathlib import Path
 from odradek.io.base.text import shown
 from odradek.io.cli.decoder_options import DECODERS_HELP, decoder_options
 from odradek.io.cli.listings import output_option, show_result
-from odradek.io.cli.registry_options import naming_registry
+from odradek.io.cli.registry_options import add_registry_options
 from odradek.io.cli.sql import chosen_decoder, load
-from odradek.io.cli.terminal import Parser, client, positive, reaching, run, warn
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, positive, run, warn
 
 
 def main(argv: list[str]) -> int:
@@ -28,10 +28,10 @@ def export(argv: list[str]) -> int:
     parser.add_argument("-f", "--follow", action="store_true", help="go on with new records, until interrupted")
     text = "with --follow: every how many seconds new files are written (60)"
     parser.add_argument("--interval", metavar="S", type=positive, default=60.0, help=text)
-    naming_registry(parser)
+    add_registry_options(parser)
     decoder_options(parser, "auto")
     output_option(parser, "one object per file")
-    reaching(parser, streams=True)
+    add_cluster_options(parser, streams=True)
     chosen = parser.parse_args(argv)
     load("odradek export", "odradek.io.tools.sql.export")
     from odradek.io.tools.sql.export import Export  # noqa: PLC0415 - after the check for its packages

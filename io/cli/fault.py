@@ -7,7 +7,7 @@ import argparse
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.listings import output_option, show_result, show_rows
-from odradek.io.cli.terminal import Parser, client, counted, reaching, run, verbs
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range, run, verbs
 from odradek.io.faults.control import Faults
 from odradek.io.faults.fault import EVERY_FAULT, KINDS, WAYS, Fault
 
@@ -25,7 +25,7 @@ def main(argv: list[str]) -> int:
 
 
 def adding(argv: list[str]) -> int:
-    """`fault add KIND`."""
+    """Run `odradek fault add KIND`, which injects a fault and prints its id."""
     parser = Parser(
         f"{PROG} add",
         "Let the requests that match all options fail.  Prints the id of the fault.",
@@ -43,23 +43,23 @@ def adding(argv: list[str]) -> int:
     add("--error", metavar="CODE", help="its name or number")
     add("--ms", type=int, help="the delay, or the time until the connection closes")
     add("--way", choices=WAYS, help="before the request is served, or before the response is sent (out)")
-    chosen, faults = _parsed(parser, argv)
+    args, faults = _parsed(parser, argv)
     try:
-        fault = Fault(*(getattr(chosen, name) for name in Fault._fields)).checked()
+        fault = Fault(*(getattr(args, name) for name in Fault._fields)).checked()
     except ValueError as error:
         raise Usage(f"{error} (see {PROG} add --help)") from None
     added = faults.add(fault).id
-    show_result(chosen.output, added, id=added, result="added")
+    show_result(args.output, added, id=added, result="added")
     return 0
 
 
 def listing(argv: list[str]) -> int:
-    """`fault list`."""
+    """Run `odradek fault list`, which shows the faults of each node with their hits."""
     parser = Parser(f"{PROG} list", "Show the faults of each node.", "examples:\n  odradek fault list -o json")
-    chosen, faults = _parsed(parser, argv)
+    args, faults = _parsed(parser, argv)
     head = " ".join(("id", "broker", *Fault._fields, "hits")).upper().replace("_", "-")
     show_rows(
-        chosen.output,
+        args.output,
         head,
         [(injected.id, injected.node, *injected.fault, injected.hits) for injected in faults.listed()],
     )
@@ -67,26 +67,26 @@ def listing(argv: list[str]) -> int:
 
 
 def removing(argv: list[str]) -> int:
-    """`fault remove ID…`."""
+    """Run `odradek fault remove`, which ends the named faults, or all."""
     parser = Parser(f"{PROG} remove", "End faults.", "examples:\n  odradek fault remove --all")
     parser.add_argument("ids", nargs="*", metavar="ID")
     parser.add_argument("--all", action="store_true", help="all faults")
-    chosen, faults = _parsed(parser, argv)
-    if bool(chosen.ids) == chosen.all:
+    args, faults = _parsed(parser, argv)
+    if bool(args.ids) == args.all:
         raise Usage("name the faults: their ids, or --all")
-    for name in sorted(set(chosen.ids) - {injected.id for injected in faults.listed()}):
+    for name in sorted(set(args.ids) - {injected.id for injected in faults.listed()}):
         raise Failed(f"there is no fault {name!r}: odradek fault list shows them")
-    for name in chosen.ids or [EVERY_FAULT]:
+    for name in args.ids or [EVERY_FAULT]:
         faults.remove(name)
-        if chosen.output == "json":
-            show_result(chosen.output, "", id=name, result="removed")
+        if args.output == "json":
+            show_result(args.output, "", id=name, result="removed")
     return 0
 
 
 def _parsed(parser: Parser, argv: list[str]) -> tuple[argparse.Namespace, Faults]:
-    node = counted(0, 2**31 - 1)
+    node = int_range(0, 2**31 - 1)
     parser.add_argument("--node", type=node, action="append", default=[], metavar="ID", help="only this broker (all)")
     output_option(parser)
-    reaching(parser)
-    chosen = parser.parse_args(argv)
-    return chosen, Faults(lambda: client(chosen), chosen.node)
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    return args, Faults(lambda: client(args), args.node)

@@ -45,24 +45,24 @@ def main(argv: list[str]) -> int:
 
 
 def format_directory(argv: list[str]) -> int:
-    """`odradek format --config FILE`."""
+    """Parse the options of `odradek format`, and format the data directory."""
     return format_as(_options(with_id_attached(argv)))
 
 
-def format_as(chosen: argparse.Namespace) -> int:
+def format_as(args: argparse.Namespace) -> int:
     """Format a directory as the options of `add_options` say."""
-    config = configuration(chosen.config)
+    config = configuration(args.config)
     drawn = new_identity(Random(os.urandom(32)))
-    identity = drawn._replace(cluster_id=chosen.cluster_id or drawn.cluster_id, users=_users(chosen))
-    voters = _voters(chosen, config, identity)
-    _check_levels(chosen, config, voters)
+    identity = drawn._replace(cluster_id=args.cluster_id or drawn.cluster_id, users=_users(args))
+    voters = _voters(args, config, identity)
+    _check_levels(args, config, voters)
     own = None if voters is None else voters.of(NodeId(config.node_id))
     if own is not None:
         identity = identity._replace(directory_id=own.key.directory)
     try:
         claim = DataDir(config.log_dirs[0], config.node_id)
         try:
-            _format(claim, identity, voters, chosen)
+            _format(claim, identity, voters, args)
         finally:
             claim.release()
     except Unusable as error:
@@ -88,7 +88,8 @@ def _options(argv: list[str]) -> argparse.Namespace:
 
 
 def with_id_attached(argv: list[str]) -> list[str]:
-    """A cluster id may begin with a dash; as an argument of its own it would look like an option."""
+    """Rewrite `--cluster-id ID` as `--cluster-id=ID` if the id begins with a dash: as an argument of its own it would
+    look like an option."""
     words: list[str] = []
     for word in argv:
         if words[-1:] in (["-t"], ["--cluster-id"]) and re.fullmatch(r"-[\w-]{21}", word):
@@ -99,7 +100,7 @@ def with_id_attached(argv: list[str]) -> list[str]:
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    """The options of `kafka-storage.sh format`."""
+    """Add the options of `kafka-storage.sh format` to the parser."""
     parser.add_argument("-c", "--config", metavar="FILE", required=True, help="the node's server.properties")
     parser.add_argument(
         "-t", "--cluster-id", metavar="ID", type=_cluster_id, help="the same for every node (a new one, which is shown)"
@@ -128,13 +129,13 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     first.add_argument("-N", "--no-initial-controllers", action="store_true", help="the quorum already exists")
 
 
-def _check_levels(chosen: argparse.Namespace, config: BrokerConfig, voters: VoterSet | None) -> None:
+def _check_levels(args: argparse.Namespace, config: BrokerConfig, voters: VoterSet | None) -> None:
     """Refuse the levels that Kafka refuses, and warn of each that the cluster will not have."""
-    wanted = dict(map(kafka_releases.feature_level, chosen.feature))
-    if chosen.release_version is not None:
+    wanted = dict(map(kafka_releases.feature_level, args.feature))
+    if args.release_version is not None:
         if kafka_releases.METADATA in wanted:
             raise Usage("use --release-version or --feature metadata.version=LEVEL, not both")
-        wanted[kafka_releases.METADATA] = kafka_releases.metadata_level(chosen.release_version)
+        wanted[kafka_releases.METADATA] = kafka_releases.metadata_level(args.release_version)
     kraft = wanted.pop("kraft.version", None)
     if kraft == 0 and voters is not None:
         raise Usage("kraft.version=0 has voters that never change: remove it, or use controller.quorum.voters")
@@ -145,28 +146,28 @@ def _check_levels(chosen: argparse.Namespace, config: BrokerConfig, voters: Vote
             print(f"odradek: warning: {name}={level} is ignored: a new cluster has level {own}", file=sys.stderr)
 
 
-def _users(chosen: argparse.Namespace) -> tuple[UserScramCredentialRecord, ...]:
+def _users(args: argparse.Namespace) -> tuple[UserScramCredentialRecord, ...]:
     try:
-        return first_users(chosen.add_scram or [os.environ.get("ODRADEK_ADD_SCRAM", "")])
+        return first_users(args.add_scram or [os.environ.get("ODRADEK_ADD_SCRAM", "")])
     except ValueError as error:
         raise Usage(f"--add-scram: {error}") from None
 
 
 def _cluster_id(text: str) -> str:
-    """A type for argparse.  Some scripts make ids with the standard alphabet of base64, and with padding: these are
-    accepted."""
+    """Validate a cluster id, as an argparse type. Ids in the standard alphabet of base64, and with padding, are
+    accepted, because some scripts make them."""
     if not re.fullmatch(r"[A-Za-z0-9_.+/=-]{1,255}", text):
         raise argparse.ArgumentTypeError(f"{text[:80]!r} is not a cluster id: use one that odradek random-uuid prints")
     return text
 
 
-def _format(claim: DataDir, identity: Identity, voters: VoterSet | None, chosen: argparse.Namespace) -> None:
+def _format(claim: DataDir, identity: Identity, voters: VoterSet | None, args: argparse.Namespace) -> None:
     old = claim.identity
     if old is not None:
-        if not chosen.ignore_formatted:
+        if not args.ignore_formatted:
             raise Failed(f"{claim.path} is already formatted: use --ignore-formatted to leave it as it is")
-        if chosen.cluster_id not in (None, old.cluster_id):
-            raise Failed(f"{claim.path} belongs to the cluster {old.cluster_id}, not to {chosen.cluster_id}")
+        if args.cluster_id not in (None, old.cluster_id):
+            raise Failed(f"{claim.path} belongs to the cluster {old.cluster_id}, not to {args.cluster_id}")
         print(f"{claim.path} is already formatted.")
         return
     snapshot = None
@@ -183,20 +184,20 @@ def _format(claim: DataDir, identity: Identity, voters: VoterSet | None, chosen:
 # The first voters -----------------------------------------------------------------------------------------------------
 
 
-def _voters(chosen: argparse.Namespace, config: BrokerConfig, identity: Identity) -> VoterSet | None:
+def _voters(args: argparse.Namespace, config: BrokerConfig, identity: Identity) -> VoterSet | None:
     """The voters to write into the directory; None if it contains none."""
     controls = CONTROLLER_ROLE in config.process_roles
-    if config.controller_quorum_voters and (chosen.standalone or chosen.initial_controllers):
+    if config.controller_quorum_voters and (args.standalone or args.initial_controllers):
         raise Usage("controller.quorum.voters names the voters already: remove it, or --standalone, …")
-    if chosen.initial_controllers:
+    if args.initial_controllers:
         name = config.controller_listener_names[0] if config.controller_listener_names else "CONTROLLER"
-        return _initial(chosen.initial_controllers, name)
-    if chosen.standalone:
+        return _initial_voters(args.initial_controllers, name)
+    if args.standalone:
         if not controls or not config.controller_listeners:
             raise Usage("--standalone needs a controller whose listener is in controller.listener.names")
         key = ReplicaKey(NodeId(config.node_id), identity.directory_id)
         return voter_set(Voter(key, controller_endpoints(config)))
-    named = config.alone or config.controller_quorum_voters or chosen.no_initial_controllers
+    named = config.alone or config.controller_quorum_voters or args.no_initial_controllers
     if controls and not named:
         raise Usage(
             "controller.quorum.voters is not set, so name the first voters: --standalone, --initial-controllers, or "
@@ -205,14 +206,14 @@ def _voters(chosen: argparse.Namespace, config: BrokerConfig, identity: Identity
     return None
 
 
-def _initial(text: str, listener: str) -> VoterSet:
+def _initial_voters(text: str, listener: str) -> VoterSet:
     voters: dict[int, Voter] = {}
     for entry in text.split(","):
         number, _, rest = entry.strip().partition("@")
         address, _, directory = rest.rpartition(":")
         parsed = parse_address(address)
         directory_id = id_bytes(directory)
-        if not (_whole(number, 2**31 - 1) and parsed and parsed.host and directory_id is not None):
+        if not (_is_number(number, 2**31 - 1) and parsed and parsed.host and directory_id is not None):
             raise Usage(f"--initial-controllers: {entry[:80]!r} is not ID@HOST:PORT:DIRECTORY")
         if int(number) in voters:
             raise Usage(f"--initial-controllers: node {number} is named twice")
@@ -221,5 +222,5 @@ def _initial(text: str, listener: str) -> VoterSet:
     return voter_set(*voters.values())
 
 
-def _whole(text: str, most: int) -> bool:
-    return text.isascii() and text.isdigit() and int(text[:11]) <= most
+def _is_number(text: str, maximum: int) -> bool:
+    return text.isascii() and text.isdigit() and int(text[:11]) <= maximum

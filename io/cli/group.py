@@ -14,7 +14,7 @@ from itertools import zip_longest
 from odradek.core.errors import ErrorCode
 from odradek.io.base.text import shown
 from odradek.io.cli.listings import output_option, show_errors, show_result, show_rows
-from odradek.io.cli.terminal import Parser, client, positive, put, reaching, run, verbs, warn
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, positive, put, run, verbs, warn
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.group_kinds import SHARE
 from odradek.io.client.admin.groups import (
@@ -61,21 +61,21 @@ def main(argv: list[str]) -> int:
 
 
 def reset(argv: list[str]) -> int:
-    """`group reset-offsets NAME`."""
+    """Run `odradek group reset-offsets`, whose module is imported only now."""
     from odradek.io.cli.reset import reset_offsets  # noqa: PLC0415 - start-up time
 
     return reset_offsets(argv)
 
 
 def explain(argv: list[str]) -> int:
-    """`group explain NAME`."""
+    """Run `odradek group explain`, whose module is imported only now."""
     from odradek.io.cli import group_explain  # noqa: PLC0415 - start-up time
 
     return group_explain.explain(argv)
 
 
 def listing(argv: list[str]) -> int:
-    """`group list`."""
+    """Run `odradek group list`, which lists the groups of all types."""
     parser = Parser(
         f"{PROG} list",
         "List the groups of all types, one per line.",
@@ -85,23 +85,23 @@ def listing(argv: list[str]) -> int:
     parser.add_argument("--status", action="store_true", help="a table with lag and verdict: OK, WARN or ERR")
     _watch_option(parser)
     output_option(parser)
-    reaching(parser)
-    chosen = parser.parse_args(argv)
-    chosen.streams = chosen.status
-    with client(chosen) as connected:
-        if chosen.status:
-            return _verdicts(chosen, connected, None)
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    args.streams = args.status
+    with client(args) as connected:
+        if args.status:
+            return _verdicts(args, connected, None)
         by_broker = groups_by_broker(connected)
     groups = merged(by_broker.succeeded.values())
-    if chosen.output == "json" or chosen.state:
-        show_rows(chosen.output, "GROUP TYPE PROTOCOL STATE", [(g.name, g.type, g.protocol, g.state) for g in groups])
+    if args.output == "json" or args.state:
+        show_rows(args.output, "GROUP TYPE PROTOCOL STATE", [(g.name, g.type, g.protocol, g.state) for g in groups])
     else:
         put("".join([f"{shown(group.name)}\n" for group in groups]))
     return show_errors(by_broker.errors.values())
 
 
 def describe(argv: list[str]) -> int:
-    """`group describe NAME…`."""
+    """Run `odradek group describe`, which shows the offsets, members, state or lag status of groups."""
     parser = Parser(
         f"{PROG} describe",
         "Show how far groups have read, with the columns of Kafka's own tool; LAG is what they have not read yet.",
@@ -120,38 +120,38 @@ def describe(argv: list[str]) -> int:
     parser.add_argument("-v", "--verbose", action="store_true", help="with --members: which partitions each has")
     parser.add_argument("--read-committed", action="store_true", help="a log ends at its first open transaction")
     output_option(parser)
-    reaching(parser)
-    chosen = parser.parse_args(argv)
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
     code = 0
     names: list[str] = []
-    chosen.streams = chosen.status
-    with client(chosen) as connected:
-        for name in dict.fromkeys(chosen.names):
+    args.streams = args.status
+    with client(args) as connected:
+        for name in dict.fromkeys(args.names):
             try:
                 state = group_state(connected, name)
             except ServerError as error:
                 code = show_errors([error])
                 continue
-            if chosen.output == "text" and names and not chosen.status:
+            if args.output == "text" and names and not args.status:
                 print()
             names.append(name)
-            if not chosen.status:
-                _describe(chosen, connected, state)
-        return code | (_verdicts(chosen, connected, names) if chosen.status and names else 0)
+            if not args.status:
+                _describe(args, connected, state)
+        return code | (_verdicts(args, connected, names) if args.status and names else 0)
 
 
-def _describe(chosen: argparse.Namespace, connected: Client, state: GroupState) -> None:
+def _describe(args: argparse.Namespace, connected: Client, state: GroupState) -> None:
     group = state.group
     if state.caveat:
         warn([shown(state.caveat)])
-    if chosen.state:
-        _show(chosen, *_state(state))
-    elif chosen.members:
+    if args.state:
+        _show(args, *_state(state))
+    elif args.members:
         if not group.members and not state.caveat:
             print(f"{_title(state)} has no active members.", file=sys.stderr)
-        _show(chosen, *member_rows(group, chosen.verbose))
+        _show(args, *member_rows(group, args.verbose))
     else:
-        _describe_offsets(chosen, connected, state)
+        _describe_offsets(args, connected, state)
 
 
 def _watch_option(parser: Parser) -> None:
@@ -159,11 +159,11 @@ def _watch_option(parser: Parser) -> None:
     parser.add_argument("--watch", type=positive, default=12.0, metavar="S", help=text)
 
 
-def _verdicts(chosen: argparse.Namespace, connected: Client, names: list[str] | None) -> int:
+def _verdicts(args: argparse.Namespace, connected: Client, names: list[str] | None) -> int:
     from odradek.io.cli import lag_status as glance  # noqa: PLC0415 - start-up time
 
-    report = glance.watched(connected, names, chosen.watch, names is not None and chosen.read_committed)
-    show_rows(chosen.output, *(glance.of_groups(report) if names is None else glance.of_partitions(report)))
+    report = glance.watched(connected, names, args.watch, names is not None and args.read_committed)
+    show_rows(args.output, *(glance.of_groups(report) if names is None else glance.of_partitions(report)))
     return 0
 
 
@@ -171,7 +171,7 @@ def _title(state: GroupState) -> str:
     return f"{'Share' if state.type == SHARE else 'Consumer'} group '{shown(state.group.name)}'"
 
 
-def _describe_offsets(chosen: argparse.Namespace, connected: Client, state: GroupState) -> None:
+def _describe_offsets(args: argparse.Namespace, connected: Client, state: GroupState) -> None:
     group, committed = state.group, state.positions
     if group.state == EMPTY and not committed:
         print(f"{_title(state)} has no committed offsets and no members.", file=sys.stderr)
@@ -179,17 +179,18 @@ def _describe_offsets(chosen: argparse.Namespace, connected: Client, state: Grou
         print(f"{_title(state)} has no active members.", file=sys.stderr)
     elif group.state != "Stable":
         print(f"Warning: {_title(state)} is rebalancing.", file=sys.stderr)
-    ends = log_ends(connected, group, committed, chosen.read_committed)
+    ends = log_ends(connected, group, committed, args.read_committed)
     lag = lag_of(group, offsets_in(committed, ends.succeeded), ends.succeeded)
     if state.type == SHARE:
-        _show(chosen, (*COLUMNS, "START-OFFSET", "MEMBERS"), None, _share_rows(lag, committed))
+        _show(args, (*COLUMNS, "START-OFFSET", "MEMBERS"), None, _share_rows(lag, committed))
     else:
-        _show(chosen, COLUMNS, None, lag_rows(lag))
+        _show(args, COLUMNS, None, lag_rows(lag))
     warn(dict.fromkeys(f"the end of a log is not known: {error}" for error in ends.errors.values()))
 
 
 def _share_rows(lag: ConsumerLag, positions: Mapping[TopicPartition, Position]) -> list[Row]:
-    """Several members may have a partition; the usual columns name one of them."""
+    """Build the lag rows of a share group, with the start offset and the number of members of each partition. Several
+    members may have a partition; the usual columns name one of them."""
     members = Counter(partition for member in lag.group.members for partition in member.assigned or ())
     more: list[Row] = [(positions[at].offset if at in positions else None, members[at]) for at in lag.partitions]
     return [(*row, *rest) for row, rest in zip_longest(lag_rows(lag), more, fillvalue=(None, None))]
@@ -198,7 +199,7 @@ def _share_rows(lag: ConsumerLag, positions: Mapping[TopicPartition, Position]) 
 def offsets_of(
     connected: Client, group: Group, committed: Mapping[TopicPartition, int], stable: bool = False
 ) -> list[Row]:
-    """The rows for `COLUMNS`."""
+    """Read the log end offsets of a group's partitions, and build its table rows for `COLUMNS`."""
     return lag_rows(lag_of(group, committed, log_ends(connected, group, committed, stable).succeeded))
 
 
@@ -243,13 +244,13 @@ def _assignment(member: Member) -> str | None:
     return ", ".join([f"{topic}({','.join(map(str, indexes))})" for topic, indexes in by_topic(member.assigned)])
 
 
-def _show(chosen: argparse.Namespace, columns: Sequence[str], fields: Sequence[str] | None, rows: list[Row]) -> None:
+def _show(args: argparse.Namespace, columns: Sequence[str], fields: Sequence[str] | None, rows: list[Row]) -> None:
     if rows:
-        show_rows(chosen.output, columns, rows, fields)
+        show_rows(args.output, columns, rows, fields)
 
 
 def delete(argv: list[str]) -> int:
-    """`group delete NAME…`."""
+    """Run `odradek group delete`, which deletes groups that have no members."""
     parser = Parser(
         f"{PROG} delete",
         "Delete groups that have no members, with their committed offsets.",
@@ -257,17 +258,17 @@ def delete(argv: list[str]) -> int:
     )
     parser.add_argument("names", nargs="+", metavar="NAME")
     output_option(parser)
-    reaching(parser)
-    chosen = parser.parse_args(argv)
-    with client(chosen) as connected:
-        outcomes = delete_groups(connected, dict.fromkeys(chosen.names))
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    with client(args) as connected:
+        outcomes = delete_groups(connected, dict.fromkeys(args.names))
     for name in outcomes.succeeded:
         text = f"Deletion of requested consumer groups ('{shown(name)}') was successful."
-        show_result(chosen.output, text, group=name, result="deleted")
-    return show_errors(map(_said, outcomes.errors.values()))
+        show_result(args.output, text, group=name, result="deleted")
+    return show_errors(map(_deletion_error, outcomes.errors.values()))
 
 
-def _said(error: ClientError) -> str:
+def _deletion_error(error: ClientError) -> str:
     if isinstance(error, ServerError) and error.code == ErrorCode.NON_EMPTY_GROUP:
         return f"{error.what} was not deleted because it has members: stop its consumers first ({error.code.name})"
     return str(error)

@@ -8,14 +8,14 @@ from datetime import datetime
 from odradek.io.base.text import shown
 from odradek.io.cli.listings import output_option, show_result
 from odradek.io.cli.tables import table
-from odradek.io.cli.terminal import Parser, client, put, reaching
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, put
 from odradek.io.client.admin.group_history import Explanation, PartitionStandstills, explain_group
 
 PARTITION_COLUMNS = "TOPIC PARTITION STILL-NOW STANDSTILLS LAST LONGEST TOTAL CAUSE PREVIOUS-OWNER OWNER"
 
 
 def explain(argv: list[str]) -> int:
-    """`group explain NAME`."""
+    """Run `odradek group explain NAME`, which prints the group's events and the standstills of its partitions."""
     parser = Parser(
         "odradek group explain",
         "Show which members joined, left, were late or were fenced, why the group rebalanced, and how long each "
@@ -24,11 +24,11 @@ def explain(argv: list[str]) -> int:
     )
     parser.add_argument("name", metavar="NAME")
     output_option(parser, "one object with the events and the partitions")
-    reaching(parser)
-    chosen = parser.parse_args(argv)
-    with client(chosen) as connected:
-        history = explain_group(connected, chosen.name)
-    if chosen.output == "json":
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    with client(args) as connected:
+        history = explain_group(connected, args.name)
+    if args.output == "json":
         lists = {
             "events": [e._asdict() for e in history.events],
             "partitions": [p._asdict() for p in history.partitions],

@@ -9,7 +9,7 @@ from odradek.io.base.advice import recommended_commands
 from odradek.io.base.text import shown
 from odradek.io.cli.listings import output_option, show_result
 from odradek.io.cli.progress import StatusLine
-from odradek.io.cli.terminal import Parser, client, connection_options, positive, reaching
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, connection_options, positive
 from odradek.io.tools.health.findings import KINDS, Health, Status
 from odradek.io.tools.health.watch import HealthWatch
 
@@ -19,7 +19,8 @@ PAUSE_S = 0.5
 
 
 def health(argv: list[str]) -> int:
-    """`cluster health`."""
+    """Run `odradek cluster health`, which examines the cluster and prints the findings. The exit code gives the
+    status."""
     parser = Parser(
         "odradek cluster health",
         "Ask every node, and say what is wrong and what to do.  The exit code is 0 for healthy, 3 for a warning, "
@@ -45,15 +46,15 @@ def health(argv: list[str]) -> int:
         help="leave out this kind of finding, such as upgrade-unfinished; may be repeated",
     )
     output_option(parser, "one object")
-    reaching(parser, controllers=True, timeout_s=TIMEOUT_S)
-    chosen = parser.parse_args(argv)
-    watch = HealthWatch(client(chosen), chosen.timeout, connection_options(chosen))
-    report = _awaited(watch, chosen.wait, chosen.ignore)
-    show_result(chosen.output, _text(report), **_object(report))
+    add_cluster_options(parser, controllers=True, timeout_s=TIMEOUT_S)
+    args = parser.parse_args(argv)
+    watch = HealthWatch(client(args), args.timeout, connection_options(args))
+    report = _wait_until_healthy(watch, args.wait, args.ignore)
+    show_result(args.output, _text(report), **_object(report))
     return report.status.value
 
 
-def _awaited(watch: HealthWatch, wait_s: float, ignored: list[str]) -> Health:
+def _wait_until_healthy(watch: HealthWatch, wait_s: float, ignored: list[str]) -> Health:
     deadline = monotonic() + wait_s
     with StatusLine() as status:
         while True:

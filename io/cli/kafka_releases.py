@@ -40,21 +40,22 @@ NEEDS = {("eligible.leader.replicas.version", 1): 23}
 
 
 def metadata_level(release: str) -> int:
-    """The level for `4.0-IV1`, or the last one of the release `4.0` or `4.0.2`.  Raises `Usage`."""
-    short = ".".join(release.split(".")[:2])
-    found = [level for level, name in VERSIONS.items() if short in (name, name.partition("-")[0])]
-    if not found:
+    """Return the level of `metadata.version` for a name such as `4.0-IV1`, or the highest level of a release such as
+    `4.0` or `4.0.2`. Raises `Usage`."""
+    prefix = ".".join(release.split(".")[:2])
+    levels = [level for level, name in VERSIONS.items() if prefix in (name, name.partition("-")[0])]
+    if not levels:
         raise Usage(f"Unknown {METADATA} {release[:80]!r}. Supported {METADATA} are: {', '.join(VERSIONS.values())}")
-    return found[-1]
+    return levels[-1]
 
 
 def default_levels(metadata: int) -> dict[str, int]:
-    """The other features of a new cluster of Kafka with this `metadata.version`."""
+    """Return the levels of the other features in a new Kafka cluster with this `metadata.version`."""
     return {name: sum(since <= metadata for since in levels) for name, levels in FEATURES.items()}
 
 
 def feature_level(text: str) -> tuple[str, int]:
-    """The name and the level in `NAME=LEVEL`, if Kafka has both.  Raises `Usage`."""
+    """Parse `NAME=LEVEL`. Raises `Usage` unless Kafka has this feature and this level."""
     name, _, number = (part.strip() for part in text.partition("="))
     if not (number.isascii() and number.isdigit() and len(number) <= 5):
         raise Usage(f"Invalid feature format: {text[:80]!r}. Use NAME=LEVEL, such as group.version=1")

@@ -20,7 +20,7 @@ from odradek.io.broker.metrics.exposition import CONTENT_TYPE
 from odradek.io.broker.metrics.server import Page, Server, line
 from odradek.io.broker.notes import Notes
 from odradek.io.cli.listening import listening
-from odradek.io.cli.terminal import Parser, client, positive, reaching, run
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, positive, run
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.health import metrics as health_metrics
@@ -37,13 +37,13 @@ def main(argv: list[str]) -> int:
 
 
 def lag(argv: list[str]) -> int:
-    """Monitor until a signal comes."""
-    chosen = _options(argv)
-    sock = listening(chosen.listen)
-    monitor = Monitor(only=chosen.group, seconds=not chosen.no_seconds, stable=chosen.read_committed)
-    with client(chosen) as connected:
-        pages = LagPages(monitor.poll(connected), chosen.name, chosen.interval, HealthWatch(connected))
-        notes = Notes(sys.stderr, "info", chosen.log_format)
+    """Parse the options of `odradek lag`, then poll the cluster and serve the reports until a signal arrives."""
+    args = _options(argv)
+    sock = listening(args.listen)
+    monitor = Monitor(only=args.group, seconds=not args.no_seconds, stable=args.read_committed)
+    with client(args) as connected:
+        pages = LagPages(monitor.poll(connected), args.name, args.interval, HealthWatch(connected))
+        notes = Notes(sys.stderr, "info", args.log_format)
         address = shown(sock)
         Thread(target=trio.run, args=(pages.server(notes).run, sock), daemon=True).start()
         try:
@@ -51,7 +51,7 @@ def lag(argv: list[str]) -> int:
             _log_changes(None, pages.report, notes)
             spent = 0.0
             while True:
-                sleep(max(chosen.interval - spent, chosen.interval / 2))
+                sleep(max(args.interval - spent, args.interval / 2))
                 began = monotonic()
                 _poll(monitor, connected, pages, notes)
                 spent = monotonic() - began
@@ -94,8 +94,8 @@ class LagPages:
         return self._failed() or Page(200, (exposition(self.report, self.name).encode(errors="replace"),), CONTENT_TYPE)
 
     async def _health(self) -> Page:
-        found = await trio.to_thread.run_sync(self.health.current)
-        return Page(200, (health_metrics.exposition(found).encode(),), CONTENT_TYPE)
+        health = await trio.to_thread.run_sync(self.health.current)
+        return Page(200, (health_metrics.exposition(health).encode(),), CONTENT_TYPE)
 
     async def _burrow(self, path: str) -> Page:
         code, body = burrow.answer(self.report, path, self.name, self.interval_s)
@@ -145,5 +145,5 @@ def _options(argv: list[str]) -> argparse.Namespace:
     add("--no-seconds", action="store_true", help="fetch no records: the lag in seconds stays unknown")
     add("--read-committed", action="store_true", help="a log ends at its first open transaction")
     add("--log-format", choices=FORMATS, default="text", help="the format of log lines (text)")
-    reaching(parser, streams=True)
+    add_cluster_options(parser, streams=True)
     return parser.parse_args(argv)

@@ -22,7 +22,8 @@ Table = tuple[str, list[tuple[object, ...]]]
 
 
 def watched(client: Client, only: Collection[str] | None, seconds: float, stable: bool = False) -> Report:
-    """The report after a window of readings within about `seconds`."""
+    """Read the lag up to `WINDOW` times within about `seconds`, and return the last report. It stops early when no
+    partition has been behind at every reading."""
     monitor = Monitor(only=only, stable=stable)
     report = monitor.poll(client)
     open_cases = _behind(report)
@@ -51,7 +52,7 @@ def _behind(report: Report) -> set[tuple[str, object]]:
 
 
 def _unread(report: Report, name: str) -> dict[TopicPartition, int | None]:
-    """The partitions of a group whose end no reading has found, with their committed offsets."""
+    """Return the partitions of a group whose log end offset could not be read, with their committed offsets."""
     group, topics = report.groups[name], report.reading.cluster.topics
     known = lag_of(group.group, report.reading.commits.get(name, {}), {}).partitions
     missing = [at for at in known if at not in group.partitions and at not in report.reading.ends]
@@ -59,7 +60,7 @@ def _unread(report: Report, name: str) -> dict[TopicPartition, int | None]:
 
 
 def of_groups(report: Report) -> Table:
-    """A row for each group."""
+    """Build the status table with one row for each group."""
     rows: list[tuple[object, ...]] = []
     for name, group in report.groups.items():
         worst = group.worst
@@ -72,7 +73,7 @@ def of_groups(report: Report) -> Table:
 
 
 def of_partitions(report: Report) -> Table:
-    """A row for each partition of each group."""
+    """Build the status table with one row for each partition of each group."""
     rows: list[tuple[object, ...]] = [
         (
             name,

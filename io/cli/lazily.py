@@ -5,7 +5,8 @@ from importlib import import_module
 
 
 def verb_in(module: str, verb: str) -> Callable[[list[str]], int]:
-    """The function `verb` of a module of this package."""
+    """Return a function that imports `odradek.io.cli.<module>` when it is called, and runs that module's function
+    `verb`."""
 
     def call(argv: list[str]) -> int:
         code: int = getattr(import_module(f"odradek.io.cli.{module}"), verb)(argv)

@@ -9,7 +9,7 @@ from odradek.io.client.link import reason
 
 
 def listening(text: str) -> socket.socket:
-    """`text` is [HOST:]PORT.  Raises `Usage` or `Failed`."""
+    """Open a listening socket on the address `text`, which is [HOST:]PORT. Raises `Usage` or `Failed`."""
     try:
         host, port = http_address(text)
         return socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)

@@ -23,8 +23,9 @@ def output_option(parser: argparse.ArgumentParser, what: str = "one object per l
 def show_rows(
     output: str, head: str | Sequence[str], rows: Iterable[Sequence[object]], fields: Sequence[str] | None = None
 ) -> None:
-    """`output` is the value of `-o`; `head` has the columns, in a string separated by blanks.  The fields of JSON are
-    named after them, unless `fields` are given.  A table shows a list with commas between its items."""
+    """Print rows as a table, or as JSON lines if `output` is "json". `head` has the column names, as a sequence or
+    separated by blanks. The JSON fields are named after them, unless `fields` are given. A table shows a list with
+    commas between its items."""
     columns = head.split() if isinstance(head, str) else head
     if output == "json":
         fields = fields or [column.lower().replace("-", "_") for column in columns]
@@ -38,12 +39,12 @@ def _cell(value: object) -> object:
 
 
 def show_result(output: str, text: str, /, **fields: object) -> None:
-    """One result: a text with a newline added, or an object with these fields."""
+    """Print one result: `text` as a line or, if `output` is "json", an object with these fields."""
     put(row_line(fields) if output == "json" else f"{text}\n")
 
 
 def show_errors(errors: Iterable[object]) -> int:
-    """Print the errors of the rows that are missing, each text once.  Returns the exit code."""
+    """Print errors to standard error, each text once. Returns the exit code: 1 if there are any."""
     texts = dict.fromkeys(map(str, errors))
     sys.stdout.flush()
     for text in texts:

@@ -20,7 +20,7 @@ from odradek.io.broker.datadir import FORMAT, MARKER, Unusable
 from odradek.io.broker.supervisor.directories import further_nodes
 from odradek.io.cli.configured import configuration
 from odradek.io.cli.listings import output_option
-from odradek.io.cli.terminal import Parser, counted, put, run, verbs, warn
+from odradek.io.cli.terminal import Parser, int_range, put, run, verbs, warn
 from odradek.io.tools.jsonlines import row_line
 from odradek.io.tools.offline.decoding import DECODED_TOPICS, Row
 from odradek.io.tools.offline.directory import is_data_directory
@@ -57,7 +57,7 @@ def main(argv: list[str]) -> int:
 
 
 def dump(argv: list[str]) -> int:
-    """`log dump`."""
+    """Run `odradek log dump`, which prints the content of segments, indexes, journals and snapshots."""
     parser = Parser(
         f"{PROG} dump",
         "Show segments, indexes, journals and snapshots.  It only reads, so the node may be running.",
@@ -66,29 +66,29 @@ def dump(argv: list[str]) -> int:
         "  odradek log dump odradek-data -t __cluster_metadata -r -o json | jq 'select(.type == \"TopicRecord\")'\n"
         "  odradek log dump odradek-data/journal/*",
     )
-    offset = counted(0, OFFSET_MAX)
+    offset = int_range(0, OFFSET_MAX)
     parser.add_argument("paths", nargs="+", type=Path, metavar="FILE", help="or the directory of a log, or of a node")
     parser.add_argument(
         "-r", "--records", "--print-data-log", action="store_true", help="show the records of each batch"
     )
     parser.add_argument("-t", "--topic", help="of a node's directory, only this topic")
-    parser.add_argument("-p", "--partition", type=counted(0, 2**31 - 1), metavar="N", help="and only this partition")
+    parser.add_argument("-p", "--partition", type=int_range(0, 2**31 - 1), metavar="N", help="and only this partition")
     parser.add_argument("--from", dest="first", type=offset, default=0, metavar="OFFSET", help="the first offset")
     parser.add_argument("--to", dest="last", type=offset, default=OFFSET_MAX, metavar="OFFSET", help="the last offset")
     parser.add_argument("--decoder", choices=DECODED_TOPICS, help="for a segment outside of its data directory")
-    chosen = _parsed(parser, argv)
-    if chosen.first > chosen.last:
-        raise Usage(f"--from {chosen.first} is after --to {chosen.last}")
-    if (chosen.topic, chosen.partition) != (None, None):
-        for path in chosen.paths:
+    args = _parsed(parser, argv)
+    if args.first > args.last:
+        raise Usage(f"--from {args.first} is after --to {args.last}")
+    if (args.topic, args.partition) != (None, None):
+        for path in args.paths:
             _require_data_directory(path)
-    records = chosen.records or chosen.decoder is not None
-    source = Dump(Selection(records, chosen.first, chosen.last, chosen.topic, chosen.partition, chosen.decoder))
-    return _print((row for path in chosen.paths for row in source.rows(path)), chosen.output, BUFFER_BYTES)
+    records = args.records or args.decoder is not None
+    source = Dump(Selection(records, args.first, args.last, args.topic, args.partition, args.decoder))
+    return _print((row for path in args.paths for row in source.rows(path)), args.output, BUFFER_BYTES)
 
 
 def verify(argv: list[str]) -> int:
-    """`log verify`."""
+    """Run `odradek log verify`, which reads a data directory and reports damage."""
     parser = Parser(
         f"{PROG} verify",
         "Read every record of a data directory, and check that all that was durable is there.  It changes nothing.",
@@ -96,14 +96,14 @@ def verify(argv: list[str]) -> int:
     )
     parser.add_argument("directory", type=Path, metavar="DIR", help="the data directory of a node")
     parser.add_argument("-v", "--verbose", action="store_true", help="also list the logs that are intact")
-    chosen = _parsed(parser, argv)
-    _require_data_directory(chosen.directory)
-    roots = [chosen.directory, *map(Path, further_nodes(chosen.directory).values())]
-    return _print((row for root in roots for row in _summed(root, chosen.verbose)), chosen.output, 0)
+    args = _parsed(parser, argv)
+    _require_data_directory(args.directory)
+    roots = [args.directory, *map(Path, further_nodes(args.directory).values())]
+    return _print((row for root in roots for row in _summed(root, args.verbose)), args.output, 0)
 
 
 def repair(argv: list[str]) -> int:
-    """`log repair`."""
+    """Run `odradek log repair`, which gives up damaged records so that the rest of their partitions can be served."""
     parser = Parser(
         f"{PROG} repair",
         "Give up the damaged records of partitions that have no other copy, so that the rest is served again.  All "
@@ -112,39 +112,39 @@ def repair(argv: list[str]) -> int:
     )
     _repair_options(parser)
     parser.add_argument("-t", "--topic", help="only this topic, even if other nodes have a copy of it")
-    parser.add_argument("-p", "--partition", type=counted(0, 2**31 - 1), metavar="N", help="and only this partition")
+    parser.add_argument("-p", "--partition", type=int_range(0, 2**31 - 1), metavar="N", help="and only this partition")
     text = "how a transaction ends whose marker may be lost (abort)"
     parser.add_argument("--in-doubt", choices=("abort", "commit"), default="abort", help=text)
-    chosen = _parsed(parser, argv)
-    if chosen.partition is not None and chosen.topic is None:
+    args = _parsed(parser, argv)
+    if args.partition is not None and args.topic is None:
         raise Usage("--partition needs --topic")
-    _require_data_directory(chosen.directory)
-    choice = RepairChoice(chosen.topic, chosen.partition, chosen.in_doubt == "commit")
-    roots = [chosen.directory, *map(Path, further_nodes(chosen.directory).values())]
-    plans = [_repair(root, choice, chosen) for root in roots]
-    if chosen.topic is not None and not any(plan.selected for plan in plans):
-        raise Failed(f"{chosen.directory} has no such log: `odradek log verify {chosen.directory} -v` lists its logs")
-    if not chosen.execute and any(plan.patches for plan in plans):
+    _require_data_directory(args.directory)
+    choice = RepairChoice(args.topic, args.partition, args.in_doubt == "commit")
+    roots = [args.directory, *map(Path, further_nodes(args.directory).values())]
+    plans = [_repair(root, choice, args) for root in roots]
+    if args.topic is not None and not any(plan.selected for plan in plans):
+        raise Failed(f"{args.directory} has no such log: `odradek log verify {args.directory} -v` lists its logs")
+    if not args.execute and any(plan.patches for plan in plans):
         print(UNCHANGED, file=sys.stderr)
     if any(plan.refused for plan in plans):
         raise Failed("some logs cannot be repaired yet: see the lines of the kind skipped")
     return 0
 
 
-def _repair(root: Path, choice: RepairChoice, chosen: argparse.Namespace) -> Repair:
-    with _surveyed(root, chosen.execute) as (survey, files):
+def _repair(root: Path, choice: RepairChoice, args: argparse.Namespace) -> Repair:
+    with _surveyed(root, args.execute) as (survey, files):
         plan = Repair(survey, choice)
-        _print(plan.rows, chosen.output, 0)
+        _print(plan.rows, args.output, 0)
         lost = sum(row["offsets"] for row in plan.rows if row["kind"] == "lost")
         total: Row = {"kind": "plan", "directory": str(root), "logs": len(plan.patches), "lost_offsets": lost}
         if files is not None:
             total |= {"kind": "repaired", "kept_in": plan.apply(files) if plan.patches else None}
-        _print([total], chosen.output, 0)
+        _print([total], args.output, 0)
         return plan
 
 
 def recover_quorum(argv: list[str]) -> int:
-    """`log recover-quorum`."""
+    """Run `odradek log recover-quorum`, which makes a stopped controller the only voter."""
     parser = Parser(
         f"{PROG} recover-quorum",
         f"Make this stopped controller the only voter, with the metadata that it has.  Warning: {QUORUM_WARNING}",
@@ -152,12 +152,12 @@ def recover_quorum(argv: list[str]) -> int:
     )
     _repair_options(parser)
     parser.add_argument("-c", "--config", metavar="FILE", help="the node's server.properties; static voters need it")
-    chosen = _parsed(parser, argv)
-    _require_data_directory(chosen.directory)
-    config = None if chosen.config is None else configuration(chosen.config)
-    with _surveyed(chosen.directory, chosen.execute) as (survey, files):
+    args = _parsed(parser, argv)
+    _require_data_directory(args.directory)
+    config = None if args.config is None else configuration(args.config)
+    with _surveyed(args.directory, args.execute) as (survey, files):
         plan = QuorumRecovery(survey, config)
-        _print(plan.rows, chosen.output, 0)
+        _print(plan.rows, args.output, 0)
         if not plan.needed:
             print("This node is the only voter already: start it.", file=sys.stderr)
             return 0
@@ -165,7 +165,7 @@ def recover_quorum(argv: list[str]) -> int:
         if files is None:
             print(UNCHANGED, file=sys.stderr)
         else:
-            _print([{"kind": "recovered", "voters": [survey.node_id], "kept_in": plan.apply(files)}], chosen.output, 0)
+            _print([{"kind": "recovered", "voters": [survey.node_id], "kept_in": plan.apply(files)}], args.output, 0)
     return 0
 
 

@@ -23,25 +23,25 @@ from odradek.io.broker.process import SERVE
 from odradek.io.broker.supervisor.directories import further_nodes, prepare, settings_file
 from odradek.io.broker.supervisor.layout import ID_STEP, NodeSettings, layout
 from odradek.io.broker.supervisor.supervisor import Supervisor
-from odradek.io.cli.terminal import Parser, counted
+from odradek.io.cli.terminal import Parser, int_range
 
 NODES_MAX = 256
 
 
 def serve(argv: list[str]) -> int:
-    """`cluster serve`."""
+    """Run `odradek cluster serve`: derive the settings of the nodes, prepare their directories, and supervise them."""
     own, rest = _parser().parse_known_args(argv)
     try:
-        chosen = single.options(rest)
-        if chosen.ephemeral:
+        args = single.options(rest)
+        if args.ephemeral:
             raise Usage("cluster serve keeps its data: remove --ephemeral, or use odradek cluster dev")
-        properties = single.properties_of(chosen)
+        properties = single.properties_of(args)
         count = own.nodes or _usual_count(parse_broker(properties).log_dirs[0])
         with ExitStack() as held:
             nodes = layout(
                 properties, count, own.port_step, lambda: held.enter_context(system.held_port()).getsockname()[1]
             )
-            _run(nodes, prepare(nodes), chosen)
+            _run(nodes, prepare(nodes), args)
     except single.CannotStart as error:
         raise (Usage if error.code == 2 else Failed)(str(error)) from None
     except ConfigError as error:
@@ -61,10 +61,10 @@ def _parser() -> Parser:
         "  odradek cluster serve --nodes 8 --config server.properties",
     )
     parser.add_argument(
-        "-n", "--nodes", type=counted(1, NODES_MAX), metavar="N", help="how many (those with data, else one a core)"
+        "-n", "--nodes", type=int_range(1, NODES_MAX), metavar="N", help="how many (those with data, else one a core)"
     )
     parser.add_argument(
-        "--port-step", type=counted(1, 10_000), default=10, metavar="N", help="from a node's ports to the next's (10)"
+        "--port-step", type=int_range(1, 10_000), default=10, metavar="N", help="from a node's ports to the next's (10)"
     )
     return parser
 
@@ -75,10 +75,10 @@ def _usual_count(root: str) -> int:
     return min(NODES_MAX, len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1)
 
 
-def _run(nodes: list[NodeSettings], cluster_id: str, chosen: argparse.Namespace) -> None:
+def _run(nodes: list[NodeSettings], cluster_id: str, args: argparse.Namespace) -> None:
     first = nodes[0].config
     root, ids = first.log_dirs[0], [node.config.node_id for node in nodes]
-    more = [] if chosen.busy_poll_us is None else [f"--busy-poll-us={chosen.busy_poll_us}"]
+    more = [] if args.busy_poll_us is None else [f"--busy-poll-us={args.busy_poll_us}"]
     commands = {node_id: [*SERVE, f"--config={settings_file(root, node_id)}", "--owned=", *more] for node_id in ids}
 
     def ready() -> None:

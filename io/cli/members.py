@@ -9,7 +9,7 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.broker.addresses import controller_endpoints
 from odradek.io.cli.configured import configuration
 from odradek.io.cli.listings import output_option, show_result
-from odradek.io.cli.terminal import Parser, client, counted, reaching
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range
 from odradek.io.client import Client
 from odradek.io.client.admin.cluster import (
     add_voter,
@@ -21,11 +21,11 @@ from odradek.io.client.admin.cluster import (
 from odradek.io.client.link import Address
 
 PROG = "odradek cluster"
-NODES = counted(0, 2**31 - 1)
+NODES = int_range(0, 2**31 - 1)
 
 
 def add_controller(argv: list[str]) -> int:
-    """`cluster add-controller --config FILE`."""
+    """Run `odradek cluster add-controller`, which makes the controller of a settings file a voter."""
     from odradek.io.broker.datadir import Unusable, read_identity  # noqa: PLC0415 - the other verbs also run on Windows
 
     parser = Parser(
@@ -37,11 +37,11 @@ def add_controller(argv: list[str]) -> int:
     parser.add_argument("-c", "--config", metavar="FILE", required=True, help="the controller's server.properties")
     parser.add_argument("--dry-run", action="store_true", help="only show the request")
     output_option(parser)
-    reaching(parser, controllers=True)
-    chosen = parser.parse_args(argv)
-    config = configuration(chosen.config)
+    add_cluster_options(parser, controllers=True)
+    args = parser.parse_args(argv)
+    config = configuration(args.config)
     if CONTROLLER_ROLE not in config.process_roles:
-        raise Failed(f"{chosen.config} is not the file of a controller: see process.roles")
+        raise Failed(f"{args.config} is not the file of a controller: see process.roles")
     try:
         identity = read_identity(config.log_dirs[0], config.node_id)
     except Unusable as error:
@@ -49,20 +49,20 @@ def add_controller(argv: list[str]) -> int:
     if identity is None:
         raise Failed(f"{config.log_dirs[0]} is not formatted: use odradek format, and start the controller first")
     endpoints = controller_endpoints(config)
-    if not chosen.dry_run:
-        with client(chosen) as connected:
+    if not args.dry_run:
+        with client(args) as connected:
             add_voter(connected, ReplicaKey(NodeId(config.node_id), identity.directory_id), endpoints)
     shown = ", ".join(f"{endpoint.name}://{Address(endpoint.host, endpoint.port)}" for endpoint in endpoints)
-    done = "DRY RUN of adding" if chosen.dry_run else "Added"
+    done = "DRY RUN of adding" if args.dry_run else "Added"
     text = (
         f"{done} controller {config.node_id} with directory id {id_text(identity.directory_id)} and endpoints: {shown}"
     )
-    show_result(chosen.output, text, controller=config.node_id, result="dry-run" if chosen.dry_run else "added")
+    show_result(args.output, text, controller=config.node_id, result="dry-run" if args.dry_run else "added")
     return 0
 
 
 def remove_controller(argv: list[str]) -> int:
-    """`cluster remove-controller ID`."""
+    """Run `odradek cluster remove-controller ID`, which removes a controller from the voters."""
     parser = Parser(
         f"{PROG} remove-controller",
         "Remove a controller from the voters.  It may have stopped already.",
@@ -74,15 +74,15 @@ def remove_controller(argv: list[str]) -> int:
     )
     parser.add_argument("--dry-run", action="store_true", help="only show the request")
     output_option(parser)
-    reaching(parser, controllers=True)
-    chosen = parser.parse_args(argv)
-    with client(chosen) as connected:
-        directory = _directory(connected, chosen.node, chosen.controller_directory_id)
-        if not chosen.dry_run:
-            remove_voter(connected, ReplicaKey(NodeId(chosen.node), directory))
-    done = "DRY RUN of removing" if chosen.dry_run else "Removed"
-    text = f"{done} KRaft controller {chosen.node} with directory id {id_text(directory)}"
-    show_result(chosen.output, text, controller=chosen.node, result="dry-run" if chosen.dry_run else "removed")
+    add_cluster_options(parser, controllers=True)
+    args = parser.parse_args(argv)
+    with client(args) as connected:
+        directory = _directory(connected, args.node, args.controller_directory_id)
+        if not args.dry_run:
+            remove_voter(connected, ReplicaKey(NodeId(args.node), directory))
+    done = "DRY RUN of removing" if args.dry_run else "Removed"
+    text = f"{done} KRaft controller {args.node} with directory id {id_text(directory)}"
+    show_result(args.output, text, controller=args.node, result="dry-run" if args.dry_run else "removed")
     return 0
 
 
@@ -100,7 +100,7 @@ def _directory(connected: Client, node: int, given: str | None) -> bytes:
 
 
 def unregister(argv: list[str]) -> int:
-    """`cluster unregister ID`."""
+    """Run `odradek cluster unregister ID`, which removes the registration of a broker or a controller."""
     parser = Parser(
         f"{PROG} unregister",
         "Remove the registration of a broker that will not return.  It must have been stopped.",
@@ -111,11 +111,11 @@ def unregister(argv: list[str]) -> int:
         "--controller", action="store_true", help="the node is a controller only, and was removed from the voters"
     )
     output_option(parser)
-    reaching(parser, controllers=True)
-    chosen = parser.parse_args(argv)
-    with client(chosen) as connected:
-        (unregister_controller if chosen.controller else unregister_broker)(connected, chosen.node)
-    role = "controller" if chosen.controller else "broker"
-    text = f"{role.title()} {chosen.node} is no longer registered."
-    show_result(chosen.output, text, **{role: chosen.node}, result="unregistered")
+    add_cluster_options(parser, controllers=True)
+    args = parser.parse_args(argv)
+    with client(args) as connected:
+        (unregister_controller if args.controller else unregister_broker)(connected, args.node)
+    role = "controller" if args.controller else "broker"
+    text = f"{role.title()} {args.node} is no longer registered."
+    show_result(args.output, text, **{role: args.node}, result="unregistered")
     return 0

@@ -13,7 +13,7 @@ from odradek.core.features.mirroring.client.state import NameChoice
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.properties import BadProperties, read_properties
 from odradek.io.cli import profile_files, terminal
-from odradek.io.cli.registry_options import REGISTRY_VARIABLE, naming_registry, registry_client
+from odradek.io.cli.registry_options import REGISTRY_VARIABLE, add_registry_options, registry_client
 from odradek.io.cli.terminal import SECURITY, Parser, client
 from odradek.io.client import Client
 from odradek.io.client.admin.mirrors import has_mirrors
@@ -25,10 +25,11 @@ if TYPE_CHECKING:
 VARIABLES = "ODRADEK_FROM_"
 SCHEMAS_TOPIC = "_schemas"
 ONCE = "leftovers"
-"""The round that only names what is not copied."""
+"""The key in `Rounds` of the step that runs only once: it copies nothing, and warns of what is not copied."""
 
 Rounds = dict[str, Callable[[], list[str]]]
-"""What is copied beside topics and groups, by its name.  Each returns warnings."""
+"""The functions that copy what a mirror copies besides topics and groups (ACLs, quotas, schemas), by name. Each returns
+warnings."""
 
 
 def source_options(parser: Parser) -> None:
@@ -45,14 +46,15 @@ def choice_options(parser: Parser, *nouns: str) -> None:
         add(f"--exclude-{noun}", help=f"not these {noun}s; may be repeated")
 
 
-def topics_of(chosen: argparse.Namespace) -> NameChoice:
-    """Schemas that are imported through the registries are not copied as a topic too."""
-    imported = [SCHEMAS_TOPIC] if getattr(chosen, "from_registry", None) else []
-    return NameChoice(chosen.topic, [*chosen.exclude_topic, *imported])
+def topics_of(args: argparse.Namespace) -> NameChoice:
+    """Return the selection of topics in the options. With `--from-registry` the topic `_schemas` is excluded, because
+    the schemas are imported through the registries."""
+    imported = [SCHEMAS_TOPIC] if getattr(args, "from_registry", None) else []
+    return NameChoice(args.topic, [*args.exclude_topic, *imported])
 
 
-def groups_of(chosen: argparse.Namespace) -> NameChoice:
-    return NameChoice(chosen.group, chosen.exclude_group)
+def groups_of(args: argparse.Namespace) -> NameChoice:
+    return NameChoice(args.group, args.exclude_group)
 
 
 def extra_options(parser: Parser) -> None:
@@ -66,31 +68,31 @@ def registry_options(parser: Parser, verb: str) -> None:
     add = parser.add_argument
     add("--from-registry", metavar="URL", help=f"also {verb} the schemas of this registry, with their ids")
     add("--from-registry-ca", metavar="FILE", help="the certificates to trust for it (those of the system)")
-    naming_registry(parser)  # Without a default: the registry on this machine may be that of the source.
+    add_registry_options(parser)  # Without a default: the registry on this machine may be that of the source.
 
 
-def has_source(chosen: argparse.Namespace) -> bool:
-    return any((chosen.source, chosen.from_config, chosen.from_profile))
+def has_source(args: argparse.Namespace) -> bool:
+    return any((args.source, args.from_config, args.from_profile))
 
 
-def source_client(chosen: argparse.Namespace) -> Client:
-    """A client that has reached the source."""
-    found = profile_files.load(chosen.from_profile) if chosen.from_profile else {}
+def source_client(args: argparse.Namespace) -> Client:
+    """Connect to the source cluster, with its own credentials. Raises `Usage` or `Failed`."""
+    properties = profile_files.load(args.from_profile) if args.from_profile else {}
     try:
-        found |= read_properties(chosen.from_config) if chosen.from_config else {}
+        properties |= read_properties(args.from_config) if args.from_config else {}
     except BadProperties as error:
         raise Failed(str(error)) from None
     for variable, value in os.environ.items():
         if variable.startswith(VARIABLES) and value:
-            found[variable.removeprefix(VARIABLES).lower().replace("_", ".")] = value
-    brokers = chosen.source or found.get(profile_files.SERVERS)
+            properties[variable.removeprefix(VARIABLES).lower().replace("_", ".")] = value
+    brokers = args.source or properties.get(profile_files.SERVERS)
     if not brokers:
         raise Usage("name the source with --from HOST:PORT")
-    security = {name: value for name, value in found.items() if name.startswith(SECURITY)}
+    security = {name: value for name, value in properties.items() if name.startswith(SECURITY)}
     try:
-        source = Client(brokers, client_id="odradek-mirror", patience_s=chosen.timeout, security=security)
-        source.deadline.wait_s_max = max(chosen.timeout, terminal.WAIT_S_MIN)
-        with source.deadline.within(chosen.timeout):
+        source = Client(brokers, client_id="odradek-mirror", patience_s=args.timeout, security=security)
+        source.deadline.wait_s_max = max(args.timeout, terminal.WAIT_S_MIN)
+        with source.deadline.within(args.timeout):
             source.metadata(())
     except ValueError as error:
         raise Usage(f"--from: {error}") from None
@@ -101,50 +103,53 @@ def source_client(chosen: argparse.Namespace) -> Client:
     return source
 
 
-def target_client(chosen: argparse.Namespace) -> Client:
-    """A client that has reached a cluster that can hold mirrored topics."""
-    target = client(chosen)
+def target_client(args: argparse.Namespace) -> Client:
+    """Connect to the target cluster. Raises `Failed` if it cannot hold mirrored topics."""
+    target = client(args)
     if not has_mirrors(target):
         target.close()
         raise Failed(
-            f"the cluster at {chosen.brokers} cannot hold mirrored topics: -b must name an Odradek of this release, "
+            f"the cluster at {args.brokers} cannot hold mirrored topics: -b must name an Odradek of this release, "
             "after odradek cluster upgrade"
         )
     return target
 
 
 def require_two(source: Client, target: Client) -> None:
-    one, other = source.metadata(()), target.metadata(())
-    if one.id == other.id and set(one.nodes.values()) & set(other.nodes.values()):
+    source_cluster, target_cluster = source.metadata(()), target.metadata(())
+    if source_cluster.id == target_cluster.id and set(source_cluster.nodes.values()) & set(
+        target_cluster.nodes.values()
+    ):
         raise Failed("--from and -b name the same cluster")
 
 
-def extra_rounds(chosen: argparse.Namespace, source: Client, target: Client) -> Rounds:
-    """They use the connections of both clients."""
+def extra_rounds(args: argparse.Namespace, source: Client, target: Client) -> Rounds:
+    """Return the functions that copy schemas, ACLs and quotas, as far as the options request that. They use the
+    connections of both clients."""
     from odradek.io.tools.mirror.access import AccessCopier  # noqa: PLC0415 - start-up time
 
     access, rounds = AccessCopier(source, target), Rounds()
-    if chosen.from_registry:
-        rounds["schemas"] = schema_copier(chosen).schemas
-    if chosen.acls:
+    if args.from_registry:
+        rounds["schemas"] = schema_copier(args).schemas
+    if args.acls:
         rounds["ACLs"] = access.acls
-    if chosen.quotas:
+    if args.quotas:
         rounds["quotas"] = access.quotas
     return rounds | {ONCE: access.leftovers}
 
 
-def schema_copier(chosen: argparse.Namespace) -> "SchemaCopier":
-    """For the registries of --from-registry and --registry."""
+def schema_copier(args: argparse.Namespace) -> "SchemaCopier":
+    """Make the copier from the registry of `--from-registry` to that of `--registry`. Raises `Usage`."""
     from odradek.io.web.registry.client import RegistryClient  # noqa: PLC0415 - start-up time
     from odradek.io.web.registry.importing import SchemaCopier  # noqa: PLC0415 - start-up time
 
-    if not chosen.registry:
+    if not args.registry:
         raise Usage(f"--from-registry needs the registry of the target: use --registry URL, or {REGISTRY_VARIABLE}")
     try:
-        there = RegistryClient(chosen.from_registry, ca=chosen.from_registry_ca, timeout_s=chosen.timeout)
+        source = RegistryClient(args.from_registry, ca=args.from_registry_ca, timeout_s=args.timeout)
     except ValueError as error:
         raise Usage(f"--from-registry: {error}") from None
-    here = registry_client(chosen)
-    if there.url == here.url:
+    target = registry_client(args)
+    if source.url == target.url:
         raise Usage("--from-registry and --registry name the same registry")
-    return SchemaCopier(there, here)
+    return SchemaCopier(source, target)

@@ -12,40 +12,40 @@ from time import monotonic, sleep
 
 from odradek.core.config.operating import FORMATS
 from odradek.core.features.mirroring.client.machine import Mirror
-from odradek.core.features.mirroring.client.promotion import named
+from odradek.core.features.mirroring.client.promotion import abbreviated_list
 from odradek.core.features.mirroring.client.state import MirrorPlan
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown, sized
 from odradek.io.broker.notes import Notes
 from odradek.io.cli import mirror_options as options
 from odradek.io.cli.progress import StatusLine
-from odradek.io.cli.terminal import Parser, counted, positive, reaching
+from odradek.io.cli.terminal import Parser, add_cluster_options, int_range, positive
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.mirror.driver import drive
 from odradek.io.tools.mirror.metrics import Figures, exposition, figures
 
-FIGURES_S = 1.0
+METRICS_S = 1.0
 LOG_S = 60.0
 
 
 def run_mirror(argv: list[str]) -> int:
-    """`mirror run`."""
-    chosen = _options(argv)
+    """Run `odradek mirror run`, which copies until ^C or until all topics are promoted."""
+    args = _options(argv)
     plan = MirrorPlan(
         os.urandom(16),
-        options.topics_of(chosen),
-        options.groups_of(chosen),
-        chosen.replicas,
-        int(chosen.interval * 1000) or 1,
-        chosen.buffer << 20,
+        options.topics_of(args),
+        options.groups_of(args),
+        args.replicas,
+        int(args.interval * 1000) or 1,
+        args.buffer << 20,
     )
-    with options.target_client(chosen) as target, options.source_client(chosen) as source, StatusLine() as line:
+    with options.target_client(args) as target, options.source_client(args) as source, StatusLine() as line:
         options.require_two(source, target)
         mirror = Mirror(plan)
-        watch = _Watch(mirror, line, Notes(sys.stderr, "info", chosen.log_format))
-        rounds = options.extra_rounds(chosen, source, target)
-        where = f", metrics on http://{_serve(chosen.listen, watch)}/metrics" if chosen.listen else ""
-        Thread(target=watch.repeat, args=(rounds, chosen.interval), name="extras", daemon=True).start()
+        watch = _Watch(mirror, line, Notes(sys.stderr, "info", args.log_format))
+        rounds = options.extra_rounds(args, source, target)
+        where = f", metrics on http://{_serve(args.listen, watch)}/metrics" if args.listen else ""
+        Thread(target=watch.repeat, args=(rounds, args.interval), name="extras", daemon=True).start()
         print(f"mirror ready from {source.addresses[0]} to {target.addresses[0]}{where}", flush=True)
         try:
             drive(mirror, source, target, watch.tick)
@@ -58,11 +58,12 @@ def run_mirror(argv: list[str]) -> int:
 
 
 class _Watch:
-    """Tells the user what the mirror does.  `figures` is replaced as a whole, for the thread of the metrics."""
+    """A `_Watch` logs what the mirror does, and shows its progress. `metrics` is replaced as a whole, because the
+    thread of the HTTP server reads it."""
 
     def __init__(self, mirror: Mirror, line: StatusLine, notes: Notes) -> None:
         self.notes = notes
-        self.figures = Figures({}, {}, {})
+        self.metrics = Figures({}, {}, {})
         self._mirror = mirror
         self._line = line
         self._at = self._logged_at = monotonic()
@@ -70,57 +71,60 @@ class _Watch:
 
     def tick(self) -> None:
         mirror, now = self._mirror, monotonic()
-        while mirror.news:
-            text, warning = mirror.news.popleft()
-            self._tell([text], "warning" if warning else "info")
-        if now - self._at < FIGURES_S:
+        while mirror.notices:
+            text, warning = mirror.notices.popleft()
+            self._log([text], "warning" if warning else "info")
+        if now - self._at < METRICS_S:
             return
-        old, new = self.figures, figures(mirror)
-        self._tell(
-            f"stopped: {named(places)}: {why}" for why, places in new.problems.items() if why not in old.problems
+        old, new = self.metrics, figures(mirror)
+        self._log(
+            f"stopped: {abbreviated_list(partitions)}: {why}"
+            for why, partitions in new.problems.items()
+            if why not in old.problems
         )
         if old.problems and not new.problems:
-            self._tell(["no partition stands still any more"], "info")
+            self._log(["no partition stands still any more"], "info")
         rate = (mirror.copied_bytes - old.totals.get("copied_bytes_total", 0)) / (now - self._at)
         count, stopped = int(new.totals["partitions"]), int(new.totals["stopped_partitions"])
         text = f"{count:,} partitions, {new.lag:,} offsets behind, {sized(mirror.copied_bytes)} copied"
         text += f" ({sized(int(rate))}/s){f', {stopped:,} stopped' if stopped else ''}"
         if not self._caught_up and count and all(copy.was_complete for copy in mirror.copies()):
             self._caught_up = True
-            self._tell([f"caught up: {text}"], "info")
+            self._log([f"caught up: {text}"], "info")
         elif not self._line.visible and now - self._logged_at >= LOG_S:
             self._logged_at = now
-            self._tell([text], "info")
+            self._log([text], "info")
         self._line.show(text)
-        self.figures, self._at = new, now
+        self.metrics, self._at = new, now
 
-    def _tell(self, texts: Iterable[str], level: str = "warning") -> None:
+    def _log(self, texts: Iterable[str], level: str = "warning") -> None:
         for text in texts:
             self._line.show("")
             self.notes.tell(shown(text), level=level)
             self.notes.counts.clear()  # They count by text, and these texts have no bound.
 
     def repeat(self, rounds: options.Rounds, interval_s: float) -> None:
-        """The thread for ACLs, quotas and schemas.  It changes nothing after a promotion, or beside another mirror."""
-        told: dict[str, list[str]] = {}
+        """Copy ACLs, quotas and schemas at intervals until the mirror ends; this runs in its own thread. It changes
+        nothing after a promotion, or beside another mirror."""
+        logged: dict[str, list[str]] = {}
         while not self._mirror.ended:
             if not self._mirror.topics:
                 sleep(min(interval_s, 0.2))
                 continue
             for name, copy in rounds.items():
-                if name == options.ONCE and name in told:
+                if name == options.ONCE and name in logged:
                     continue
                 try:
                     texts = copy()
                 except (ClientError, Failed) as error:
                     texts = [f"{name} are not copied: {error}"]
-                self._tell(text for text in texts if text not in told.get(name, ()))
-                told[name] = texts
+                self._log(text for text in texts if text not in logged.get(name, ()))
+                logged[name] = texts
             sleep(interval_s)
 
 
 def _serve(address: str, watch: _Watch) -> str:
-    """Returns where the pages are."""
+    """Serve /metrics and /healthz on `address` in a thread, and return the HOST:PORT that was bound."""
     import trio  # noqa: PLC0415 - memory
 
     from odradek.io.broker import addresses  # noqa: PLC0415
@@ -129,7 +133,7 @@ def _serve(address: str, watch: _Watch) -> str:
     from odradek.io.cli.listening import listening  # noqa: PLC0415
 
     async def metrics() -> Page:
-        return Page(200, (exposition(watch.figures).encode(),), CONTENT_TYPE)
+        return Page(200, (exposition(watch.metrics).encode(),), CONTENT_TYPE)
 
     async def alive() -> Page:
         return Page(200, (b"ok",))
@@ -152,10 +156,10 @@ def _options(argv: list[str]) -> argparse.Namespace:
     options.source_options(parser)
     options.choice_options(parser, "topic", "group")
     options.extra_options(parser)
-    add("-r", "--replicas", type=counted(1, 32767), metavar="N", help="of new topics (as at the source, if possible)")
+    add("-r", "--replicas", type=int_range(1, 32767), metavar="N", help="of new topics (as at the source, if possible)")
     add("--interval", type=positive, default=5.0, metavar="S", help="between two looks at topics and groups (5)")
-    add("--buffer", type=counted(1, 4096), default=32, metavar="MIB", help="memory for batches on their way (32)")
+    add("--buffer", type=int_range(1, 4096), default=32, metavar="MIB", help="memory for batches on their way (32)")
     add("--listen", metavar="[HOST:]PORT", help="serve /metrics and /healthz (nowhere)")
     add("--log-format", choices=FORMATS, default="text", help="the format of log lines (text)")
-    reaching(parser, streams=True)
+    add_cluster_options(parser, streams=True)
     return parser.parse_args(argv)

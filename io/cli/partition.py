@@ -15,8 +15,8 @@ from typing import Any, TextIO
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.listings import output_option, show_errors, show_gaps, show_result, show_rows
-from odradek.io.cli.places import FORM, places_named, topic_names
-from odradek.io.cli.terminal import Parser, client, reaching, run, verbs
+from odradek.io.cli.places import FORM, partitions_named, topic_names
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, run, verbs
 from odradek.io.client import Client, Partition, TopicPartition
 from odradek.io.client.admin.partitions import PREFERRED, UNCLEAN, Move, Outcomes, elect, reassign, reassignments
 from odradek.io.client.admin.throttles import throttle, unthrottle
@@ -27,7 +27,7 @@ from odradek.io.tools.json_files import json_rows, whole_number
 PROG = "odradek partition"
 COLUMNS = ("TOPIC", "PARTITION", "LEADER", "REPLICAS", "ISR", "ADDING", "REMOVING")
 RESULT_COLUMNS = ("TOPIC", "PARTITION", "RESULT")
-LOOK_S = 0.5
+POLL_S = 0.5
 
 
 def main(argv: list[str]) -> int:
@@ -51,7 +51,7 @@ def _losses(argv: list[str]) -> int:
 
 
 def listing(argv: list[str]) -> int:
-    """`partition list [TOPIC[:N,N…]…]`."""
+    """Run `odradek partition list`, which shows the leader and the replicas of each partition."""
     parser = Parser(
         f"{PROG} list",
         "Show partitions with their leaders and replicas, one per line.",
@@ -66,43 +66,43 @@ def listing(argv: list[str]) -> int:
     which.add_argument("--unavailable", action="store_true", help="only those without a leader")
     which.add_argument("--reassigning", action="store_true", help="only those that are being moved")
     output_option(parser)
-    reaching(parser)
-    chosen = parser.parse_args(argv)
-    with client(chosen) as connected:
-        places = places_named(connected, chosen.places) if chosen.places else None
-        topics = connected.metadata(topic_names(chosen.places) or None).topics
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    with client(args) as connected:
+        partitions = partitions_named(connected, args.places) if args.places else None
+        topics = connected.metadata(topic_names(args.places) or None).topics
         gaps: list[ClientError] = []
         try:
             moves = reassignments(connected)
         except ClientError as error:
-            if chosen.reassigning:
+            if args.reassigning:
                 raise
             moves, gaps = {}, [error]
     rows = []
     for name in sorted(topics):
         for info in topics[name].partitions:
             move = moves.get(TopicPartition(name, info.number), Move((), (), ()))
-            if (places is None or TopicPartition(name, info.number) in places) and _wanted(chosen, info, move):
+            if (partitions is None or TopicPartition(name, info.number) in partitions) and _wanted(args, info, move):
                 moving = (None, None) if gaps else (list(move.adding), list(move.removing))
                 leader = info.leader if info.leader >= 0 else None
                 rows.append((name, info.number, leader, list(info.replicas), list(info.isr), *moving))
-    show_rows(chosen.output, COLUMNS, rows)
+    show_rows(args.output, COLUMNS, rows)
     return show_gaps("reassignments", gaps)
 
 
-def _wanted(chosen: argparse.Namespace, one: Partition, move: Move) -> bool:
-    if chosen.under_replicated:
-        return one.is_under_replicated(move.adding)
-    if chosen.unavailable:
-        return one.leader < 0
-    return not chosen.reassigning or bool(move.adding or move.removing)
+def _wanted(args: argparse.Namespace, partition: Partition, move: Move) -> bool:
+    if args.under_replicated:
+        return partition.is_under_replicated(move.adding)
+    if args.unavailable:
+        return partition.leader < 0
+    return not args.reassigning or bool(move.adding or move.removing)
 
 
 # reassign -------------------------------------------------------------------------------------------------------------
 
 
 def reassigning(argv: list[str]) -> int:
-    """`partition reassign TOPIC:N=REPLICAS…`."""
+    """Run `odradek partition reassign`, which starts or cancels reassignments, and may wait for them."""
     parser = Parser(
         f"{PROG} reassign",
         "Give partitions other replicas.  The first is the preferred leader.  Records are copied in the background.",
@@ -129,30 +129,30 @@ def reassigning(argv: list[str]) -> int:
         help="how many bytes per second each broker copies at most; needs --wait",
     )
     output_option(parser)
-    reaching(parser)
-    chosen = parser.parse_args(argv)
-    if bool(chosen.moves) == bool(chosen.file) or (chosen.cancel and chosen.file):
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    if bool(args.moves) == bool(args.file) or (args.cancel and args.file):
         raise Usage("name the reassignment: TOPIC:N=ID,ID…, or --file FILE")
-    if chosen.throttle is not None and (chosen.throttle < 1 or not chosen.wait or chosen.cancel):
+    if args.throttle is not None and (args.throttle < 1 or not args.wait or args.cancel):
         raise Usage("--throttle needs a number of at least 1, and --wait, which removes the throttle at the end")
-    chosen.streams = chosen.wait
-    with client(chosen) as connected:
-        if chosen.cancel:
-            places = places_named(connected, chosen.moves)
-            outcomes = reassign(connected, dict.fromkeys(places))
-            return _report(chosen.output, outcomes, "cancelled", "Successfully cancelled partition reassignment{} for")
-        targets = reassignment_file(chosen.file) if chosen.file else dict(map(_move, chosen.moves))
-        before = _present(connected, targets)
-        remark = sys.stderr if chosen.output == "json" else sys.stdout
-        nodes = _throttle(connected, targets, chosen.throttle, remark)
+    args.streams = args.wait
+    with client(args) as connected:
+        if args.cancel:
+            partitions = partitions_named(connected, args.moves)
+            outcomes = reassign(connected, dict.fromkeys(partitions))
+            return _report(args.output, outcomes, "cancelled", "Successfully cancelled partition reassignment{} for")
+        targets = reassignment_file(args.file) if args.file else dict(map(_move, args.moves))
+        before = _current_assignment(connected, targets)
+        remark = sys.stderr if args.output == "json" else sys.stdout
+        nodes = _throttle(connected, targets, args.throttle, remark)
         outcomes = reassign(connected, targets)
         if None in outcomes.values():
             print(f"Current partition replica assignment\n\n{before}\n", file=remark)
-        code = _report(chosen.output, outcomes, "started", "Successfully started partition reassignment{} for")
-        if chosen.wait and code == 0:
-            _wait(connected, targets, bool(nodes), chosen.output)
+        code = _report(args.output, outcomes, "started", "Successfully started partition reassignment{} for")
+        if args.wait and code == 0:
+            _wait(connected, targets, bool(nodes), args.output)
         if nodes:
-            unthrottle(connected, dict.fromkeys(place.topic for place in targets), nodes)
+            unthrottle(connected, dict.fromkeys(partition.topic for partition in targets), nodes)
             print("The throttle was removed.", file=remark)
     return code
 
@@ -163,7 +163,7 @@ def _throttle(
     """Throttle the reassignment, if requested, before it begins; returns the brokers whose settings were changed."""
     if rate is None:
         return ()
-    nodes = throttle(connected, {place: replicas or () for place, replicas in targets.items()}, rate)
+    nodes = throttle(connected, {partition: replicas or () for partition, replicas in targets.items()}, rate)
     print(f"The inter-broker throttle limit was set to {rate} B/s", file=remark)
     return nodes
 
@@ -178,7 +178,7 @@ def _move(text: str) -> tuple[TopicPartition, tuple[int, ...]]:
 
 
 def reassignment_file(path: str) -> dict[TopicPartition, tuple[int, ...]]:
-    """The replicas that a file for Kafka's tool names."""
+    """Read the target replicas of each partition from a JSON file in the format of `kafka-reassign-partitions`."""
     targets = dict(json_rows(path, "partitions", '{"topic": "events", "partition": 0, "replicas": [1, 2]}', _target))
     if not targets:
         raise Failed(f"{path} names no partition")
@@ -191,14 +191,14 @@ def _target(row: Mapping[str, Any]) -> tuple[TopicPartition, tuple[int, ...]]:
     return TopicPartition(str(row["topic"]), whole_number(row["partition"])), tuple(map(whole_number, row["replicas"]))
 
 
-def _present(connected: Client, targets: Iterable[TopicPartition]) -> str:
+def _current_assignment(connected: Client, targets: Iterable[TopicPartition]) -> str:
     """The current replicas, in the format that `--file` accepts."""
-    topics = connected.topics(dict.fromkeys(place.topic for place in targets))
+    topics = connected.topics(dict.fromkeys(target.topic for target in targets))
     rows = [
-        {"topic": place.topic, "partition": place.partition, "replicas": list(partition.replicas)}
-        for place in sorted(targets)
-        for partition in topics[place.topic].partitions
-        if partition.number == place.partition
+        {"topic": target.topic, "partition": target.partition, "replicas": list(partition.replicas)}
+        for target in sorted(targets)
+        for partition in topics[target.topic].partitions
+        if partition.number == target.partition
     ]
     return json.dumps({"version": 1, "partitions": rows})
 
@@ -218,23 +218,26 @@ def _watch(connected: Client, targets: Iterable[TopicPartition], output: str) ->
     reported_at = monotonic()
     while waiting:
         moves = reassignments(connected)
-        for place in [place for place in waiting if place not in moves]:
-            waiting.remove(place)
+        for partition in [partition for partition in waiting if partition not in moves]:
+            waiting.remove(partition)
             show_result(
-                output, f"Reassignment of partition {place} is completed.", **place._asdict(), result="completed"
+                output,
+                f"Reassignment of partition {partition} is completed.",
+                **partition._asdict(),
+                result="completed",
             )
         if waiting and monotonic() - reported_at > 10:
             reported_at = monotonic()
             print(f"{len(waiting)} partitions are still being copied.", file=sys.stderr)
         if waiting:
-            sleep(LOOK_S)
+            sleep(POLL_S)
 
 
 # elect ----------------------------------------------------------------------------------------------------------------
 
 
 def electing(argv: list[str]) -> int:
-    """`partition elect [TOPIC[:N,N…]…]`."""
+    """Run `odradek partition elect`, which starts preferred or unclean leader elections."""
     parser = Parser(
         f"{PROG} elect",
         "Make the first replica of each partition its leader again, if that replica is in sync.",
@@ -248,22 +251,22 @@ def electing(argv: list[str]) -> int:
         "--unclean", action="store_true", help="if there is no leader, elect a replica that may lack records"
     )
     output_option(parser)
-    reaching(parser)
-    chosen = parser.parse_args(argv)
-    if bool(chosen.places) == chosen.all:
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    if bool(args.places) == args.all:
         raise Usage(f"name the partitions: {FORM}, or --all")
-    with client(chosen) as connected:
-        places = None if chosen.all else places_named(connected, chosen.places)
-        outcomes = elect(connected, places, UNCLEAN if chosen.unclean else PREFERRED)
-    return report_election(outcomes, "UNCLEAN" if chosen.unclean else "PREFERRED", chosen.output)
+    with client(args) as connected:
+        partitions = None if args.all else partitions_named(connected, args.places)
+        outcomes = elect(connected, partitions, UNCLEAN if args.unclean else PREFERRED)
+    return report_election(outcomes, "UNCLEAN" if args.unclean else "PREFERRED", args.output)
 
 
 def report_election(outcomes: Outcomes, kind: str, output: str = "text") -> int:
     """Print the result in Kafka's words; returns the exit code."""
-    idle = [place for place, error in outcomes.items() if error and error.code == ErrorCode.ELECTION_NOT_NEEDED]
-    rest: Outcomes = Results({place: error for place, error in outcomes.items() if place not in idle})
+    idle = [partition for partition, error in outcomes.items() if error and error.code == ErrorCode.ELECTION_NOT_NEEDED]
+    rest: Outcomes = Results({partition: error for partition, error in outcomes.items() if partition not in idle})
     if output == "json":
-        show_rows(output, RESULT_COLUMNS, [(*place, "unchanged") for place in idle])
+        show_rows(output, RESULT_COLUMNS, [(*partition, "unchanged") for partition in idle])
     elif idle or not rest:
         print(f"Valid replica already elected for partitions {', '.join(map(str, idle)) or 'of all topics'}")
     return _report(output, rest, "elected", f"Successfully completed leader election ({kind}) for partition{{}}")
@@ -273,9 +276,9 @@ def report_election(outcomes: Outcomes, kind: str, output: str = "text") -> int:
 
 
 def _report(output: str, outcomes: Outcomes, result: str, sentence: str) -> int:
-    fine = list(outcomes.succeeded)
+    succeeded = list(outcomes.succeeded)
     if output == "json":
-        show_rows(output, RESULT_COLUMNS, [(*place, result) for place in fine])
-    elif fine:
-        print(f"{sentence.format('' if len(fine) == 1 else 's')} {', '.join(map(str, fine))}")
+        show_rows(output, RESULT_COLUMNS, [(*partition, result) for partition in succeeded])
+    elif succeeded:
+        print(f"{sentence.format('' if len(succeeded) == 1 else 's')} {', '.join(map(str, succeeded))}")
     return show_errors(outcomes.errors.values())

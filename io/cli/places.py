@@ -9,12 +9,13 @@ FORM = "TOPIC[:N,N…]"
 
 
 def topic_names(texts: Sequence[str]) -> list[str]:
-    """The topics, without duplicates."""
+    """Return the topics that arguments of the form `TOPIC[:N,N…]` name, without duplicates."""
     return list(dict.fromkeys(text.partition(":")[0] for text in texts))
 
 
-def places_named(connected: Client, texts: Sequence[str]) -> list[TopicPartition]:
-    """All named partitions, in order.  Raises `Usage` for one that does not exist."""
+def partitions_named(connected: Client, texts: Sequence[str]) -> list[TopicPartition]:
+    """Resolve arguments of the form `TOPIC[:N,N…]` to a sorted list of partitions; a bare topic means all its
+    partitions. Raises `Usage` for a partition that does not exist."""
     topics = connected.topics(topic_names(texts))
     partitions: dict[TopicPartition, None] = {}
     for text in texts:

@@ -26,8 +26,8 @@ from odradek.io.cli.decoder_options import FORMATS_HELP, format_name
 from odradek.io.cli.formats import HELP, BadFormat, literal, printer
 from odradek.io.cli.progress import Progress
 from odradek.io.cli.reading import BadInput, LineFormat, Source, json_records, lines
-from odradek.io.cli.registry_options import REGISTRY, naming_registry
-from odradek.io.cli.terminal import Parser, client, counted, put, reaching, run, warn
+from odradek.io.cli.registry_options import REGISTRY, add_registry_options
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range, put, run, warn
 from odradek.io.client import Client
 from odradek.io.client.admin.topics import grow_topic
 from odradek.io.client.columns import columns_of
@@ -358,7 +358,7 @@ def _parser() -> Parser:
     add(
         "-p",
         "--partition",
-        type=counted(-1, 2**31 - 1),
+        type=int_range(-1, 2**31 - 1),
         metavar="N",
         help="write to this partition; -1: by the key, even if the input names one",
     )
@@ -380,7 +380,7 @@ def _parser() -> Parser:
     )
     add("--no-idempotence", action="store_true", help="write without a producer id: retries may duplicate records")
     _encoding_options(parser)
-    reaching(parser, streams=True)
+    add_cluster_options(parser, streams=True)
     return parser
 
 
@@ -393,4 +393,4 @@ def _encoding_options(parser: Parser) -> None:
         text = f"how {part}s are written, see below (raw; with --encode, schema)"
         add(f"--{part}-encoder", type=format_name(ENCODERS), metavar="NAME", help=text)
     add("--strict", action="store_true", help="fail instead of rounding a number to a float or a double")
-    naming_registry(parser, REGISTRY)
+    add_registry_options(parser, REGISTRY)

@@ -35,20 +35,20 @@ def _parser(verb: str, summary: str, example: str) -> Parser:
 
 
 def create(argv: list[str]) -> int:
-    """`profile create NAME -b HOST:PORT`."""
+    """Run `odradek profile create`, which saves brokers and security properties under a name."""
     summary = "Save brokers, and the properties for TLS and SASL from the options and variables."
     parser = _parser("create", summary, "prod -b kafka:9093 --command-config client.properties")
     parser.add_argument("name", metavar="NAME")
     parser.add_argument("-b", "--brokers", "--bootstrap-server", required=True, metavar="HOST:PORT,…", help="brokers")
     parser.add_argument("--force", action="store_true", help="replace a profile of this name")
     security_options(parser)
-    chosen = parser.parse_args(argv)
-    if profile_files.path_of(chosen.name).exists() and not chosen.force:
-        raise Failed(f"the profile {chosen.name} exists already: add --force to replace it")
-    with client(argparse.Namespace(**vars(chosen), timeout=1.0, streams=False)):  # Checks them, without a connection.
-        properties = {name: _anchored(name, value) for name, value in security(chosen).items()}
-    profile_files.save(chosen.name, {SERVERS: chosen.brokers, **properties})
-    show_result(chosen.output, f"Created profile {chosen.name}.", profile=chosen.name, result="created")
+    args = parser.parse_args(argv)
+    if profile_files.path_of(args.name).exists() and not args.force:
+        raise Failed(f"the profile {args.name} exists already: add --force to replace it")
+    with client(argparse.Namespace(**vars(args), timeout=1.0, streams=False)):  # Checks them, without a connection.
+        properties = {name: _anchored(name, value) for name, value in security(args).items()}
+    profile_files.save(args.name, {SERVERS: args.brokers, **properties})
+    show_result(args.output, f"Created profile {args.name}.", profile=args.name, result="created")
     return 0
 
 
@@ -58,57 +58,57 @@ def _anchored(name: str, value: str) -> str:
 
 
 def use(argv: list[str]) -> int:
-    """`profile use NAME`."""
+    """Run `odradek profile use`, which sets or clears the current profile."""
     parser = _parser("use", "Choose the profile for commands that name no cluster.", "prod")
     parser.add_argument("name", nargs="?", metavar="NAME")
     parser.add_argument("--none", action="store_true", help="use no profile")
-    chosen = parser.parse_args(argv)
-    if chosen.none == (chosen.name is not None):
+    args = parser.parse_args(argv)
+    if args.none == (args.name is not None):
         raise Usage("give either the name of a profile or --none")
-    if not chosen.none:
-        profile_files.load(chosen.name)
-    profile_files.choose(chosen.name)
-    text = "Using no profile." if chosen.none else f"Using profile {chosen.name}."
-    show_result(chosen.output, text, profile=chosen.name, result="current")
+    if not args.none:
+        profile_files.load(args.name)
+    profile_files.choose(args.name)
+    text = "Using no profile." if args.none else f"Using profile {args.name}."
+    show_result(args.output, text, profile=args.name, result="current")
     return 0
 
 
 def listing(argv: list[str]) -> int:
-    """`profile list`."""
-    chosen = _parser("list", "List the profiles.", "-o json").parse_args(argv)
+    """Run `odradek profile list`, which lists the profiles and marks the current one."""
+    args = _parser("list", "List the profiles.", "-o json").parse_args(argv)
     rows, errors = [], []
     for name in profile_files.names():
         is_current = name == profile_files.current()
-        mark = is_current if chosen.output == "json" else "*" * is_current
+        mark = is_current if args.output == "json" else "*" * is_current
         try:
             rows.append((name, profile_files.load(name)[SERVERS], mark))
         except (Failed, Usage, OSError) as error:
             errors.append(error)
-    show_rows(chosen.output, "PROFILE BROKERS CURRENT", rows)
+    show_rows(args.output, "PROFILE BROKERS CURRENT", rows)
     return show_errors(errors)
 
 
 def describe(argv: list[str]) -> int:
-    """`profile describe NAME`."""
+    """Run `odradek profile describe`, which prints a profile without its secrets."""
     parser = _parser("describe", "Show the file and the properties of a profile, without its secrets.", "prod")
     parser.add_argument("name", metavar="NAME")
-    chosen = parser.parse_args(argv)
+    args = parser.parse_args(argv)
     properties = {
-        key: "[hidden]" if SECRET.search(key) else value for key, value in profile_files.load(chosen.name).items()
+        key: "[hidden]" if SECRET.search(key) else value for key, value in profile_files.load(args.name).items()
     }
-    path = str(profile_files.path_of(chosen.name))
+    path = str(profile_files.path_of(args.name))
     text = "\n".join(map(shown, [f"# {path}", *(f"{key}={value}" for key, value in properties.items())]))
-    show_result(chosen.output, text, profile=chosen.name, file=path, properties=properties)
+    show_result(args.output, text, profile=args.name, file=path, properties=properties)
     return 0
 
 
 def delete(argv: list[str]) -> int:
-    """`profile delete NAME`."""
+    """Run `odradek profile delete`, which removes the file of a profile."""
     parser = _parser("delete", "Remove a profile.", "prod")
     parser.add_argument("name", metavar="NAME")
-    chosen = parser.parse_args(argv)
-    profile_files.existing(chosen.name).unlink()
-    if profile_files.current() == chosen.name:
+    args = parser.parse_args(argv)
+    profile_files.existing(args.name).unlink()
+    if profile_files.current() == args.name:
         profile_files.choose(None)
-    show_result(chosen.output, f"Deleted profile {chosen.name}.", profile=chosen.name, result="deleted")
+    show_result(args.output, f"Deleted profile {args.name}.", profile=args.name, result="deleted")
     return 0

@@ -40,7 +40,8 @@ def names() -> list[str]:
 
 
 def current() -> str | None:
-    """The name that `profile use` has chosen.  An account without a readable home directory has none."""
+    """Return the name of the profile that `odradek profile use` has chosen. It is None if there is none, or if the home
+    directory cannot be read."""
     try:
         return (directory() / "current").read_text("utf-8-sig", "replace").strip() or None
     except OSError:
@@ -73,7 +74,7 @@ def save(name: str, properties: Mapping[str, str]) -> None:
 
 
 def _write(path: Path, text: str) -> None:
-    """Replace the file at once, by one that only its owner can access."""
+    """Replace a file atomically, with one that only its owner can access."""
     import tempfile  # noqa: PLC0415 - start-up time
 
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)

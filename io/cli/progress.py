@@ -16,8 +16,8 @@ CLEAR = "\r\x1b[K"
 
 
 class Progress:
-    """Counts records and bytes.  `verb` is the finished operation: "produced".  Nothing is printed in the first two
-    seconds; a file or pipe gets a line every ten seconds."""
+    """A `Progress` counts records and bytes, and prints the totals at intervals, after a `verb` such as "produced".
+    Nothing is printed in the first two seconds; a file or pipe gets a line every ten seconds."""
 
     def __init__(self, verb: str, *, quiet: bool = False) -> None:
         self.records = 0
@@ -51,15 +51,16 @@ class Progress:
         sys.stderr.flush()
 
     def line(self, now: float) -> str:
-        """The text of the line."""
+        """Format the progress line: the totals, the time and the rates."""
         seconds = max(now - self._began, 0.001)
         rate = f"{sized(int(self.bytes / seconds))}/s, {int(self.records / seconds):,} records/s"
         return f"{self._verb} {self.records:,} records, {sized(self.bytes)} in {seconds:.1f} s ({rate})"
 
 
 class StatusLine:
-    """One line on a terminal that is replaced as the work goes on, and removed at the end.  A file or pipe gets
-    nothing of it.  It is the `Reporter` of the tools.  `results` takes their results in place of standard output."""
+    """A `StatusLine` is one line on a terminal that is replaced as the work goes on, and removed at the end; it is not
+    written to a file or pipe. It implements the `Reporter` of the tools. If `results` is given, their results go there
+    instead of standard output."""
 
     def __init__(self, results: TextIO | None = None) -> None:
         self.visible = sys.stderr.isatty()

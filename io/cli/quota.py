@@ -7,7 +7,7 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
 from odradek.io.cli.listings import output_option, show_result
 from odradek.io.cli.tables import table
-from odradek.io.cli.terminal import Parser, client, pair, put, reaching, run, verbs
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, pair, put, run, verbs
 from odradek.io.client.admin.quotas import alter_quotas, list_quotas
 from odradek.io.tools.jsonlines import row_line
 
@@ -23,7 +23,7 @@ def main(argv: list[str]) -> int:
 
 
 def setting(argv: list[str]) -> int:
-    """`quota set NAME=VALUE…`."""
+    """Run `odradek quota set`, which sets quotas of one entity."""
     parser = _parser(
         "set",
         "Set quotas of one entity.  Each broker grants them separately.",
@@ -33,50 +33,50 @@ def setting(argv: list[str]) -> int:
         "  odradek quota set --default-ip connection_creation_rate=50",
     )
     parser.add_argument("values", nargs="+", type=_number, metavar="NAME=VALUE")
-    chosen = parser.parse_args(argv)
-    entity = _required(chosen)
-    with client(chosen) as connected:
-        alter_quotas(connected, entity, dict(chosen.values))
-    text = f"Set {', '.join(dict(chosen.values))} for {_text(entity)}."
-    show_result(chosen.output, text, **dict(entity), quotas=list(dict(chosen.values)), result="set")
+    args = parser.parse_args(argv)
+    entity = _required(args)
+    with client(args) as connected:
+        alter_quotas(connected, entity, dict(args.values))
+    text = f"Set {', '.join(dict(args.values))} for {_text(entity)}."
+    show_result(args.output, text, **dict(entity), quotas=list(dict(args.values)), result="set")
     return 0
 
 
 def listing(argv: list[str]) -> int:
-    """`quota list`."""
+    """Run `odradek quota list`, which shows the quotas of the matching entities."""
     parser = _parser("list", "Show quotas.", "examples:\n  odradek quota list\n  odradek quota list --user shop")
-    chosen = parser.parse_args(argv)
-    with client(chosen) as connected:
-        quotas = list_quotas(connected, _entity(chosen))
+    args = parser.parse_args(argv)
+    with client(args) as connected:
+        quotas = list_quotas(connected, _entity(args))
     rows = []
     for entity, values in quotas.items():
         plain = {key: int(value) if value.is_integer() else value for key, value in values.items()}
         names = {kind: name or DEFAULT for kind, name in entity}
         rows += [[*map(names.get, OPTIONS), *quota] for quota in plain.items()]
-        if chosen.output == "json":
+        if args.output == "json":
             put(row_line({**dict(entity), **plain}))
-    if chosen.output == "text":
+    if args.output == "text":
         put(table([*map(str.upper, OPTIONS), "QUOTA", "VALUE"], rows))
     return 0
 
 
 def remove(argv: list[str]) -> int:
-    """`quota remove [NAME…]`."""
+    """Run `odradek quota remove`, which removes the named quotas of one entity, or all its quotas."""
     examples = "examples:\n  odradek quota remove --user shop producer_byte_rate\n  odradek quota remove --default-ip"
     parser = _parser("remove", "Remove the named quotas of one entity, or all of them.", examples)
     parser.add_argument("names", nargs="*", metavar="NAME")
-    chosen = parser.parse_args(argv)
-    entity = _required(chosen)
-    with client(chosen) as connected:
+    args = parser.parse_args(argv)
+    entity = _required(args)
+    with client(args) as connected:
         own = [
             key for listed, keys in list_quotas(connected, entity).items() if len(listed) == len(entity) for key in keys
         ]
-        names = chosen.names or own
+        names = args.names or own
         if not names or not set(names) <= set(own):
             raise Failed(f"{_text(entity)} has {'only ' + ', '.join(own) if own else 'no quotas'}")
         alter_quotas(connected, entity, dict.fromkeys(names))
     text = f"Removed {', '.join(names)} for {_text(entity)}."
-    show_result(chosen.output, text, **dict(entity), quotas=names, result="removed")
+    show_result(args.output, text, **dict(entity), quotas=names, result="removed")
     return 0
 
 
@@ -95,7 +95,7 @@ def _parser(verb: str, summary: str, examples: str) -> Parser:
             help=f"each {kind} without a quota of its own",
         )
     output_option(parser, "one object for each entity; null is a default")
-    reaching(parser)
+    add_cluster_options(parser)
     return parser
 
 
@@ -107,16 +107,16 @@ def _number(text: str) -> tuple[str, float]:
         raise argparse.ArgumentTypeError(f"{value!r} is not a number: write it without a unit") from None
 
 
-def _entity(chosen: argparse.Namespace) -> Entity:
-    if (getattr(chosen, USER, None) or "").startswith("User:"):
+def _entity(args: argparse.Namespace) -> Entity:
+    if (getattr(args, USER, None) or "").startswith("User:"):
         raise Usage("--user takes the name without User:")
-    return tuple((kind, getattr(chosen, kind)) for kind in OPTIONS if kind in chosen)
+    return tuple((kind, getattr(args, kind)) for kind in OPTIONS if kind in args)
 
 
-def _required(chosen: argparse.Namespace) -> Entity:
-    if not _entity(chosen):
+def _required(args: argparse.Namespace) -> Entity:
+    if not _entity(args):
         raise Usage("name an entity: --user, --client, --ip, --default-user, --default-client or --default-ip")
-    return _entity(chosen)
+    return _entity(args)
 
 
 def _text(entity: Entity) -> str:

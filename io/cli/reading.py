@@ -25,8 +25,9 @@ class BadInput(Exception):
 
 
 class Source:
-    """A stream that is read as needed.  `more` returns some bytes, b"" at the end; `idle` is called before each call of
-    it.  `decode` converts these bytes to those that are parsed (see `encodings.Utf8`)."""
+    """A `Source` is a buffered byte stream that is read on demand. `more` returns the next bytes, b"" at the end, and
+    `idle` is called before each call of it. `decode` converts these bytes to those that are parsed (see
+    `encodings.Utf8`)."""
 
     def __init__(
         self,
@@ -70,10 +71,10 @@ class Source:
         """The bytes before the next `mark`, which is skipped; None if no mark follows."""
         seen = 0
         while True:
-            found = self._buffer.find(mark, self._at + seen)
-            if found >= 0:
-                part = bytes(memoryview(self._buffer)[self._at : found])
-                self._at = found + len(mark)
+            position = self._buffer.find(mark, self._at + seen)
+            if position >= 0:
+                part = bytes(memoryview(self._buffer)[self._at : position])
+                self._at = position + len(mark)
                 return part
             seen = max(0, len(self._buffer) - self._at - len(mark) + 1)
             if not self._grow():
@@ -111,7 +112,8 @@ class Source:
 
 
 class LineFormat:
-    """Reads records with a format; one object can read several streams.  Raises `BadFormat`."""
+    """A `LineFormat` parses records by a format string such as `%k:%v`; one object can read several streams. The
+    constructor raises `BadFormat`."""
 
     def __init__(self, text: str) -> None:
         self.parts = parse(text)
@@ -125,8 +127,8 @@ class LineFormat:
         self._check_ends()
 
     def _check_ends(self) -> None:
-        """Each field must have an end: the text after it, a size before it, or for the last one the end of the
-        stream."""
+        """Raise `BadFormat` unless the end of each field can be found: by the text after it, by a size before it or,
+        for the last field, by the end of the stream."""
         sized: list[str] = []
         for index, part in enumerate(self.parts):
             if not isinstance(part, Field):
@@ -150,12 +152,12 @@ class LineFormat:
         while not source.is_empty():
             number += 1
             try:
-                yield self._one(source)
+                yield self._read_record(source)
             except BadInput as error:
                 raise BadInput(f"record {number}: {error}") from None
 
-    def _one(self, source: Source) -> Wanted:
-        found: dict[str, bytes | None] = {}
+    def _read_record(self, source: Source) -> Wanted:
+        fields: dict[str, bytes | None] = {}
         sizes: dict[str, int] = {}
         index = 0
         while index < len(self.parts):
@@ -166,14 +168,14 @@ class LineFormat:
                 continue
             size = sizes.get(SIZED.get(part.letter, ""))
             if size is not None:
-                found[part.letter] = None if size < 0 else source.exactly(size)
+                fields[part.letter] = None if size < 0 else source.exactly(size)
                 continue
             following = self.parts[index] if index < len(self.parts) else None
-            found[part.letter] = text = _upto(source, following, last=index + 1 == len(self.parts))
+            fields[part.letter] = text = _upto(source, following, last=index + 1 == len(self.parts))
             index += 1
             if part.letter in NUMBERS:
                 sizes[part.letter] = _number(text, part.letter)
-        return _wanted(found, sizes)
+        return _wanted(fields, sizes)
 
 
 def _upto(source: Source, mark: Part | None, last: bool) -> bytes:
@@ -190,9 +192,9 @@ def _upto(source: Source, mark: Part | None, last: bool) -> bytes:
 def _skip(source: Source, text: bytes, last: bool) -> None:
     if last and source.is_empty():
         return
-    found = source.exactly(len(text))
-    if found != text:
-        raise BadInput(f"there is {found!r} where the format has {text!r}")
+    actual = source.exactly(len(text))
+    if actual != text:
+        raise BadInput(f"there is {actual!r} where the format has {text!r}")
 
 
 def _number(text: bytes, letter: str) -> int:
@@ -223,10 +225,8 @@ def _headers(text: bytes) -> tuple[RecordHeader, ...]:
 
 
 def lines(source: Source, separator: bytes | None) -> Iterator[Wanted]:
-    """A value per line; with a `separator`, the part before its first occurrence is the key.
-
-    A line without the separator is a value without a key.  Only the newline is removed.
-    """
+    """Yield a record for each line, with only the newline removed. With a `separator`, the part before its first
+    occurrence is the key; a line without the separator is a value without a key."""
     for line in chain.from_iterable(source.line_runs()):
         key: bytes | None = None
         value = line

@@ -14,7 +14,7 @@ from odradek.io.cli.listings import output_option, show_result
 from odradek.io.cli.partition import reassignment_file
 from odradek.io.cli.progress import StatusLine
 from odradek.io.cli.tables import table
-from odradek.io.cli.terminal import Parser, client, counted, put, reaching
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range, put
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.throttles import throttled
 from odradek.io.tools.balance.execution import Execution, cancel
@@ -27,25 +27,25 @@ ROWS_MAX = 50
 
 
 def rebalance(argv: list[str]) -> int:
-    """`cluster rebalance`."""
-    chosen = _options(argv)
-    with client(chosen) as connected, StatusLine(sys.stderr if chosen.output == "json" else None) as status:
-        if chosen.cancel:
+    """Run `odradek cluster rebalance`, which shows a plan, executes it, or cancels all reassignments."""
+    args = _options(argv)
+    with client(args) as connected, StatusLine(sys.stderr if args.output == "json" else None) as status:
+        if args.cancel:
             count = cancel(connected)
             text = f"Cancelled {count} reassignments, and removed all replication throttles."
-            show_result(chosen.output, text, reassignments=count, result="cancelled")
-        elif chosen.execute:
-            _execute(chosen, connected, status)
-        elif _proposed(chosen, connected, status):
+            show_result(args.output, text, reassignments=count, result="cancelled")
+        elif args.execute:
+            _execute(args, connected, status)
+        elif _proposed(args, connected, status):
             print("Nothing was changed: add --execute, and --throttle on a busy cluster.", file=sys.stderr)
     return 0
 
 
-def _execute(chosen: argparse.Namespace, connected: Client, status: StatusLine) -> None:
-    execution = Execution(connected, chosen.throttle, status)
+def _execute(args: argparse.Namespace, connected: Client, status: StatusLine) -> None:
+    execution = Execution(connected, args.throttle, status)
     try:
         execution.finish_running()
-        execution.run(_proposed(chosen, connected, status), chosen.parallel)
+        execution.run(_proposed(args, connected, status), args.parallel)
     except (KeyboardInterrupt, SystemExit):
         status.show("")
         print(
@@ -54,19 +54,19 @@ def _execute(chosen: argparse.Namespace, connected: Client, status: StatusLine) 
             file=sys.stderr,
         )
         raise
-    if chosen.throttle is None and any(throttled(connected)):
+    if args.throttle is None and any(throttled(connected)):
         print("Warning: replication throttles are set; --cancel removes them.", file=sys.stderr)
-    for node in chosen.remove_broker:
+    for node in args.remove_broker:
         status.say(
             f"Broker {node} is empty: stop it before topics are created, then run odradek cluster unregister {node}."
         )
 
 
-def _proposed(chosen: argparse.Namespace, connected: Client, status: StatusLine) -> Sequence[Change]:
-    """Find the changes, and print them."""
-    proposal = None if chosen.plan else _planned(chosen, connected, status)
-    changes = _from_file(connected, chosen.plan) if proposal is None else proposal.changes
-    if chosen.output == "json":
+def _proposed(args: argparse.Namespace, connected: Client, status: StatusLine) -> Sequence[Change]:
+    """Compute the plan, or read it from `--plan`; print its changes, and return them."""
+    proposal = None if args.plan else _planned(args, connected, status)
+    changes = _from_file(connected, args.plan) if proposal is None else proposal.changes
+    if args.output == "json":
         rows = [
             {
                 "topic": change.load.topic,
@@ -79,19 +79,19 @@ def _proposed(chosen: argparse.Namespace, connected: Client, status: StatusLine)
         put(row_line({"version": 1, "partitions": rows}))
     else:
         put(
-            ("" if proposal is None else _standings(proposal)) + _changes(changes, None if chosen.verbose else ROWS_MAX)
+            ("" if proposal is None else _plan_tables(proposal)) + _changes(changes, None if args.verbose else ROWS_MAX)
         )
     return changes
 
 
-def _planned(chosen: argparse.Namespace, connected: Client, status: StatusLine) -> Plan:
-    status.show(f"measuring the traffic for {chosen.sample} s")
-    sites, loads = survey(connected, chosen.sample)
+def _planned(args: argparse.Namespace, connected: Client, status: StatusLine) -> Plan:
+    status.show(f"measuring the traffic for {args.sample} s")
+    sites, loads = survey(connected, args.sample)
     known = {site.id for site in sites} | {node for load in loads for node in load.replicas}
-    for node in sorted(set(chosen.remove_broker) - known):
+    for node in sorted(set(args.remove_broker) - known):
         print(f"Warning: broker {node} is not running and has no replicas.", file=sys.stderr)
     status.show(f"planning for {len(loads)} partitions")
-    wishes = Wishes(tuple(chosen.add_broker), tuple(chosen.remove_broker), chosen.tolerance, chosen.disk_percent)
+    wishes = Wishes(tuple(args.add_broker), tuple(args.remove_broker), args.tolerance, args.disk_percent)
     try:
         return plan(sites, loads, wishes)
     except Impossible as error:
@@ -103,9 +103,11 @@ def _planned(chosen: argparse.Namespace, connected: Client, status: StatusLine) 
 def _from_file(connected: Client, path: str) -> list[Change]:
     targets = reassignment_file(path)
     loads = {TopicPartition(*load[:2]): load for load in survey(connected, 0)[1]}
-    for place in sorted(targets.keys() - loads.keys()):
-        raise Failed(f"{path} names the partition {place}, which does not exist: make a new plan")
-    return [Change(loads[place], new, (path,)) for place, new in targets.items() if new != loads[place].replicas]
+    for partition in sorted(targets.keys() - loads.keys()):
+        raise Failed(f"{path} names the partition {partition}, which does not exist: make a new plan")
+    return [
+        Change(loads[partition], new, (path,)) for partition, new in targets.items() if new != loads[partition].replicas
+    ]
 
 
 def _amount(goal: str, value: int) -> str:
@@ -114,7 +116,7 @@ def _amount(goal: str, value: int) -> str:
     return sized(value) if goal in ("capacity", "disk") else str(value)
 
 
-def _standings(proposal: Plan) -> str:
+def _plan_tables(proposal: Plan) -> str:
     def verdict(goal: str, miss: int) -> str:
         return f"off by {_amount(goal, miss)}" if miss else "met"
 
@@ -130,7 +132,7 @@ def _standings(proposal: Plan) -> str:
     return f"{table(('GOAL', 'NOW', 'PLANNED'), goals)}\n{table(head, nodes)}\n"
 
 
-def _changes(changes: Sequence[Change], most: int | None) -> str:
+def _changes(changes: Sequence[Change], limit: int | None) -> str:
     if not changes:
         return "There is nothing to move.\n"
     rows = [
@@ -141,7 +143,7 @@ def _changes(changes: Sequence[Change], most: int | None) -> str:
             sized(change.copied),
             "; ".join(change.why),
         )
-        for change in changes[:most]
+        for change in changes[:limit]
     ]
     rest = f"... and {len(changes) - len(rows)} more, which -v shows\n" if len(rows) < len(changes) else ""
     copies, size = sum(len(change.adding) for change in changes), sized(sum(change.copied for change in changes))
@@ -154,15 +156,15 @@ def _ids(nodes: Sequence[int]) -> str:
 
 
 def rate(text: str) -> int:
-    """The value of --throttle, in bytes per second."""
-    found = re.fullmatch(r"([1-9][0-9]{0,9})([kmg]?)b?(?:/s)?", text.lower())
-    if found is None:
+    """Parse a value of `--throttle`, such as 50MB, into bytes per second."""
+    match = re.fullmatch(r"([1-9][0-9]{0,9})([kmg]?)b?(?:/s)?", text.lower())
+    if match is None:
         raise argparse.ArgumentTypeError(f"{text!r} is not a number of bytes per second, such as 500000 or 50MB")
-    return int(found[1]) * {"": 1, "k": 10**3, "m": 10**6, "g": 10**9}[found[2]]
+    return int(match[1]) * {"": 1, "k": 10**3, "m": 10**6, "g": 10**9}[match[2]]
 
 
 def _nodes(text: str) -> list[int]:
-    return [counted(0, 2**31 - 1)(part) for part in text.split(",")]
+    return [int_range(0, 2**31 - 1)(part) for part in text.split(",")]
 
 
 def _options(argv: list[str]) -> argparse.Namespace:
@@ -178,19 +180,21 @@ def _options(argv: list[str]) -> argparse.Namespace:
     add = parser.add_argument
     add("--add-broker", type=_nodes, action="extend", default=[], metavar="ID,…", help="copy only to these brokers")
     add("--remove-broker", type=_nodes, action="extend", default=[], metavar="ID,…", help="empty these brokers")
-    add("--tolerance", type=counted(0, 100), default=10, metavar="PERCENT", help="around each broker's share (10)")
-    add("--disk-percent", type=counted(1, 100), default=80, metavar="PERCENT", help="how full a disk may be (80)")
-    add("--sample", type=counted(0, 3600), default=3, metavar="S", help="seconds to measure traffic; 0 ignores it (3)")
+    add("--tolerance", type=int_range(0, 100), default=10, metavar="PERCENT", help="around each broker's share (10)")
+    add("--disk-percent", type=int_range(1, 100), default=80, metavar="PERCENT", help="how full a disk may be (80)")
+    add(
+        "--sample", type=int_range(0, 3600), default=3, metavar="S", help="seconds to measure traffic; 0 ignores it (3)"
+    )
     add("--plan", metavar="FILE", help="use this plan, from -o json, instead of a new one")
     action = parser.add_mutually_exclusive_group()
     action.add_argument("--execute", action="store_true", help="make the changes, and wait for them")
     action.add_argument("--cancel", action="store_true", help="cancel all reassignments, and remove all throttles")
     add("--throttle", type=rate, metavar="BYTES", help="how much each broker copies per second (no limit)")
-    add("--parallel", type=counted(1, 1000), default=10, metavar="N", help="copies at once for each broker (10)")
+    add("--parallel", type=int_range(1, 1000), default=10, metavar="N", help="copies at once for each broker (10)")
     output_option(parser, "a reassignment for Kafka's tool")
     add("-v", "--verbose", action="store_true", help=f"show more than {ROWS_MAX} changes")
-    reaching(parser, streams=True)
-    chosen = parser.parse_args(argv)
-    if chosen.plan and (chosen.add_broker or chosen.remove_broker):
+    add_cluster_options(parser, streams=True)
+    args = parser.parse_args(argv)
+    if args.plan and (args.add_broker or args.remove_broker):
         raise Usage("--plan names all changes: leave out --add-broker and --remove-broker")
-    return chosen
+    return args

@@ -5,8 +5,8 @@ import sys
 from contextlib import suppress
 
 from odradek.io.base.errors import Usage
-from odradek.io.cli.terminal import Parser, client, counted, reaching, run
-from odradek.io.cli.web_options import serving, site
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range, run
+from odradek.io.cli.web_options import add_server_options, site
 from odradek.io.web.extras import require
 from odradek.io.web.registry.client import split_url
 from odradek.io.web.registry.election import SESSION_TIMEOUT_MS
@@ -16,28 +16,28 @@ PASSED_ON = ("topic", "group", "compatibility", "advertise", "follower", "peer_c
 
 
 def main(argv: list[str]) -> int:
-    """`odradek registry`."""
+    """Run `odradek registry`; returns the exit code."""
     return run(_serve, argv)
 
 
 def _serve(argv: list[str]) -> int:
-    chosen = _parser().parse_args(argv)
+    args = _parser().parse_args(argv)
     require("registry", "odradek registry")
     from odradek.io.web.registry.service import SchemaRegistry  # noqa: PLC0415 - needs the extra
 
-    if chosen.advertise is not None:
-        scheme = "" if "://" in chosen.advertise else "https://" if chosen.https_cert else "http://"
+    if args.advertise is not None:
+        scheme = "" if "://" in args.advertise else "https://" if args.https_cert else "http://"
         try:
-            chosen.advertise = split_url(scheme + chosen.advertise).geturl()
+            args.advertise = split_url(scheme + args.advertise).geturl()
         except ValueError as error:
             raise Usage(f"--advertise: {error}") from None
-    where = site(chosen)
+    where = site(args)
     if not where.loopback and where.users is None:
         print("registry: every client that can connect may change and delete schemas: see --users", file=sys.stderr)
     signal.signal(signal.SIGINT, signal.default_int_handler)  # Shells let a background command (`&`) ignore SIGINT.
-    options = {name: getattr(chosen, name) for name in PASSED_ON}
-    with SchemaRegistry(lambda: client(chosen), where, **options) as registry, suppress(KeyboardInterrupt, SystemExit):
-        print(f"schema registry ready on {registry.url}, topic {chosen.topic}", flush=True)
+    options = {name: getattr(args, name) for name in PASSED_ON}
+    with SchemaRegistry(lambda: client(args), where, **options) as registry, suppress(KeyboardInterrupt, SystemExit):
+        print(f"schema registry ready on {registry.url}, topic {args.topic}", flush=True)
         registry.wait()
     return 0
 
@@ -50,7 +50,7 @@ def _parser() -> Parser:
         "  odradek registry\n"
         "  odradek registry -b kafka:9092 --listen :8081 --https-cert registry.pem --users users.txt",
     )
-    reaching(parser, streams=True)
+    add_cluster_options(parser, streams=True)
     parser.add_argument("--topic", default="_schemas", help="the compacted topic that has the schemas (_schemas)")
     parser.add_argument(
         "--compatibility",
@@ -60,7 +60,7 @@ def _parser() -> Parser:
         default="BACKWARD",
         help=f"the level where no config names one: {', '.join(LEVELS)} (BACKWARD)",
     )
-    serving(parser, "127.0.0.1:8081")
+    add_server_options(parser, "127.0.0.1:8081")
     add = parser.add_argument_group("several instances").add_argument
     add("--group", default="schema-registry", help="the group in which they elect their leader (schema-registry)")
     add("--advertise", metavar="URL", help="where the others reach this one (the address of --listen)")
@@ -69,7 +69,7 @@ def _parser() -> Parser:
     add(
         "--session-timeout-ms",
         metavar="MS",
-        type=counted(100, 300_000),
+        type=int_range(100, 300_000),
         default=SESSION_TIMEOUT_MS,
         help=f"when the group drops this instance if it is silent ({SESSION_TIMEOUT_MS})",
     )

@@ -19,7 +19,7 @@ REGISTRY = "http://localhost:8081"
 REGISTRY_VARIABLE = "ODRADEK_REGISTRY"
 
 
-def naming_registry(parser: Parser, default: str | None = None) -> None:
+def add_registry_options(parser: Parser, default: str | None = None) -> None:
     """Add the options that name a registry."""
     parser.add_argument(
         "--registry",
@@ -32,18 +32,19 @@ def naming_registry(parser: Parser, default: str | None = None) -> None:
     parser.set_defaults(registry_named=False)
 
 
-def registry_client(chosen: argparse.Namespace) -> RegistryClient:
+def registry_client(args: argparse.Namespace) -> RegistryClient:
     """A client for the chosen registry, with the chosen `--timeout`."""
     from odradek.io.web.registry.client import RegistryClient  # noqa: PLC0415 - start-up time
 
     try:
-        return RegistryClient(chosen.registry, ca=chosen.registry_ca, timeout_s=chosen.timeout)
+        return RegistryClient(args.registry, ca=args.registry_ca, timeout_s=args.timeout)
     except ValueError as error:
         raise Usage(f"--registry: {error}") from None
 
 
 class _Named(argparse.Action):
-    """Sets `registry_named`: the variable alone must not change what a command reads or prints."""
+    """This argparse action stores `--registry`, and sets `registry_named`. That distinguishes the option from the
+    environment variable, which alone must not change what a command reads or prints."""
 
     def __call__(self, parser: object, namespace: argparse.Namespace, values: object, option: object = None) -> None:
         namespace.registry, namespace.registry_named = values, True

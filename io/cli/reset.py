@@ -12,8 +12,8 @@ from time import time
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.group import PROG
 from odradek.io.cli.listings import output_option, show_rows
-from odradek.io.cli.places import FORM, places_named
-from odradek.io.cli.terminal import Parser, client, reaching, warn
+from odradek.io.cli.places import FORM, partitions_named
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, warn
 from odradek.io.tools.moments import AT, END, START, TIME, TIME_FORMS, BadMoment, Moment, duration_ms, moment
 from odradek.io.tools.offset_reset import CURRENT, SHIFT, new_offsets, require_empty
 
@@ -31,49 +31,49 @@ EXAMPLES = (
 
 
 def reset_offsets(argv: list[str]) -> int:
-    """`group reset-offsets NAME`."""
-    chosen = _parser().parse_args(argv)
-    target = _wish(chosen)
-    if bool(chosen.topic) == chosen.all_topics:
+    """Run `odradek group reset-offsets`, which shows a group's new offsets, and commits them with `--execute`."""
+    args = _parser().parse_args(argv)
+    target = _target(args)
+    if bool(args.topic) == args.all_topics:
         raise Usage("name the topics: --topic TOPIC[:N,N…], or --all-topics for those with committed offsets")
-    with client(chosen) as connected:
-        group = require_empty(connected, chosen.group, chosen.share or None)
+    with client(args) as connected:
+        group = require_empty(connected, args.group, args.share or None)
         committed = group.offsets
-        partitions = sorted(committed) if chosen.all_topics else places_named(connected, chosen.topic)
+        partitions = sorted(committed) if args.all_topics else partitions_named(connected, args.topic)
         if not partitions:
-            raise Failed(f"group {chosen.group} has no committed offsets: name topics with --topic")
+            raise Failed(f"group {args.group} has no committed offsets: name topics with --topic")
         offsets, warnings = new_offsets(connected, target, partitions, committed)
         warn(warnings)
-        if chosen.execute:
+        if args.execute:
             group.move(connected, offsets)
     rows = [
-        (chosen.group, partition.topic, partition.partition, offsets[partition], committed.get(partition))
+        (args.group, partition.topic, partition.partition, offsets[partition], committed.get(partition))
         for partition in partitions
     ]
-    show_rows(chosen.output, COLUMNS, rows)
-    if not chosen.execute:
+    show_rows(args.output, COLUMNS, rows)
+    if not args.execute:
         sys.stdout.flush()
         print("Nothing was changed: add --execute to set the offsets.", file=sys.stderr)
     return 0
 
 
-def _wish(chosen: argparse.Namespace) -> Moment:
+def _target(args: argparse.Namespace) -> Moment:
     now_ms = int(time() * 1000)
-    given = [chosen.to is not None, chosen.shift_by is not None, chosen.by_duration is not None]
+    given = [args.to is not None, args.shift_by is not None, args.by_duration is not None]
     if sum(given) != 1:
         raise Usage("name the new position: one of --to, --shift-by, --by-duration")
     try:
-        if chosen.by_duration is not None:
-            return Moment(TIME, now_ms - duration_ms(chosen.by_duration))
-        if chosen.shift_by is not None:
-            return Moment(SHIFT, chosen.shift_by)
-        if chosen.to == CURRENT:
+        if args.by_duration is not None:
+            return Moment(TIME, now_ms - duration_ms(args.by_duration))
+        if args.shift_by is not None:
+            return Moment(SHIFT, args.shift_by)
+        if args.to == CURRENT:
             return Moment(CURRENT)
-        target = moment(chosen.to, now_ms)
+        target = moment(args.to, now_ms)
     except BadMoment as error:
         raise Usage(str(error)) from None
     if target.kind not in (START, END, AT, TIME):
-        raise Usage(f"--to {chosen.to}: use earliest, latest, current, an offset or @TIME; or --shift-by N")
+        raise Usage(f"--to {args.to}: use earliest, latest, current, an offset or @TIME; or --shift-by N")
     return target
 
 
@@ -99,5 +99,5 @@ def _parser() -> Parser:
     add("--to-offset", dest="to", help=argparse.SUPPRESS)
     add("--to-datetime", dest="to", type=lambda text: f"@{text}", help=argparse.SUPPRESS)
     output_option(parser)
-    reaching(parser)
+    add_cluster_options(parser)
     return parser

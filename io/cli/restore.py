@@ -9,7 +9,7 @@ from odradek.io.cli.backup import topic_option
 from odradek.io.cli.listings import output_option, show_result
 from odradek.io.cli.progress import Progress, StatusLine
 from odradek.io.cli.restore_report import WITH_DAMAGE, damage_summary, resumable
-from odradek.io.cli.terminal import Parser, client, counted, pair, reaching, run, warn
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range, pair, run, warn
 from odradek.io.tools.backup.archive import read_manifest
 from odradek.io.tools.backup.damage import DamageReport
 from odradek.io.tools.backup.keeping import keepable
@@ -23,30 +23,30 @@ def main(argv: list[str]) -> int:
 
 
 def restore(argv: list[str]) -> int:
-    """`restore DIR`, `restore --from-bucket URL`."""
-    chosen = _options(argv)
-    choice = Choice(chosen.topic, chosen.prefix, chosen.replicas, dict(chosen.config), not chosen.no_groups)
-    if chosen.from_bucket is not None:
+    """Parse the options of `odradek restore`, and restore or verify a backup directory or a bucket."""
+    args = _options(argv)
+    choice = Choice(args.topic, args.prefix, args.replicas, dict(args.config), not args.no_groups)
+    if args.from_bucket is not None:
         from odradek.io.cli import restore_bucket  # noqa: PLC0415 - start-up time
 
-        return restore_bucket.restore(chosen, choice)
-    manifest = wanted(read_manifest(chosen.home), choice)
+        return restore_bucket.restore(args, choice)
+    manifest = wanted(read_manifest(args.home), choice)
     damage = DamageReport()
-    with StatusLine(results=sys.stderr if chosen.output == "json" else None) as status:
-        checked = check_files(chosen.home, manifest, damage, status)
+    with StatusLine(results=sys.stderr if args.output == "json" else None) as status:
+        checked = check_files(args.home, manifest, damage, status)
     warn(f"the backup is not complete: {shown(omission)}" for omission in manifest.omitted)
     counts = {"topics": len(manifest.topics), "groups": len(manifest.groups)}
     content = f"{len(manifest.topics)} topics and {len(manifest.groups)} groups"
-    if chosen.verify:
+    if args.verify:
         warn(damage.lines())
         text = f"The backup is {'damaged' if damage else 'intact'}: {content}."
-        return _conclude(chosen.output, text, counts, "intact", damage)
-    rules = SavedRules(manifest.rules.acls if chosen.acls else (), manifest.rules.quotas if chosen.quotas else {})
-    with client(chosen) as connected:
+        return _conclude(args.output, text, counts, "intact", damage)
+    rules = SavedRules(manifest.rules.acls if args.acls else (), manifest.rules.quotas if args.quotas else {})
+    with client(args) as connected:
         manifest = without_own_settings(connected, manifest, status)
-        missing = check_cluster(connected, manifest, chosen.resume)
+        missing = check_cluster(connected, manifest, args.resume)
         check_rules(connected, rules)
-        kept = keepable(connected, manifest, missing, not chosen.new_offsets, status)
+        kept = keepable(connected, manifest, missing, not args.new_offsets, status)
         progress = Progress("restored", quiet=not sys.stderr.isatty())
         try:
             with resumable(progress):
@@ -55,13 +55,16 @@ def restore(argv: list[str]) -> int:
         finally:
             warn(damage.lines())
     text = f"Restored {content}; {progress.records} records were written."
-    for flag, what, some in (("acls", "ACLs", manifest.rules.acls), ("quotas", "quotas", manifest.rules.quotas)):
-        if getattr(chosen, flag):
-            counts[flag] = len(some)
-            text += f" Restored {len(some)} {what}."
-        elif some:
-            status.warn(f"The backup also has {len(some)} {what}: --{flag} restores them.")
-    return _conclude(chosen.output, text, counts | {"records": progress.records}, "restored", damage)
+    for flag, what, rules_of_kind in (
+        ("acls", "ACLs", manifest.rules.acls),
+        ("quotas", "quotas", manifest.rules.quotas),
+    ):
+        if getattr(args, flag):
+            counts[flag] = len(rules_of_kind)
+            text += f" Restored {len(rules_of_kind)} {what}."
+        elif rules_of_kind:
+            status.warn(f"The backup also has {len(rules_of_kind)} {what}: --{flag} restores them.")
+    return _conclude(args.output, text, counts | {"records": progress.records}, "restored", damage)
 
 
 def _conclude(output: str, text: str, counts: dict[str, int], result: str, damage: DamageReport) -> int:
@@ -87,7 +90,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
     add("home", type=Path, nargs="?", metavar="DIR", help="what odradek backup wrote")
     topic_option(parser)
     add("--prefix", default="", metavar="TEXT", help="put this before the names of topics and groups")
-    add("-r", "--replicas", type=counted(1, 32767), metavar="N", help="replicas of each partition (as they were)")
+    add("-r", "--replicas", type=int_range(1, 32767), metavar="N", help="replicas of each partition (as they were)")
     add("-c", "--config", type=pair, action="append", default=[], metavar="KEY=VALUE", help="a setting for all topics")
     add("--no-groups", action="store_true", help="leave out the offsets of groups")
     add("--acls", action="store_true", help="also create the saved ACLs, with the names that they had")
@@ -101,13 +104,11 @@ def _options(argv: list[str]) -> argparse.Namespace:
     add("--list", action="store_true", help="for a bucket: only show what it has, and how old; needs no cluster")
     add("--no-acls", action="store_true", help="for a bucket: leave out the ACLs, which are restored by default")
     output_option(parser, "one object")
-    reaching(parser, streams=True)
-    chosen = parser.parse_args(argv)
-    if (chosen.home is None) == (chosen.from_bucket is None):
+    add_cluster_options(parser, streams=True)
+    args = parser.parse_args(argv)
+    if (args.home is None) == (args.from_bucket is None):
         parser.error("name either DIR or --from-bucket URL")
-    for flag in (
-        ("store-config", "incarnation", "list", "no-acls") if chosen.home else ("acls", "quotas", "new-offsets")
-    ):
-        if getattr(chosen, flag.replace("-", "_")):
-            parser.error(f"--{flag} needs {'--from-bucket' if chosen.home else 'DIR'}")
-    return chosen
+    for flag in ("store-config", "incarnation", "list", "no-acls") if args.home else ("acls", "quotas", "new-offsets"):
+        if getattr(args, flag.replace("-", "_")):
+            parser.error(f"--{flag} needs {'--from-bucket' if args.home else 'DIR'}")
+    return args

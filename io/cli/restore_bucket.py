@@ -45,23 +45,23 @@ class Part(NamedTuple):
     """How many offsets are known to have been used, but have no intact records in the bucket."""
 
 
-def restore(chosen: argparse.Namespace, choice: Choice) -> int:
-    """`restore --from-bucket URL`."""
-    bucket = Bucket(*_store(chosen))
-    progress = Progress("verified" if chosen.verify else "restored", quiet=not sys.stderr.isatty())
+def restore(args: argparse.Namespace, choice: Choice) -> int:
+    """Run `odradek restore --from-bucket URL`, which lists, verifies or restores the cluster in the bucket."""
+    bucket = Bucket(*_store(args))
+    progress = Progress("verified" if args.verify else "restored", quiet=not sys.stderr.isatty())
     with ExitStack() as stack:
         status = stack.enter_context(StatusLine(results=sys.stderr))
         stack.callback(progress.end)
-        connected = None if chosen.verify or chosen.list else stack.enter_context(client(chosen))
-        lost = _only(bucket, chosen.incarnation.lower(), connected)
+        connected = None if args.verify or args.list else stack.enter_context(client(args))
+        lost = _select_cluster(bucket, args.incarnation.lower(), connected)
         try:
-            plan = from_bucket.planned(lost, choice, not chosen.no_acls, status)
-            if chosen.verify:
+            plan = from_bucket.planned(lost, choice, not args.no_acls, status)
+            if args.verify:
                 from_bucket.verify(plan, progress)
             elif connected is None:
                 from_bucket.check_sizes(plan)
             else:
-                from_bucket.check(connected, plan, chosen.resume)
+                from_bucket.check(connected, plan, args.resume)
                 with resumable(progress):
                     from_bucket.apply(connected, plan, progress, status)
         finally:
@@ -70,37 +70,37 @@ def restore(chosen: argparse.Namespace, choice: Choice) -> int:
             warn(lost.remains.damage.lines())
     if any(topic.folder.startswith(RECOVERED) for topic in plan.manifest.topics.values()) and plan.damage:
         warn([f"no intact description names the topics {RECOVERED}ID: check their settings and replicas"])
-    result = "intact" if chosen.verify else "listed" if chosen.list else "restored"
-    _report(chosen.output, plan, result, progress.records)
-    return 1 if plan.damage and not chosen.list else 0
+    result = "intact" if args.verify else "listed" if args.list else "restored"
+    _report(args.output, plan, result, progress.records)
+    return 1 if plan.damage and not args.list else 0
 
 
-def _store(chosen: argparse.Namespace) -> tuple[ObjectStore, float]:
+def _store(args: argparse.Namespace) -> tuple[ObjectStore, float]:
     try:
-        bucket_address(chosen.from_bucket)
+        bucket_address(args.from_bucket)
     except ConfigError:
         raise Usage(
             "--from-bucket must be s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or file:///DIRECTORY, "
             "with letters, digits and _.=- in the names; keys belong in the file of --store-config"
         ) from None
     try:
-        properties = read_properties(chosen.store_config) if chosen.store_config else {}
+        properties = read_properties(args.store_config) if args.store_config else {}
         properties = {key: text for key, text in properties.items() if key.startswith(("remote.storage.", PROVIDERS))}
-        properties = resolved(properties, os.environ) | {URL: chosen.from_bucket}
+        properties = resolved(properties, os.environ) | {URL: args.from_bucket}
         values = {
             setting.name: read(setting, properties.get(setting.name, setting.default or "")) for setting in REMOTE
         }
-        return open_store(properties, int(str(values[TIMEOUT]))), chosen.timeout
+        return open_store(properties, int(str(values[TIMEOUT]))), args.timeout
     except OSError as error:
-        raise Failed(f"cannot read {chosen.store_config}: {error.strerror}") from None
+        raise Failed(f"cannot read {args.store_config}: {error.strerror}") from None
     except BadProperties as error:
         raise Failed(str(error)) from None
     except ConfigError as error:
-        hint = "" if chosen.store_config or error.name not in KEYS else ", in the file of --store-config"
+        hint = "" if args.store_config or error.name not in KEYS else ", in the file of --store-config"
         raise Failed(f"{error.name}: {error.message}{hint}") from None
 
 
-def _only(bucket: Bucket, beginning: str, connected: Client | None) -> LostCluster:
+def _select_cluster(bucket: Bucket, beginning: str, connected: Client | None) -> LostCluster:
     clusters = sorted(from_bucket.clusters_in(bucket, beginning, connected), key=lambda cluster: -cluster.at)
     if not clusters:
         which = (
@@ -181,7 +181,7 @@ def _parts(plan: Restoration) -> Iterator[Part]:
         yield Part("offsets", None, plural(len(plan.manifest.groups), "group"), plan.lost.groups_at)
     lost_ranges = plan.damage.lost_ranges()
     for name, logs in plan.logs.items():
-        yield _topic(name, logs, [found for found in lost_ranges if found.topic == name])
+        yield _topic(name, logs, [lost_range for lost_range in lost_ranges if lost_range.topic == name])
 
 
 def _topic(name: str, logs: Sequence[LostLog], damaged: Sequence[OffsetRange]) -> Part:
@@ -189,7 +189,8 @@ def _topic(name: str, logs: Sequence[LostLog], damaged: Sequence[OffsetRange]) -
     at = min(log.at or 0 for log in logs) or None
     never_saved = sum(log.end - log.saved for log in logs)
     unreadable = sum(
-        max(0, min(found.last_offset + 1, logs[found.partition].saved) - found.first_offset) for found in damaged
+        max(0, min(lost_range.last_offset + 1, logs[lost_range.partition].saved) - lost_range.first_offset)
+        for lost_range in damaged
     )
     return Part("topic", name, source, at, sum(log.bytes for log in logs), never_saved + unreadable)
 

@@ -9,18 +9,19 @@ from odradek.io.cli.progress import Progress
 from odradek.io.tools.backup.damage import DamageReport
 
 WITH_DAMAGE = {"intact": "damaged", "restored": "restored_with_damage"}
-"""What the field `result` says in place of these values if damage was found."""
+"""For each value of the output field `result`, the value that replaces it if damage was found."""
 
 
 def damage_summary(damage: DamageReport) -> str:
     """A sentence with the totals of a report."""
-    count = sum(found.last_offset - found.first_offset + 1 for found in damage.lost_ranges())
+    count = sum(lost_range.last_offset - lost_range.first_offset + 1 for lost_range in damage.lost_ranges())
     return f"Missing or damaged: {plural(len(damage.bad_objects), 'object')}. Lost: {plural(count, 'offset')}."
 
 
 @contextmanager
 def resumable(progress: Progress) -> Iterator[None]:
-    """Surrounds the steps that change the cluster."""
+    """Wrap the steps of a restore that change the cluster: end the progress line afterwards and, if they fail, print
+    that `--resume` continues."""
     try:
         yield
     except BaseException:

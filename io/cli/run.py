@@ -16,7 +16,7 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.signals import endings
 from odradek.io.cli.cluster_dev import NODES_MAX
 from odradek.io.cli.starting import prepare, provide, start_options
-from odradek.io.cli.terminal import BROKERS_VARIABLE, SECURITY, Parser, counted, pair, run, warn
+from odradek.io.cli.terminal import BROKERS_VARIABLE, SECURITY, Parser, int_range, pair, run, warn
 from odradek.io.client import Client
 from odradek.io.testing import Broker, BrokerFailed, Cluster
 from odradek.io.web.extras import require
@@ -27,7 +27,7 @@ OTHER_CLUSTER = (
     *("ODRADEK_PROFILE", "ODRADEK_COMMAND_CONFIG", "ODRADEK_REGISTRY"),
     *(f"ODRADEK_{prefix[:-1].upper()}_" for prefix in SECURITY),
 )
-"""How the variables begin that describe another cluster; the command does not get them."""
+"""The prefixes of the environment variables that describe another cluster. The command does not inherit them."""
 
 NOT_EXECUTABLE, NOT_FOUND = 126, 127
 
@@ -46,25 +46,25 @@ def main(argv: list[str]) -> int:
 
 def _run(argv: list[str]) -> int:
     split = argv.index("--") if "--" in argv else len(argv)
-    chosen, command = _parser().parse_args(argv[:split]), argv[split + 1 :]
-    if chosen.command or not command:
+    args, command = _parser().parse_args(argv[:split]), argv[split + 1 :]
+    if args.command or not command:
         raise Usage("name the command after --, as in: odradek run -- mvn test")
-    if chosen.registry:
+    if args.registry:
         require("registry", "odradek run --registry")
-    declared = prepare(chosen, chosen.registry)
+    declared = prepare(args, args.registry)
     if shutil.which(command[0], os.F_OK) is None:
         print(f"odradek: command not found: {ascii(command[0])[:80]}", file=sys.stderr)
         return NOT_FOUND
     signal.signal(signal.SIGINT, signal.default_int_handler)  # Shells let a background command (`&`) ignore SIGINT.
-    make = partial(Cluster, chosen.nodes) if chosen.nodes > 1 else Broker
+    make = partial(Cluster, args.nodes) if args.nodes > 1 else Broker
     with ExitStack() as stack:
-        brokers: Broker | Cluster = make(config=dict(chosen.config), faults=chosen.faults)
+        brokers: Broker | Cluster = make(config=dict(args.config), faults=args.faults)
         stack.enter_context(closing(brokers))
         try:
             brokers.start()
         except BrokerFailed as error:
             raise Failed(str(error)) from None
-        url = _registry(brokers.bootstrap_servers, stack) if chosen.registry else None
+        url = _registry(brokers.bootstrap_servers, stack) if args.registry else None
         provide(declared, brokers.bootstrap_servers, url)
         code = _execute(command, _environment(brokers.bootstrap_servers, url))
         nodes = (brokers,) if isinstance(brokers, Broker) else brokers.nodes
@@ -85,7 +85,8 @@ def _environment(brokers: str, registry_url: str | None) -> dict[str, str]:
 
 
 def _execute(command: list[str], environment: dict[str, str]) -> int:
-    """The exit code as a shell reports it.  The brokers run until the command has ended, also after a signal."""
+    """Run the command, forwarding signals to it, and return its exit code as a shell reports it. The brokers run until
+    the command has ended, even after a signal."""
     try:
         child = subprocess.Popen(command, env=environment, close_fds=False)
     except OSError as error:
@@ -116,7 +117,7 @@ def _parser() -> argparse.ArgumentParser:
     parser = Parser("odradek run", "Run a command with a broker of its own, on a free port of 127.0.0.1.", EXAMPLES)
     add = parser.add_argument
     add("command", nargs="*", metavar="-- COMMAND", help="the command and its arguments")
-    add("-n", "--nodes", type=counted(1, NODES_MAX), default=1, metavar="N", help="how many brokers (1)")
+    add("-n", "--nodes", type=int_range(1, NODES_MAX), default=1, metavar="N", help="how many brokers (1)")
     add("--registry", action="store_true", help="also run a schema registry, and set SCHEMA_REGISTRY_URL")
     add("-c", "--config", type=pair, action="append", default=[], metavar="KEY=VALUE", help="a setting of the brokers")
     add("--faults", action="store_true", help="accept the faults of odradek fault")

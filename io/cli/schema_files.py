@@ -21,7 +21,8 @@ JSON_WORDS = ("$schema", "$ref", "$id", "properties", "oneOf", "anyOf", "allOf",
 
 
 def read_source(path: str, kind: str | None, references: Iterable[Reference]) -> Source:
-    """`-` is standard input.  Raises `Failed` and OSError."""
+    """Read a schema from a file, or from standard input if `path` is `-`. Without `kind`, its format is detected.
+    Raises `Failed` and OSError."""
     with nullcontext(sys.stdin.buffer) if path == "-" else open(path, "rb") as file:
         data = file.read(SCHEMA_BYTES_MAX + 1)
     if len(data) > SCHEMA_BYTES_MAX:
@@ -39,10 +40,10 @@ def read_source(path: str, kind: str | None, references: Iterable[Reference]) ->
 
 def reference(text: str) -> Reference:
     """A type for argparse: NAME=SUBJECT[:VERSION].  Version -1 is the latest."""
-    found = re.fullmatch(r"(.+?)=(.+?)(?::([0-9]{1,9})|:latest)?", text)
-    if found is None:
+    match = re.fullmatch(r"(.+?)=(.+?)(?::([0-9]{1,9})|:latest)?", text)
+    if match is None:
         raise argparse.ArgumentTypeError(f"{text!r} is not of the form NAME=SUBJECT or NAME=SUBJECT:VERSION")
-    return Reference(found[1], found[2], int(found[3] or -1))
+    return Reference(match[1], match[2], int(match[3] or -1))
 
 
 def _kind(path: str, text: str) -> str:

@@ -19,13 +19,13 @@ def main(argv: list[str]) -> int:
     return serve.main(argv, _populating)
 
 
-def _populating(chosen: argparse.Namespace) -> Callable[[str, bool], None] | None:
-    if not chosen.init and not (chosen.env and os.environ.get("KAFKA_CREATE_TOPICS")):
+def _populating(args: argparse.Namespace) -> Callable[[str, bool], None] | None:
+    if not args.init and not (args.env and os.environ.get("KAFKA_CREATE_TOPICS")):
         return None
     from odradek.io.tools.declared import read_declared  # noqa: PLC0415 - start-up time
     from odradek.io.tools.populate import populate  # noqa: PLC0415
 
-    declared = read_declared(chosen.init, os.environ if chosen.env else {})
+    declared = read_declared(args.init, os.environ if args.env else {})
 
     def create(brokers: str, growing: bool) -> None:
         if not brokers:

@@ -17,10 +17,10 @@ from odradek.io.base.encodings import text_of
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
 from odradek.io.cli.decoder_options import DECODERS_HELP, STRICT_HELP, format_name
-from odradek.io.cli.registry_options import naming_registry, registry_client
+from odradek.io.cli.registry_options import add_registry_options, registry_client
 from odradek.io.cli.sql_csv import CsvRows, copied_formulas
 from odradek.io.cli.tables import table
-from odradek.io.cli.terminal import Parser, client, counted, put, reaching, run, warn
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range, put, run, warn
 from odradek.io.web.extras import require
 
 if TYPE_CHECKING:
@@ -49,8 +49,8 @@ def sql(argv: list[str]) -> int:
     parser = Parser("odradek sql", "Query topics with SQL: a topic is a table.", EXAMPLES)
     parser.add_argument("text", nargs="?", metavar="STATEMENTS", help="DuckDB's SQL (standard input, or a prompt)")
     text = "from how many records of a topic the columns of JSON are taken (1000)"
-    parser.add_argument("--sample", metavar="N", type=counted(1, 2**62), default=1000, help=text)
-    naming_registry(parser)
+    parser.add_argument("--sample", metavar="N", type=int_range(1, 2**62), default=1000, help=text)
+    add_registry_options(parser)
     for part in ("key", "value"):
         text = f"how {part}s are read, in one topic or in all; may be repeated (auto)"
         parser.add_argument(
@@ -60,7 +60,7 @@ def sql(argv: list[str]) -> int:
     text = "json: one object per row; csv: for a spreadsheet (text)"
     parser.add_argument("-o", "--output", choices=("text", "json", "csv"), default="text", help=text)
     parser.add_argument("--json", dest="output", action="store_const", const="json", help="the same as -o json")
-    reaching(parser, streams=True)
+    add_cluster_options(parser, streams=True)
     chosen = parser.parse_args(argv)
     load("odradek sql", "odradek.io.tools.sql.engine")
     from odradek.io.tools.sql.engine import Session  # noqa: PLC0415
@@ -102,10 +102,10 @@ def _topic_decoder(text: str) -> tuple[str, str]:
     return topic, format_name()(name)
 
 
-def _decoders(chosen: argparse.Namespace) -> "dict[str, Decoders]":
+def _decoders(args: argparse.Namespace) -> "dict[str, Decoders]":
     from odradek.io.tools.values.decoders import Decoders  # noqa: PLC0415 - start-up time
 
-    keys, values = {"": "auto", **dict(chosen.key_decoder)}, {"": "auto", **dict(chosen.value_decoder)}
+    keys, values = {"": "auto", **dict(args.key_decoder)}, {"": "auto", **dict(args.value_decoder)}
     return {topic: Decoders(keys.get(topic, keys[""]), values.get(topic, values[""])) for topic in keys | values}
 
 

@@ -24,18 +24,18 @@ def start_options(parser: argparse.ArgumentParser, announces: bool = True) -> No
         add("--ready-json", action="store_true", help="print the ready line as one JSON object")
 
 
-def prepare(chosen: argparse.Namespace, registry: bool) -> Declared:
+def prepare(args: argparse.Namespace, registry: bool) -> Declared:
     """Apply `--exit-with-parent`, and read the declarations. Raises `Failed`.
 
     `registry` is whether the command runs a schema registry.
     """
-    if chosen.exit_with_parent:
+    if args.exit_with_parent:
         end_with_parent()
-    return read_declared(chosen.init, os.environ, registry)
+    return read_declared(args.init, os.environ, registry)
 
 
 def provide(declared: Declared, brokers: str, registry_url: str | None = None) -> None:
-    """Create all that is declared.  Raises `Failed`."""
+    """Create the declared schemas, topics and records. Raises `Failed`."""
     if registry_url and declared.schemas:
         _register(declared, registry_url)
         _encode(declared, registry_url)

@@ -10,8 +10,8 @@ from time import time
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import sized
 from odradek.io.cli.listings import output_option, show_rows
-from odradek.io.cli.places import FORM, places_named
-from odradek.io.cli.terminal import Parser, client, reaching
+from odradek.io.cli.places import FORM, partitions_named
+from odradek.io.cli.terminal import Parser, add_cluster_options, client
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.logs import delete_records, log_dirs, read_log_dirs, replica_sizes
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
@@ -24,7 +24,7 @@ NAMED_MAX = 3
 
 
 def size(argv: list[str]) -> int:
-    """`topic size [NAME…]`."""
+    """Run `odradek topic size`, which shows the bytes of topics or partitions, the largest first."""
     parser = Parser(
         "odradek topic size",
         "Show the sizes of topics, the largest first.  BYTES is one copy, TOTAL-BYTES all replicas on live brokers.  "
@@ -34,10 +34,10 @@ def size(argv: list[str]) -> int:
     parser.add_argument("names", nargs="*", metavar="NAME")
     parser.add_argument("--partitions", action="store_true", help="a line for each partition")
     output_option(parser)
-    reaching(parser)
-    chosen = parser.parse_args(argv)
-    with client(chosen) as connected:
-        names = chosen.names
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    with client(args) as connected:
+        names = args.names
         topics = connected.topics(names) if names else connected.metadata().topics
         sizes = replica_sizes(log_dirs(connected))
         remote = {
@@ -48,8 +48,8 @@ def size(argv: list[str]) -> int:
         partitions = [TopicPartition(name, partition.number) for partition in topic.partitions]
         copies = {partition: sizes.get(partition, {}).values() for partition in partitions}
         parts = [
-            (*partition, max(some, default=0), sum(some), remote.get(partition, 0))
-            for partition, some in copies.items()
+            (*partition, max(replica_bytes, default=0), sum(replica_bytes), remote.get(partition, 0))
+            for partition, replica_bytes in copies.items()
         ]
         whole = (
             name,
@@ -58,15 +58,16 @@ def size(argv: list[str]) -> int:
             sum(part[3] for part in parts),
             sum(part[4] for part in parts),
         )
-        rows += parts if chosen.partitions else [whole]
-    head = f"TOPIC {'PARTITION' if chosen.partitions else 'PARTITIONS'} BYTES TOTAL-BYTES"
+        rows += parts if args.partitions else [whole]
+    head = f"TOPIC {'PARTITION' if args.partitions else 'PARTITIONS'} BYTES TOTAL-BYTES"
     rows.sort(key=lambda row: -max(row[2], row[4]))
-    show_rows(chosen.output, f"{head} REMOTE-BYTES" if remote else head, [row if remote else row[:4] for row in rows])
+    show_rows(args.output, f"{head} REMOTE-BYTES" if remote else head, [row if remote else row[:4] for row in rows])
     return 0
 
 
 def trim(argv: list[str]) -> int:
-    """`topic delete-records TOPIC[:N,N…]… --before PLACE`."""
+    """Run `odradek topic delete-records`, which shows the new log start offsets, and deletes the records before them
+    with `--execute`."""
     parser = Parser(
         "odradek topic delete-records",
         "Delete the oldest records of partitions.  This cannot be undone.",
@@ -79,38 +80,45 @@ def trim(argv: list[str]) -> int:
     parser.add_argument("--before", required=True, metavar="PLACE", help=FORMS)
     parser.add_argument("--execute", action="store_true", help="delete; without it, only show the new start")
     output_option(parser)
-    reaching(parser)
-    chosen = parser.parse_args(argv)
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
     try:
-        target = moment(chosen.before, int(time() * 1000))
+        target = moment(args.before, int(time() * 1000))
     except BadMoment as error:
         raise Usage(f"--before: {error}") from None
-    with client(chosen) as connected:
-        partitions = places_named(connected, chosen.places)
+    with client(args) as connected:
+        partitions = partitions_named(connected, args.places)
         first, last = (offsets_at(connected, dict.fromkeys(partitions, when)) for when in (EARLIEST, LATEST))
         if target.kind == TIME:  # A negative time would mean an end of the log.
-            found = offsets_at(connected, dict.fromkeys(partitions, max(0, target.number)))
-            starts = {place: min(at, last[place]) if at >= 0 else last[place] for place, at in found.items()}
+            at_time = offsets_at(connected, dict.fromkeys(partitions, max(0, target.number)))
+            starts = {
+                partition: min(at, last[partition]) if at >= 0 else last[partition] for partition, at in at_time.items()
+            }
         else:
-            starts = {place: max(first[place], resolved(target, first[place], last[place])) for place in partitions}
+            starts = {
+                partition: max(first[partition], resolved(target, first[partition], last[partition]))
+                for partition in partitions
+            }
         for place in partitions:
             if starts[place] > last[place]:
                 raise Failed(f"{place} ends at offset {last[place]}: use --before end to delete all its records")
         sizes_before = _stored_bytes(connected, partitions)
-        results = delete_records(connected, starts) if chosen.execute else starts
-        sizes_after = _stored_bytes(connected, partitions) if chosen.execute else {}
-    rows = [(*place, first[place], at, last[place]) for place, at in results.items() if isinstance(at, int)]
-    show_rows(chosen.output, "TOPIC PARTITION OLD-START NEW-START END", rows)
-    moved = [place for place, at in results.items() if isinstance(at, int) and at > first[place]]
-    partly = [place for place in moved if starts[place] < last[place]]
-    if moved and chosen.execute:
+        results = delete_records(connected, starts) if args.execute else starts
+        sizes_after = _stored_bytes(connected, partitions) if args.execute else {}
+    rows = [
+        (*partition, first[partition], at, last[partition]) for partition, at in results.items() if isinstance(at, int)
+    ]
+    show_rows(args.output, "TOPIC PARTITION OLD-START NEW-START END", rows)
+    moved = [partition for partition, at in results.items() if isinstance(at, int) and at > first[partition]]
+    partly = [partition for partition in moved if starts[partition] < last[partition]]
+    if moved and args.execute:
         print(_freed(moved, sizes_before, sizes_after), file=sys.stderr)
     if partly:
-        print(_kept(partly, sizes_after if chosen.execute else sizes_before), file=sys.stderr)
+        print(_kept(partly, sizes_after if args.execute else sizes_before), file=sys.stderr)
     for result in results.values():
         if isinstance(result, ClientError):
             raise result
-    if not chosen.execute:
+    if not args.execute:
         print("Nothing was changed: add --execute to delete the records.", file=sys.stderr)
     return 0
 

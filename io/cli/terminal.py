@@ -34,10 +34,11 @@ BROKERS_VARIABLE = "ODRADEK_BROKERS"
 CONFIG_VARIABLE = "ODRADEK_COMMAND_CONFIG"
 PROFILE_VARIABLE = "ODRADEK_PROFILE"
 SECURITY = ("security.", "sasl.", "ssl.")
-"""How the names of the properties for TLS and SASL begin."""
+"""The prefixes of the client properties for TLS and SASL."""
 
 WAIT_S_MIN = 2.0
-"""A streaming command waits at least so long for a response: a fetch of an idle topic is answered late on purpose."""
+"""The minimum time that a streaming command waits for a response: the broker delays the fetch of an idle topic on
+purpose."""
 
 _clients: deque[Client] = deque(maxlen=8)
 """The last clients that the running command has made, in any thread."""
@@ -47,7 +48,7 @@ _command_lines: deque[argparse.Namespace] = deque(maxlen=1)
 
 
 class _DefaultBrokers(str):
-    """The value of `-b` if the command line has none."""
+    """This subclass of `str` marks a value of `-b` that did not come from the command line."""
 
 
 class Parser(argparse.ArgumentParser):
@@ -68,32 +69,33 @@ class Parser(argparse.ArgumentParser):
         warn_of_repeats(self)
 
     def parse_args(self, args: Sequence[str], namespace: None = None) -> argparse.Namespace:  # type: ignore[override]
-        """Options may also be between positional arguments, as in `produce TOPIC -K: FILE`."""
-        chosen, rest = self.parse_known_intermixed_args(args, namespace)
+        """Parse the command line, and apply the profile. Options may stand between positional arguments, as in `produce
+        TOPIC -K: FILE`."""
+        parsed, rest = self.parse_known_intermixed_args(args, namespace)
         if rest:
             self.error(unrecognized(rest, self._option_string_actions))
-        if "profile_properties" in chosen:
-            _apply_profile(chosen)
-        return chosen
+        if "profile_properties" in parsed:
+            _apply_profile(parsed)
+        return parsed
 
     def error(self, message: str) -> NoReturn:
         raise Usage(f"{message} (see {self.prog} --help)")
 
 
-def _apply_profile(chosen: argparse.Namespace) -> None:
+def _apply_profile(args: argparse.Namespace) -> None:
     """Load the profile that applies. If `-b` or the environment names the brokers, only an explicit `--profile`
     applies, so that credentials are not sent to another cluster by accident."""
-    unnamed = isinstance(chosen.brokers, _DefaultBrokers)
-    name = chosen.profile
+    unnamed = isinstance(args.brokers, _DefaultBrokers)
+    name = args.profile
     if name is None and unnamed and not os.environ.get(BROKERS_VARIABLE):
         name = os.environ.get(PROFILE_VARIABLE, profile_files.current()) or None
     if name is not None:
-        chosen.profile_properties = profile_files.load(name)
+        args.profile_properties = profile_files.load(name)
         if unnamed:
-            chosen.brokers = _DefaultBrokers(chosen.profile_properties[profile_files.SERVERS])
+            args.brokers = _DefaultBrokers(args.profile_properties[profile_files.SERVERS])
 
 
-def reaching(
+def add_cluster_options(
     parser: Parser,
     *,
     controllers: bool = False,
@@ -101,9 +103,12 @@ def reaching(
     timeout_s: float = 30.0,
     streams: bool = False,
 ) -> None:
-    """Add the options for the cluster's address, TLS, SASL and the timeout.  `controllers`: also allow the port of a
-    controller (KIP-919), for when no broker runs.  `settings`: further names that -X takes.  `streams`: the
-    command runs for as long as it makes progress, so the timeout bounds each of its steps."""
+    """Add the options for the cluster's address, TLS, SASL and the timeout.
+
+    With `controllers`, the address may be a controller's (KIP-919), for when no broker runs. `settings` are further
+    property names that -X accepts. With `streams`, the command runs for as long as it makes progress, and the timeout
+    bounds each of its steps.
+    """
     parser.set_defaults(streams=streams, profile_properties={})
     bounded = "a broker may be silent, and a request is retried" if streams else "the command waits for the cluster"
     where = parser.add_mutually_exclusive_group()
@@ -156,56 +161,58 @@ def security_options(parser: Parser, settings: tuple[str, ...] = ()) -> None:
 
 
 def _client_property(settings: tuple[str, ...], text: str) -> tuple[str, str]:
-    """A type for argparse.  Its error does not repeat the text, which may be a password."""
+    """Parse the NAME=VALUE of `-X`, as an argparse type. Its error does not repeat the text, which may be a
+    password."""
     name, equals, value = text.partition("=")
     if not equals or not (name in settings or name.startswith(SECURITY)):
         raise argparse.ArgumentTypeError(f"use NAME=VALUE with {', '.join((*settings, '*, '.join(SECURITY)))}*")
     return name, value
 
 
-def security(chosen: argparse.Namespace) -> dict[str, str]:
-    """The properties for TLS and SASL: of the profile, the file, the environment and -X, a later one wins."""
+def security(args: argparse.Namespace) -> dict[str, str]:
+    """Merge the properties for TLS and SASL from the profile, the file, the environment and -X. A later source
+    overrides an earlier one."""
     try:
-        properties = read_properties(chosen.command_config) if chosen.command_config else {}
+        properties = read_properties(args.command_config) if args.command_config else {}
     except BadProperties as error:
         raise Failed(str(error)) from None
-    properties = getattr(chosen, "profile_properties", {}) | properties
+    properties = getattr(args, "profile_properties", {}) | properties
     for variable, value in os.environ.items():
         if variable.startswith("ODRADEK_") and value:
             properties[variable.removeprefix("ODRADEK_").lower().replace("_", ".")] = value
-    properties.update(chosen.client_properties)
+    properties.update(args.client_properties)
     return {name: value for name, value in properties.items() if name.startswith(SECURITY)}
 
 
-def client(chosen: argparse.Namespace) -> Client:
-    """A client for the chosen brokers.  It is not connected yet.  `--timeout` bounds all its calls together, unless
-    `chosen.streams` is set."""
+def client(args: argparse.Namespace) -> Client:
+    """Make a client for the brokers in the options; it is not connected yet. `--timeout` bounds all its calls together,
+    unless `args.streams` is set."""
     try:
-        found = Client(
-            str(chosen.brokers),
+        new_client = Client(
+            str(args.brokers),
             client_id="odradek-cli",
-            patience_s=chosen.timeout,
-            security=security(chosen),
-            deadline_s=inf if chosen.streams else chosen.timeout,
+            patience_s=args.timeout,
+            security=security(args),
+            deadline_s=inf if args.streams else args.timeout,
         )
     except ValueError as error:
         raise Usage(f"--brokers: {error}") from None
-    if chosen.streams:
-        found.deadline.wait_s_max = max(chosen.timeout, WAIT_S_MIN)
-    _clients.append(found)
-    _command_lines.append(chosen)
-    return found
+    if args.streams:
+        new_client.deadline.wait_s_max = max(args.timeout, WAIT_S_MIN)
+    _clients.append(new_client)
+    _command_lines.append(args)
+    return new_client
 
 
-def connection_options(chosen: argparse.Namespace) -> list[tuple[str, str]]:
+def connection_options(args: argparse.Namespace) -> list[tuple[str, str]]:
     """The options of this command line that another command needs to reach the same cluster as the same user.  What the
     environment or the current profile provides applies to that command too.  A secret is replaced by a placeholder."""
-    options = [] if isinstance(chosen.brokers, _DefaultBrokers) else [("-b", chosen.brokers)]
-    if getattr(chosen, "profile", None) is not None:
-        options.append(("--profile", chosen.profile))
-    if chosen.command_config and chosen.command_config != os.environ.get(CONFIG_VARIABLE):
-        options.append(("--command-config", chosen.command_config))
-    for name, value in chosen.client_properties:
+    options = [] if isinstance(args.brokers, _DefaultBrokers) else [("-b", args.brokers)]
+    if getattr(args, "profile", None) is not None:
+        options.append(("--profile", args.profile))
+    if args.command_config and args.command_config != os.environ.get(CONFIG_VARIABLE):
+        options.append(("--command-config", args.command_config))
+    for name, value in args.client_properties:
         if name.startswith(SECURITY):
             options.append(("-X", f"{name}={'SECRET' if profile_files.SECRET.search(name) else value}"))
     return options
@@ -222,7 +229,8 @@ def with_connection(message: str) -> str:
 
 
 def _cause() -> str:
-    """If the command's client ran out of time: what is wrong with the quorum and the nodes.  Empty if nothing is."""
+    """If the command's client ran out of time, examine the quorum and the nodes, and return what is wrong with them.
+    Otherwise, or if nothing is wrong, return ''."""
     late = [recent for recent in tuple(_clients) if recent.deadline.ran_out and recent.has_connected]
     if not late:
         return ""
@@ -232,7 +240,7 @@ def _cause() -> str:
 
 
 def positive(text: str) -> float:
-    """A number of seconds above 0."""
+    """Parse a number of seconds above 0, as an argparse type."""
     try:
         seconds = float(text)
     except ValueError:
@@ -242,16 +250,16 @@ def positive(text: str) -> float:
     return seconds
 
 
-def counted(low: int, high: int) -> Callable[[str], int]:
-    """A type for argparse: an integer in a range."""
+def int_range(minimum: int, maximum: int) -> Callable[[str], int]:
+    """Make an argparse type for an integer from `minimum` to `maximum`."""
 
     def read(text: str) -> int:
         try:
             found = int(text)
         except ValueError:
-            found = low - 1
-        if not low <= found <= high:
-            raise argparse.ArgumentTypeError(f"{text!r} is not a number from {low} to {high}")
+            found = minimum - 1
+        if not minimum <= found <= maximum:
+            raise argparse.ArgumentTypeError(f"{text!r} is not a number from {minimum} to {maximum}")
         return found
 
     return read
@@ -291,7 +299,8 @@ def run(command: Callable[[list[str]], int], argv: Sequence[str]) -> int:
 
 @contextmanager
 def _orderly_end() -> Iterator[None]:
-    """SIGTERM and SIGHUP end a command like ^C: offsets are committed, and the member leaves its group."""
+    """Make SIGTERM and SIGHUP end the command like ^C during the block, so that offsets are committed and a member
+    leaves its group."""
     if threading.current_thread() is not threading.main_thread():  # Only the main thread can handle signals.
         yield
         return
@@ -318,27 +327,27 @@ def _explained(command: Callable[[list[str]], int], argv: Sequence[str]) -> int:
             raise Failed(f"{error}; {why}") from None
         raise
     sys.stdout.flush()
-    return _say(why, code) if code == 1 and (why := _cause()) else code
+    return _print_error(why, code) if code == 1 and (why := _cause()) else code
 
 
 def _run(command: Callable[[list[str]], int], argv: Sequence[str]) -> int:
     try:
         return _explained(command, argv)
     except Usage as error:
-        return _say(error, 2)
+        return _print_error(error, 2)
     except (ClientError, Failed) as error:
-        return _say(error, 1)
+        return _print_error(error, 1)
     except KeyboardInterrupt:
         _flush_quietly()
         return 128 + signal.SIGINT
     except ModuleNotFoundError as error:
-        return _say(f"this needs the Python package {error.name}: pip install {error.name}", 1)
+        return _print_error(f"this needs the Python package {error.name}: pip install {error.name}", 1)
     except OSError as error:
         if _is_closed_pipe(error):
             _discard_output()
             return 0
         where = f"{error.filename}: " if error.filename else ""
-        return _say(f"{where}{(error.strerror or str(error)).lower()}", 1)
+        return _print_error(f"{where}{(error.strerror or str(error)).lower()}", 1)
     except SystemExit as error:  # argparse after --help, or SIGTERM
         _flush_quietly()
         return error.code if isinstance(error.code, int) else 0
@@ -350,10 +359,8 @@ def _is_closed_pipe(error: OSError) -> bool:
 
 
 def put(data: str | bytes) -> None:
-    """Write all of it to standard output, and pass it to the operating system.
-
-    With PYTHONUNBUFFERED a write may be partial, and Python's `print` then loses the rest.
-    """
+    """Write all the data to standard output, and flush it. `print` is not enough: with PYTHONUNBUFFERED a write may be
+    partial, and `print` then loses the rest."""
     sys.stdout.flush()
     out = sys.stdout.buffer
     view = memoryview(data.encode(errors="replace") if isinstance(data, str) else data)
@@ -372,7 +379,7 @@ def warn(warnings: Iterable[str]) -> None:
         print(f"Warning: {warning}", file=sys.stderr)
 
 
-def _say(error: object, code: int) -> int:
+def _print_error(error: object, code: int) -> int:
     _flush_quietly()
     try:
         print(f"odradek: {with_connection(str(error))}", file=sys.stderr)

@@ -13,7 +13,7 @@ from odradek.io.base.errors import Usage
 from odradek.io.base.text import shown, sized
 from odradek.io.cli.lazily import verb_in
 from odradek.io.cli.listings import output_option, show_errors, show_gaps, show_result, show_rows
-from odradek.io.cli.terminal import Parser, client, counted, pair, put, reaching, run, verbs
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range, pair, put, run, verbs
 from odradek.io.client import Client, Topic, TopicPartition
 from odradek.io.client.admin.configs import TOPIC, read_configs
 from odradek.io.client.admin.logs import read_log_dirs, replica_sizes
@@ -55,7 +55,7 @@ def main(argv: list[str]) -> int:
 
 
 def create(argv: list[str]) -> int:
-    """`topic create NAME…`."""
+    """Run `odradek topic create`, which creates topics, or only validates them with `--dry-run`."""
     parser = Parser(
         f"{PROG} create",
         "Create topics.",
@@ -68,7 +68,7 @@ def create(argv: list[str]) -> int:
     parser.add_argument(
         "-p",
         "--partitions",
-        type=counted(-1, PARTITIONS_MAX),
+        type=int_range(-1, PARTITIONS_MAX),
         default=-1,
         metavar="N",
         help="(the broker's num.partitions)",
@@ -77,7 +77,7 @@ def create(argv: list[str]) -> int:
         "-r",
         "--replicas",
         "--replication-factor",
-        type=counted(-1, 32767),
+        type=int_range(-1, 32767),
         default=-1,
         metavar="N",
         help="(the broker's default.replication.factor)",
@@ -86,25 +86,25 @@ def create(argv: list[str]) -> int:
     parser.add_argument("--if-not-exists", action="store_true", help="ignore topics that already exist")
     parser.add_argument("--dry-run", action="store_true", help="only check whether the topics can be created")
     output_option(parser)
-    reaching(parser)
-    chosen = parser.parse_args(argv)
-    if chosen.partitions == 0 or chosen.replicas == 0:
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    if args.partitions == 0 or args.replicas == 0:
         raise Usage("-p and -r are at least 1 (-1: the broker's default)")
-    with client(chosen) as connected:
+    with client(args) as connected:
         outcomes = create_topics(
             connected,
-            dict.fromkeys(chosen.names),
-            partitions=chosen.partitions,
-            replicas=chosen.replicas,
-            configs=dict(chosen.config),
-            dry=chosen.dry_run,
+            dict.fromkeys(args.names),
+            partitions=args.partitions,
+            replicas=args.replicas,
+            configs=dict(args.config),
+            dry=args.dry_run,
         )
-    tolerated = ErrorCode.TOPIC_ALREADY_EXISTS if chosen.if_not_exists else None
-    return _report(chosen, outcomes, "valid" if chosen.dry_run else "created", tolerated, "exists")
+    tolerated = ErrorCode.TOPIC_ALREADY_EXISTS if args.if_not_exists else None
+    return _report(args, outcomes, "valid" if args.dry_run else "created", tolerated, "exists")
 
 
 def delete(argv: list[str]) -> int:
-    """`topic delete NAME…`."""
+    """Run `odradek topic delete`, which deletes topics with their records."""
     parser = Parser(
         f"{PROG} delete",
         "Delete topics with all their records.  This cannot be undone.",
@@ -113,28 +113,31 @@ def delete(argv: list[str]) -> int:
     parser.add_argument("names", nargs="+", metavar="NAME")
     parser.add_argument("--if-exists", action="store_true", help="ignore topics that do not exist")
     output_option(parser)
-    reaching(parser)
-    chosen = parser.parse_args(argv)
-    with client(chosen) as connected:
-        outcomes = delete_topics(connected, dict.fromkeys(chosen.names))
-    tolerated = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if chosen.if_exists else None
-    return _report(chosen, outcomes, "deleted", tolerated, "missing")
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    with client(args) as connected:
+        outcomes = delete_topics(connected, dict.fromkeys(args.names))
+    tolerated = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if args.if_exists else None
+    return _report(args, outcomes, "deleted", tolerated, "missing")
 
 
-def _report(chosen: argparse.Namespace, outcomes: Outcomes, done: str, tolerated: ErrorCode | None, excuse: str) -> int:
-    """`done` is the result of a success, `excuse` that of the `tolerated` error."""
+def _report(
+    args: argparse.Namespace, outcomes: Outcomes, done: str, tolerated: ErrorCode | None, tolerated_result: str
+) -> int:
+    """Print the outcome of each topic, and return the exit code. `done` is the key in `RESULTS` for a success, and
+    `tolerated_result` is the key for the `tolerated` error, which is no failure."""
     code = 0
     for name, error in outcomes.items():
         if error is None or (tolerated is not None and error.code == tolerated):
-            result = done if error is None else excuse
-            show_result(chosen.output, RESULTS[result].format(shown(name)), topic=name, result=result)
+            result = done if error is None else tolerated_result
+            show_result(args.output, RESULTS[result].format(shown(name)), topic=name, result=result)
         else:
             code = show_errors([error])
     return code
 
 
 def listing(argv: list[str]) -> int:
-    """`topic list`."""
+    """Run `odradek topic list`, which prints the names of the topics, or a table."""
     parser = Parser(
         f"{PROG} list",
         "List the topics, one per line; on a terminal, with partitions, replicas and the size of one copy.",
@@ -146,19 +149,19 @@ def listing(argv: list[str]) -> int:
     parser.add_argument("-v", "--verbose", action="store_true", help="a table with partitions and replicas")
     parser.add_argument("--exclude-internal", action="store_true", help="leave out topics such as __consumer_offsets")
     output_option(parser)
-    reaching(parser)
-    chosen = parser.parse_args(argv)
-    with client(chosen) as connected:
-        found = connected.metadata().topics
-        sizes = _sizes(connected, found) if chosen.output == "text" and _on_terminal() else None
-    topics = [found[name] for name in sorted(found) if not (chosen.exclude_internal and found[name].internal)]
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    with client(args) as connected:
+        by_name = connected.metadata().topics
+        sizes = _sizes(connected, by_name) if args.output == "text" and _on_terminal() else None
+    topics = [by_name[name] for name in sorted(by_name) if not (args.exclude_internal and by_name[name].internal)]
     rows = [(topic.name, len(topic.partitions), _replicas(topic), topic.internal) for topic in topics]
-    if chosen.output == "json":
-        show_rows(chosen.output, "TOPIC PARTITIONS REPLICAS INTERNAL", rows)
+    if args.output == "json":
+        show_rows(args.output, "TOPIC PARTITIONS REPLICAS INTERNAL", rows)
     elif sizes is not None:
-        show_rows(chosen.output, "TOPIC PARTITIONS REPLICAS SIZE", [(*row[:-1], sizes[row[0]]) for row in rows])
-    elif chosen.verbose:
-        show_rows(chosen.output, "TOPIC PARTITIONS REPLICAS", [row[:-1] for row in rows])
+        show_rows(args.output, "TOPIC PARTITIONS REPLICAS SIZE", [(*row[:-1], sizes[row[0]]) for row in rows])
+    elif args.verbose:
+        show_rows(args.output, "TOPIC PARTITIONS REPLICAS", [row[:-1] for row in rows])
     else:
         put("".join([f"{shown(topic.name)}\n" for topic in topics]))
     return 0
@@ -174,12 +177,12 @@ def _sizes(connected: Client, topics: Mapping[str, Topic]) -> dict[str, str | No
     sizes = {}
     for name, topic in topics.items():
         copies = [stored.get(TopicPartition(name, partition.number), {}) for partition in topic.partitions]
-        sizes[name] = sized(sum(max(some.values()) for some in copies)) if all(copies) else None
+        sizes[name] = sized(sum(max(replica_bytes.values()) for replica_bytes in copies)) if all(copies) else None
     return sizes
 
 
 def describe(argv: list[str]) -> int:
-    """`topic describe [NAME…]`."""
+    """Run `odradek topic describe`, which shows partitions and settings in the format of Kafka's tool."""
     parser = Parser(
         f"{PROG} describe",
         "Show topics in the format of Kafka's tool: a line for the topic, and one for each partition.",
@@ -189,18 +192,18 @@ def describe(argv: list[str]) -> int:
     parser.add_argument("names", nargs="*", metavar="NAME")
     parser.add_argument("--all-configs", action="store_true", help="also show settings with their default value")
     output_option(parser)
-    reaching(parser)
-    chosen = parser.parse_args(argv)
-    with client(chosen) as connected:
-        named = connected.find_topics(chosen.names)
-        topics = named.succeeded if chosen.names else dict(sorted(connected.metadata().topics.items()))
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    with client(args) as connected:
+        named = connected.find_topics(args.names)
+        topics = named.succeeded if args.names else dict(sorted(connected.metadata().topics.items()))
         configs = read_configs(connected, TOPIC, topics)
         eligible = connected.retry(lambda: eligible_replicas(connected, list(topics)))
     settings = {name: settings_of(entries) for name, entries in configs.succeeded.items()}
     for name, topic in topics.items():
-        wanted = [setting for setting in settings.get(name, ()) if chosen.all_configs or not setting.default]
+        wanted = [setting for setting in settings.get(name, ()) if args.all_configs or not setting.default]
         fields = _object(topic, wanted) | ({} if name in settings else {"configs": None})
-        show_result(chosen.output, description(topic, wanted, eligible).removesuffix("\n"), **fields)
+        show_result(args.output, description(topic, wanted, eligible).removesuffix("\n"), **fields)
     return show_gaps("settings", configs.errors.values()) | show_errors(named.errors.values())
 
 
@@ -259,7 +262,7 @@ def _joined(nodes: Sequence[int]) -> str:
 
 
 def alter(argv: list[str]) -> int:
-    """`topic alter NAME`."""
+    """Run `odradek topic alter`, which changes a topic's settings, or its number of partitions or replicas."""
     from odradek.io.cli.rebalance import rate  # noqa: PLC0415 - the other verbs start without the planner
     from odradek.io.cli.replicas import set_replicas  # noqa: PLC0415
 
@@ -281,37 +284,35 @@ def alter(argv: list[str]) -> int:
         metavar="KEY",
         help="reset this setting to its default; may be repeated",
     )
-    parser.add_argument("-p", "--partitions", type=counted(1, PARTITIONS_MAX), metavar="N", help="the new number")
+    parser.add_argument("-p", "--partitions", type=int_range(1, PARTITIONS_MAX), metavar="N", help="the new number")
     parser.add_argument(
-        "-r", "--replicas", "--replication-factor", type=counted(1, 32767), metavar="N", help="the new number"
+        "-r", "--replicas", "--replication-factor", type=int_range(1, 32767), metavar="N", help="the new number"
     )
     parser.add_argument(
         "--throttle", type=rate, metavar="BYTES", help="with -r: bytes per second for copies (no limit)"
     )
     output_option(parser)
-    reaching(parser)
-    chosen = parser.parse_args(argv)
-    if not chosen.config and not chosen.delete_config and chosen.partitions is None and chosen.replicas is None:
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    if not args.config and not args.delete_config and args.partitions is None and args.replicas is None:
         raise Usage("nothing to change: use -c KEY=VALUE, --delete-config KEY, -p N or -r N")
-    if chosen.throttle is not None and chosen.replicas is None:
+    if args.throttle is not None and args.replicas is None:
         raise Usage("--throttle limits the copies of -r N")
-    name = shown(chosen.name)
-    with client(chosen) as connected:
-        if chosen.config or chosen.delete_config:
-            alter_configs(connected, chosen.name, dict(chosen.config), chosen.delete_config)
-            show_result(
-                chosen.output, f"Completed updating config for topic {name}.", topic=chosen.name, result="altered"
-            )
-        if chosen.partitions is not None:
-            error = grow_topic(connected, chosen.name, chosen.partitions)
+    name = shown(args.name)
+    with client(args) as connected:
+        if args.config or args.delete_config:
+            alter_configs(connected, args.name, dict(args.config), args.delete_config)
+            show_result(args.output, f"Completed updating config for topic {name}.", topic=args.name, result="altered")
+        if args.partitions is not None:
+            error = grow_topic(connected, args.name, args.partitions)
             if error is not None:
                 raise error
-            text = f"Topic {name} has {chosen.partitions} partitions now."
-            show_result(chosen.output, text, topic=chosen.name, result="grown", partitions=chosen.partitions)
-        if chosen.replicas is not None:
-            set_replicas(connected, chosen.name, chosen.replicas, chosen.throttle)
-            text = f"Topic {name} has {chosen.replicas} replicas now."
-            show_result(chosen.output, text, topic=chosen.name, result="replicated", replicas=chosen.replicas)
+            text = f"Topic {name} has {args.partitions} partitions now."
+            show_result(args.output, text, topic=args.name, result="grown", partitions=args.partitions)
+        if args.replicas is not None:
+            set_replicas(connected, args.name, args.replicas, args.throttle)
+            text = f"Topic {name} has {args.replicas} replicas now."
+            show_result(args.output, text, topic=args.name, result="replicated", replicas=args.replicas)
     return 0
 
 

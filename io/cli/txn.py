@@ -14,7 +14,7 @@ from odradek.core.wire.schema import INT32_MAX, INT64_MAX
 from odradek.io.base.errors import Usage
 from odradek.io.base.text import shown
 from odradek.io.cli.listings import output_option, show_errors, show_result, show_rows
-from odradek.io.cli.terminal import Parser, client, counted, reaching, run, verbs
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range, run, verbs
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin import txns
 from odradek.io.client.admin.groups import merged
@@ -37,7 +37,7 @@ def main(argv: list[str]) -> int:
 
 
 def listing(argv: list[str]) -> int:
-    """`txn list`."""
+    """Run `odradek txn list`, which lists the transactional ids that pass the filters."""
     parser = Parser(
         f"{PROG} list",
         "List the transactional ids of the cluster.",
@@ -45,36 +45,36 @@ def listing(argv: list[str]) -> int:
     )
     add = parser.add_argument
     add("--state", action="append", default=[], choices=txns.STATES, help="only ids in this state; may be repeated")
-    add("--producer-id", action="append", default=[], type=counted(0, INT64_MAX), metavar="N", help="only this one")
-    add("--duration-filter", default=-1, type=counted(0, INT64_MAX), metavar="MS", help="only if begun before that")
+    add("--producer-id", action="append", default=[], type=int_range(0, INT64_MAX), metavar="N", help="only this one")
+    add("--duration-filter", default=-1, type=int_range(0, INT64_MAX), metavar="MS", help="only if begun before that")
     add("--pattern", "--transactional-id-pattern", metavar="REGEX", help="only ids that match as a whole")
-    chosen = _parse(parser, argv)
-    with client(chosen) as connected:
-        found = txns.transactions_by_broker(
+    args = _parse(parser, argv)
+    with client(args) as connected:
+        results = txns.transactions_by_broker(
             connected,
-            states=chosen.state,
-            producer_ids=chosen.producer_id,
-            longer_than_ms=chosen.duration_filter,
-            pattern=chosen.pattern,
+            states=args.state,
+            producer_ids=args.producer_id,
+            longer_than_ms=args.duration_filter,
+            pattern=args.pattern,
         )
-    _show(chosen, txns.ListedTransaction._fields, merged(found.succeeded.values()))
-    return show_errors(found.errors.values())
+    _show(args, txns.ListedTransaction._fields, merged(results.succeeded.values()))
+    return show_errors(results.errors.values())
 
 
 def describe(argv: list[str]) -> int:
-    """`txn describe ID…`."""
+    """Run `odradek txn describe`, which shows the state of transactional ids."""
     parser = Parser(
         f"{PROG} describe",
         "Show the state of transactional ids, and the age and the partitions of their open transactions.",
         f"examples:\n  {PROG} describe billing-1\n  {PROG} describe billing-1 billing-2 -o json",
     )
     _id_options(parser)
-    chosen = _parse(parser, argv)
-    if not _ids(chosen):
+    args = _parse(parser, argv)
+    if not _ids(args):
         raise Usage(f"name a transactional id: `{PROG} list` shows them")
     rows, errors = [], []
-    with client(chosen) as connected:
-        for name in _ids(chosen):
+    with client(args) as connected:
+        for name in _ids(args):
             try:
                 transaction = txns.describe_transaction(connected, name)
             except ServerError as error:
@@ -87,80 +87,81 @@ def describe(argv: list[str]) -> int:
             )
             rows.append((*transaction[:-1], age, [str(partition) for partition in transaction.partitions]))
     if rows:
-        _show(chosen, (*txns.Transaction._fields[:-1], "duration_ms", "partitions"), rows)
+        _show(args, (*txns.Transaction._fields[:-1], "duration_ms", "partitions"), rows)
     return show_errors(errors)
 
 
 def describe_producers(argv: list[str]) -> int:
-    """`txn describe-producers`."""
+    """Run `odradek txn describe-producers`, which shows the producer state of partitions."""
     parser = Parser(
         f"{PROG} describe-producers",
         "Show the producers that partitions know.  START-OFFSET is where the open transaction of a producer begins.",
         f"examples:\n  {PROG} describe-producers --topic orders --partition 0",
     )
-    _place_options(parser)
-    chosen = _parse(parser, argv)
-    with client(chosen) as connected:
-        found = txns.producers_by_partition(connected, _places(connected, chosen))
-    if found.succeeded or not found:
-        producers = sorted(producer for some in found.succeeded.values() for producer in some)
-        _show(chosen, PRODUCER_FIELDS, [(*producer.place, *producer[1:]) for producer in producers])
-    return show_errors(found.errors.values())
+    _partition_options(parser)
+    args = _parse(parser, argv)
+    with client(args) as connected:
+        results = txns.producers_by_partition(connected, _partitions(connected, args))
+    if results.succeeded or not results:
+        producers = sorted(producer for of_partition in results.succeeded.values() for producer in of_partition)
+        _show(args, PRODUCER_FIELDS, [(*producer.place, *producer[1:]) for producer in producers])
+    return show_errors(results.errors.values())
 
 
 def find_hanging(argv: list[str]) -> int:
-    """`txn find-hanging`."""
+    """Run `odradek txn find-hanging`, which lists the open transactions that no coordinator will end."""
     parser = Parser(
         f"{PROG} find-hanging",
         "Find transactions that are open in a partition and unknown to their coordinator.  Consumers with "
         "read_committed cannot pass them.",
         f"examples:\n  {PROG} find-hanging\n  {PROG} find-hanging --topic orders --partition 0",
     )
-    _place_options(parser)
-    add, number = parser.add_argument, counted(0, INT32_MAX)
+    _partition_options(parser)
+    add, number = parser.add_argument, int_range(0, INT32_MAX)
     add("--broker-id", type=number, metavar="N", help="only partitions with a replica on this broker")
     add("--max-transaction-timeout", type=number, metavar="MINUTES", help="only if the last record is older than that")
-    chosen = _parse(parser, argv)
-    with client(chosen) as connected:
-        readable = txns.producers_by_partition(connected, _places(connected, chosen, chosen.broker_id))
+    args = _parse(parser, argv)
+    with client(args) as connected:
+        readable = txns.producers_by_partition(connected, _partitions(connected, args, args.broker_id))
         hanging = txns.find_hanging(connected, readable.succeeded)
-    if chosen.max_transaction_timeout:
+    if args.max_transaction_timeout:
         hanging = [
             producer
             for producer in hanging
-            if _wall_ms() - producer.last_timestamp_ms > chosen.max_transaction_timeout * 60_000
+            if _wall_ms() - producer.last_timestamp_ms > args.max_transaction_timeout * 60_000
         ]
     if hanging:
-        _show(chosen, PRODUCER_FIELDS, [(*producer.place, *producer[1:]) for producer in hanging])
+        _show(args, PRODUCER_FIELDS, [(*producer.place, *producer[1:]) for producer in hanging])
     elif not readable.errors:
         print("No transaction hangs.", file=sys.stderr)
     return show_errors(readable.errors.values())
 
 
 def abort(argv: list[str]) -> int:
-    """`txn abort ID…`, or `txn abort --topic T --partition N --start-offset N`."""
+    """Run `odradek txn abort`, which aborts the transactions of the named ids, or a hanging one that is given by its
+    partition and start offset."""
     parser = Parser(
         f"{PROG} abort",
         "Abort the open transaction of an id and fence its producer; or abort a transaction that hangs in a partition.",
         f"examples:\n  {PROG} abort billing-1\n  {PROG} abort --topic orders --partition 0 --start-offset 4711",
     )
     _id_options(parser)
-    _place_options(parser)
-    parser.add_argument("--start-offset", type=counted(0, INT64_MAX), metavar="N", help="as find-hanging shows it")
-    chosen = _parse(parser, argv)
-    given = [option is not None for option in (chosen.topic, chosen.partition, chosen.start_offset)]
-    if any(given) if _ids(chosen) else not all(given):
+    _partition_options(parser)
+    parser.add_argument("--start-offset", type=int_range(0, INT64_MAX), metavar="N", help="as find-hanging shows it")
+    args = _parse(parser, argv)
+    given = [option is not None for option in (args.topic, args.partition, args.start_offset)]
+    if any(given) if _ids(args) else not all(given):
         raise Usage("name either a transactional id, or --topic, --partition and --start-offset")
-    with client(chosen) as connected:
-        for name in _ids(chosen):
+    with client(args) as connected:
+        for name in _ids(args):
             txns.abort_transaction(connected, name)
             text = f"Aborted the transaction of {shown(name)}, and fenced its producer."
-            show_result(chosen.output, text, transactional_id=name, result="aborted")
+            show_result(args.output, text, transactional_id=name, result="aborted")
         if all(given):
-            hung = txns.abort_hanging(connected, _places(connected, chosen)[0], chosen.start_offset)
+            hung = txns.abort_hanging(connected, _partitions(connected, args)[0], args.start_offset)
             where = f"at offset {hung.start_offset} of {hung.place}"
             text = f"Aborted the transaction of producer {hung.producer_id} {where}."
-            show_result(chosen.output, text, **hung.place._asdict(), producer_id=hung.producer_id, result="aborted")
+            show_result(args.output, text, **hung.place._asdict(), producer_id=hung.producer_id, result="aborted")
     return 0
 
 
@@ -169,22 +170,23 @@ def _id_options(parser: Parser) -> None:
     parser.add_argument("--transactional-id", action="append", default=[], metavar="ID", help="the same as ID")
 
 
-def _ids(chosen: argparse.Namespace) -> list[str]:
-    return list(dict.fromkeys([*chosen.ids, *chosen.transactional_id]))
+def _ids(args: argparse.Namespace) -> list[str]:
+    return list(dict.fromkeys([*args.ids, *args.transactional_id]))
 
 
-def _place_options(parser: Parser) -> None:
+def _partition_options(parser: Parser) -> None:
     parser.add_argument("-t", "--topic", help="the topic")
-    parser.add_argument("-p", "--partition", type=counted(0, INT32_MAX), metavar="N", help="one of its partitions")
+    parser.add_argument("-p", "--partition", type=int_range(0, INT32_MAX), metavar="N", help="one of its partitions")
 
 
-def _places(connected: Client, chosen: argparse.Namespace, broker: int | None = None) -> list[TopicPartition]:
-    """The chosen partitions; without a choice, all."""
-    if chosen.topic is None and chosen.partition is not None:
+def _partitions(connected: Client, args: argparse.Namespace, broker: int | None = None) -> list[TopicPartition]:
+    """Return the partitions that `--topic` and `--partition` select, or all. With `broker` and no `--partition`, only
+    those with a replica on that broker."""
+    if args.topic is None and args.partition is not None:
         raise Usage("--partition needs --topic")
-    topics = connected.cluster(None).topics if chosen.topic is None else connected.topics([chosen.topic])
-    if chosen.partition is not None:
-        return [TopicPartition(chosen.topic, chosen.partition)]
+    topics = connected.cluster(None).topics if args.topic is None else connected.topics([args.topic])
+    if args.partition is not None:
+        return [TopicPartition(args.topic, args.partition)]
     return [
         TopicPartition(name, partition.number)
         for name, topic in topics.items()
@@ -195,12 +197,12 @@ def _places(connected: Client, chosen: argparse.Namespace, broker: int | None = 
 
 def _parse(parser: Parser, argv: list[str]) -> argparse.Namespace:
     output_option(parser)
-    reaching(parser)
+    add_cluster_options(parser)
     return parser.parse_args(argv)
 
 
-def _show(chosen: argparse.Namespace, fields: Sequence[str], rows: Sequence[Sequence[object]]) -> None:
-    show_rows(chosen.output, [field.upper().replace("_", "-") for field in fields], rows)
+def _show(args: argparse.Namespace, fields: Sequence[str], rows: Sequence[Sequence[object]]) -> None:
+    show_rows(args.output, [field.upper().replace("_", "-") for field in fields], rows)
 
 
 def _wall_ms() -> int:

@@ -13,7 +13,7 @@ from odradek.io.base.encodings import text_of
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
 from odradek.io.cli.listings import output_option, show_result, show_rows
-from odradek.io.cli.terminal import Parser, client, counted, put, reaching, run, verbs
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range, put, run, verbs
 from odradek.io.client.admin.users import delete_user, set_password, users
 
 PROG = "odradek user"
@@ -32,64 +32,62 @@ def main(argv: list[str]) -> int:
 
 
 def create(argv: list[str]) -> int:
-    """`user create NAME`."""
+    """Run `odradek user create`, which creates a SCRAM user with a password that it reads."""
     parser = _with_password("create", "Create a user.", "both")
     parser.add_argument("--if-not-exists", action="store_true", help="leave a user that exists as it is")
-    chosen = parser.parse_args(argv)
-    with client(chosen) as connected:
-        exists = chosen.name in users(connected)
-        if exists and not chosen.if_not_exists:
-            raise Failed(f"user {shown(chosen.name)} exists already: `{PROG} alter` changes its password")
+    args = parser.parse_args(argv)
+    with client(args) as connected:
+        exists = args.name in users(connected)
+        if exists and not args.if_not_exists:
+            raise Failed(f"user {shown(args.name)} exists already: `{PROG} alter` changes its password")
         if not exists:
-            set_password(connected, chosen.name, _password(chosen), chosen.mechanism or SCRAMS, chosen.iterations)
-    text = f"User {shown(chosen.name)} exists already." if exists else f"Created user {shown(chosen.name)}."
-    show_result(chosen.output, text, user=chosen.name, result="exists" if exists else "created")
+            set_password(connected, args.name, _password(args), args.mechanism or SCRAMS, args.iterations)
+    text = f"User {shown(args.name)} exists already." if exists else f"Created user {shown(args.name)}."
+    show_result(args.output, text, user=args.name, result="exists" if exists else "created")
     return 0
 
 
 def alter(argv: list[str]) -> int:
-    """`user alter NAME`."""
-    chosen = _with_password("alter", "Change the password of a user.", "all that it has").parse_args(argv)
-    with client(chosen) as connected:
-        has = users(connected, (chosen.name,)).get(chosen.name, {})
-        set_password(connected, chosen.name, _password(chosen), chosen.mechanism or has, chosen.iterations)
-    show_result(
-        chosen.output, f"Changed the password of user {shown(chosen.name)}.", user=chosen.name, result="altered"
-    )
+    """Run `odradek user alter`, which changes the password of a user."""
+    args = _with_password("alter", "Change the password of a user.", "all that it has").parse_args(argv)
+    with client(args) as connected:
+        has = users(connected, (args.name,)).get(args.name, {})
+        set_password(connected, args.name, _password(args), args.mechanism or has, args.iterations)
+    show_result(args.output, f"Changed the password of user {shown(args.name)}.", user=args.name, result="altered")
     return 0
 
 
 def listing(argv: list[str]) -> int:
-    """`user list [NAME…]`."""
+    """Run `odradek user list`, which shows users with their mechanisms and iterations."""
     parser = Parser(f"{PROG} list", "List users.", f"examples:\n  {PROG} list\n  {PROG} list alice -o json")
     parser.add_argument("names", nargs="*", metavar="NAME")
     output_option(parser, "one object with all users")
-    reaching(parser)
-    chosen = parser.parse_args(argv)
-    with client(chosen) as connected:
-        found = users(connected, chosen.names)
-    rows = [(name, *credential) for name in sorted(found) for credential in found[name].items()]
-    if chosen.output == "json":
-        put(json.dumps(found, indent=2) + "\n")
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    with client(args) as connected:
+        by_name = users(connected, args.names)
+    rows = [(name, *credential) for name in sorted(by_name) for credential in by_name[name].items()]
+    if args.output == "json":
+        put(json.dumps(by_name, indent=2) + "\n")
     else:
-        show_rows(chosen.output, "USER MECHANISM ITERATIONS", rows)
+        show_rows(args.output, "USER MECHANISM ITERATIONS", rows)
     return 0
 
 
 def delete(argv: list[str]) -> int:
-    """`user delete NAME…`."""
+    """Run `odradek user delete`, which deletes the credentials of users."""
     summary = "Delete users.  Their ACLs and tokens stay, and their connections until they must log in again."
     parser = Parser(f"{PROG} delete", summary, f"examples:\n  {PROG} delete alice")
     parser.add_argument("names", nargs="+", metavar="NAME")
     _mechanisms(parser, "all")
     output_option(parser)
-    reaching(parser)
-    chosen = parser.parse_args(argv)
-    what = f"{' and '.join(chosen.mechanism)} of user" if chosen.mechanism else "user"
-    with client(chosen) as connected:
-        for name in dict.fromkeys(chosen.names):
-            delete_user(connected, name, chosen.mechanism)
-            show_result(chosen.output, f"Deleted {what} {shown(name)}.", user=name, result="deleted")
+    add_cluster_options(parser)
+    args = parser.parse_args(argv)
+    what = f"{' and '.join(args.mechanism)} of user" if args.mechanism else "user"
+    with client(args) as connected:
+        for name in dict.fromkeys(args.names):
+            delete_user(connected, name, args.mechanism)
+            show_result(args.output, f"Deleted {what} {shown(name)}.", user=name, result="deleted")
     return 0
 
 
@@ -106,23 +104,23 @@ def _with_password(verb: str, summary: str, mechanisms: str) -> Parser:
     )
     parser.add_argument("name", metavar="NAME")
     parser.add_argument("--password-file", metavar="FILE", help="read the password from this file")
-    parser.add_argument("--password", type=_never, help=argparse.SUPPRESS)
-    iterations = counted(ITERATIONS_MIN, ITERATIONS_MAX)
+    parser.add_argument("--password", type=_reject_password_option, help=argparse.SUPPRESS)
+    iterations = int_range(ITERATIONS_MIN, ITERATIONS_MAX)
     parser.add_argument("--iterations", type=iterations, default=ITERATIONS_MIN, metavar="N", help="(%(default)s)")
     _mechanisms(parser, mechanisms)
     output_option(parser)
-    reaching(parser)
+    add_cluster_options(parser)
     return parser
 
 
-def _never(text: str) -> str:
+def _reject_password_option(text: str) -> str:
     raise argparse.ArgumentTypeError("other users of this machine would see it: use standard input or --password-file")
 
 
-def _password(chosen: argparse.Namespace) -> str:
+def _password(args: argparse.Namespace) -> str:
     try:
-        if chosen.password_file:
-            with open(chosen.password_file, "rb") as file:
+        if args.password_file:
+            with open(args.password_file, "rb") as file:
                 data = file.read(PASSWORD_BYTES_MAX + 1)
         elif sys.stdin is None or sys.stdin.isatty():
             data = getpass.getpass("New password: ").encode()

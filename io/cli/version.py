@@ -2,7 +2,7 @@
 
 from odradek.core.types import VERSION
 from odradek.io.cli.listings import output_option, show_result, show_rows
-from odradek.io.cli.terminal import Parser, client, reaching, run
+from odradek.io.cli.terminal import Parser, add_cluster_options, client, run
 from odradek.io.client.admin.cluster import describe_as_allowed
 from odradek.io.client.admin.releases import releases
 
@@ -13,20 +13,20 @@ def main(argv: list[str]) -> int:
 
 
 def version(argv: list[str]) -> int:
-    """`version`."""
+    """Print the release of this installation or, with `-b`, of each node of that cluster."""
     parser = Parser(
         "odradek version",
         "Show the release of this command.  With -b, show the release of each node of that cluster instead.",
         "examples:\n  odradek version\n  odradek version -b localhost:9092",
     )
     output_option(parser)
-    reaching(parser, controllers=True)
+    add_cluster_options(parser, controllers=True)
     parser.set_defaults(brokers=None)
-    chosen = parser.parse_args(argv)
-    if chosen.brokers is None:
-        show_result(chosen.output, f"odradek {VERSION}", release=VERSION)
+    args = parser.parse_args(argv)
+    if args.brokers is None:
+        show_result(args.output, f"odradek {VERSION}", release=VERSION)
         return 0
-    with client(chosen) as connected:
+    with client(args) as connected:
         nodes = releases(connected, describe_as_allowed(connected)[0])
-    show_rows(chosen.output, "NODE ADDRESS RELEASE", [(node.node, str(node.address), node.release) for node in nodes])
+    show_rows(args.output, "NODE ADDRESS RELEASE", [(node.node, str(node.address), node.release) for node in nodes])
     return 0

@@ -13,7 +13,7 @@ from odradek.io.web.site import Site, bound
 from odradek.io.web.users import read_users
 
 
-def serving(parser: Parser, listen: str) -> None:
+def add_server_options(parser: Parser, listen: str) -> None:
     """Add the options of a web server.  `listen` is its default address."""
     add = parser.add_argument_group("web server").add_argument
     add("--listen", metavar="HOST:PORT", default=listen, help=f"where to listen; port 0: any free port ({listen})")
@@ -29,16 +29,17 @@ def serving(parser: Parser, listen: str) -> None:
     )
 
 
-def site(chosen: argparse.Namespace) -> Site:
-    """The site that the options of `serving` describe.  Raises `Usage`, `Failed` and OSError."""
-    if chosen.https_key and not chosen.https_cert:
+def site(args: argparse.Namespace) -> Site:
+    """Bind the server's socket, and read its certificate and users, as the options of `add_server_options` say. Raises
+    `Usage`, `Failed` and OSError."""
+    if args.https_key and not args.https_cert:
         raise Usage("--https-key needs --https-cert")
-    for name in chosen.allow_host:
+    for name in args.allow_host:
         if ":" in name or "/" in name:
             raise Usage(f"--allow-host: {name!r} is not a host name: leave out the scheme and the port")
-    tls = None if chosen.https_cert is None else _tls(chosen.https_cert, chosen.https_key)
-    users = None if chosen.users is None else read_users(chosen.users)
-    return Site(bound(chosen.listen), tls, users, tuple(name.lower() for name in chosen.allow_host))
+    tls = None if args.https_cert is None else _tls(args.https_cert, args.https_key)
+    users = None if args.users is None else read_users(args.users)
+    return Site(bound(args.listen), tls, users, tuple(name.lower() for name in args.allow_host))
 
 
 def _tls(cert: str, key: str | None) -> ssl.SSLContext:

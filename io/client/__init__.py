@@ -44,7 +44,7 @@ class TopicPartition(NamedTuple):
 
 Place = TopicPartition
 Patience = Backoff
-"""The names in release 0.2."""
+"""`Patience` and `Place` are the names that `Backoff` and `TopicPartition` had in release 0.2."""
 
 
 class Partition(NamedTuple):
@@ -57,8 +57,8 @@ class Partition(NamedTuple):
     error: int
 
     def is_under_replicated(self, adding: Collection[int] = ()) -> bool:
-        """Whether it has fewer replicas in sync than it should.  As in Kafka, those that a reassignment is `adding`
-        are not expected yet."""
+        """Whether fewer replicas are in sync than are assigned. As in Kafka, replicas that a reassignment is `adding`
+        are not expected to be in sync yet."""
         return len(self.isr) < len(self.replicas) - len(adding)
 
 
@@ -113,14 +113,14 @@ class Client(AdminMethods):
             self._security = ClientSecurity(security)
         self.client_id = client_id
         self.patience_s = patience_s
-        self._seeds = addresses(brokers)
+        self._bootstrap_servers = addresses(brokers)
         self._links: dict[Address, Link] = {}
         self._coordinator_links: dict[Address, Link] = {}
         self._nodes: dict[int, Address] = {}
         self._controller = -1
         self._topics: dict[str, Topic] = {}
         self._coordinators: dict[tuple[int, str], Address] = {}
-        self._met = False
+        self._has_connected = False
         """Whether a connection to any broker has ever succeeded."""
 
     def __enter__(self) -> "Client":
@@ -138,22 +138,24 @@ class Client(AdminMethods):
             links.clear()
 
     def twin(self, deadline_s: float, patience_s: float, address: Address | None = None) -> "Client":
-        """A client with the same credentials and its own connections, for another thread.  With `address` it begins at
-        that broker."""
-        twin = Client(str(self._seeds[0]), client_id=self.client_id, patience_s=patience_s, deadline_s=deadline_s)
+        """Make a client with the same credentials and its own connections, for use in another thread. With `address`,
+        that broker is its only bootstrap server."""
+        twin = Client(
+            str(self._bootstrap_servers[0]), client_id=self.client_id, patience_s=patience_s, deadline_s=deadline_s
+        )
         twin.security, twin._security = self.security, self._security
-        twin._seeds = self._seeds if address is None else (address,)
+        twin._bootstrap_servers = self._bootstrap_servers if address is None else (address,)
         return twin
 
     @property
     def addresses(self) -> tuple[Address, ...]:
-        """The brokers that the user named, then those of the last metadata."""
-        return tuple(dict.fromkeys((*self._seeds, *self._nodes.values())))
+        """The known broker addresses: first the bootstrap servers, then those from the last metadata."""
+        return tuple(dict.fromkeys((*self._bootstrap_servers, *self._nodes.values())))
 
     @property
     def has_connected(self) -> bool:
         """Whether any broker has ever responded."""
-        return self._met
+        return self._has_connected
 
     # -- connections
 
@@ -172,7 +174,7 @@ class Client(AdminMethods):
                 if self.deadline.left_s <= 0:
                     raise TimedOut("; ".join(dict.fromkeys(reasons))) from None
         text = "; ".join(dict.fromkeys(reasons))
-        if self._met:
+        if self._has_connected:
             raise Unreachable(text)
         raise NoBroker(text)
 
@@ -196,7 +198,7 @@ class Client(AdminMethods):
         return self._link(address)
 
     def nodes(self) -> dict[int, Address]:
-        """All brokers, from new metadata."""
+        """Request new metadata, and return the address of each live broker by its id."""
         return self.metadata(()).nodes
 
     def metadata(self, topics: Iterable[str] | None = None) -> Cluster:
@@ -239,13 +241,13 @@ class Client(AdminMethods):
         link = links.get(address)
         if link is None or not link.usable:
             link = links[address] = Link(address, self.client_id, self._security, self.deadline)
-            self._met = True
+            self._has_connected = True
         return link
 
     # -- retries
 
     def backoff(self) -> Backoff:
-        """The pauses between the tries of one call."""
+        """Make a `Backoff` for the retries of one call, with this client's time limits."""
         return Backoff(self.patience_s, self.deadline)
 
     def retry(self, act: Callable[[], T], *, retriable: Collection[ErrorCode] | None = None) -> T:
@@ -264,7 +266,7 @@ class Client(AdminMethods):
                 self.forget()
 
     def persist(self, act: Callable[[], T], *, passing: Iterable[ErrorCode] | None = None) -> T:
-        """`retry`, with the names of release 0.2."""
+        """Call `retry`. This is its name in release 0.2, where `retriable` was named `passing`."""
         return self.retry(act, retriable=None if passing is None else tuple(passing))
 
     def retry_each(
@@ -316,8 +318,8 @@ class Client(AdminMethods):
         *,
         retriable: Collection[ErrorCode] | None = None,
     ) -> None:
-        """`retry` for one change.  `done` are the errors with which a broker rejects it when it was made already: after
-        an uncertain attempt they are a success."""
+        """Make one change by calling `act`, with retries. `done` are the error codes with which a broker rejects a
+        change that was already made: after an attempt with an uncertain outcome, they count as success."""
         self.retry_each(
             ["the change"],
             lambda keys: dict.fromkeys(keys, act()),
@@ -330,7 +332,8 @@ class Client(AdminMethods):
         places: Iterable[TopicPartition],
         attempt: Callable[[Link, list[TopicPartition]], Mapping[TopicPartition, T | ClientError]],
     ) -> Results[TopicPartition, T]:
-        """`retry_each` with one `attempt` for each leader and its partitions."""
+        """Group the partitions by leader, and call `attempt` with each leader's connection and partitions. Partitions
+        that fail are retried as in `retry_each`."""
 
         def at_leaders(pending: list[TopicPartition]) -> dict[TopicPartition, T | ClientError]:
             outcomes: dict[TopicPartition, T | ClientError] = {}
@@ -356,7 +359,8 @@ class Client(AdminMethods):
         return self.retry_each(places, at_leaders)
 
     def each_broker(self, attempt: Callable[[int, Link], T], nodes: Iterable[int] | None = None) -> Results[int, T]:
-        """`retry_each` with one `attempt` for each of these brokers (None: of all live ones)."""
+        """Call `attempt` with the id of each of these brokers (None: all live ones) and a connection to it. Brokers
+        that fail are retried as in `retry_each`."""
 
         def at_brokers(pending: list[int]) -> dict[int, T | ClientError]:
             outcomes: dict[int, T | ClientError] = {}
@@ -412,7 +416,8 @@ class Client(AdminMethods):
         return Cluster(response.cluster_id, response.controller_id, self._nodes, {})
 
     def find_topics(self, names: Iterable[str]) -> Results[str, Topic]:
-        """The named topics.  It does not wait for one that does not exist."""
+        """Look up the metadata of the named topics. A topic that does not exist gets its error at once, without
+        retries."""
 
         def attempt(pending: list[str]) -> dict[str, Topic | ClientError]:
             topics = self.cluster(pending).topics
@@ -424,11 +429,12 @@ class Client(AdminMethods):
         return results
 
     def topics(self, names: Iterable[str]) -> dict[str, Topic]:
-        """The named topics. Unlike `find_topics`, it raises the first error."""
+        """Look up the metadata of the named topics. Unlike `find_topics`, this raises the first error."""
         return self.find_topics(names).checked()
 
     def topic(self, name: str, *, create: bool = False) -> Topic:
-        """One topic, cached until `forget`.  Raises `ServerError` if it does not exist now."""
+        """Return the metadata of one topic, which is cached until `forget`. Raises `ServerError` if the topic does not
+        exist now."""
         topic = self._topics.get(name)
         if topic is None:
             topic = self.cluster((name,), create=create).topics.get(name)

@@ -19,8 +19,8 @@ RECORD_OVERHEAD, HEADER_OVERHEAD = 200, 100
 BEYOND = 1 << 28
 LOW = [BEYOND if byte & 1 else (byte & 0x7F) >> 1 for byte in range(256)]
 HIGH = [BEYOND if byte > 0x7F else byte << 6 for byte in range(256)]
-"""What the first and the second byte of a varint add to a length.  A length that is negative, or has more bytes,
-leads beyond any piece."""
+"""`LOW` and `HIGH` give what the first and the second byte of a varint add to a length. For a length that is negative
+or has more bytes, they give a position beyond any piece."""
 
 NULL = 1
 """The varint of the length -1."""
@@ -121,14 +121,14 @@ def read_piece(data: bytes, most: int, header: Header) -> tuple[RecordColumns, i
                 at, last = end + 3, end + 1 + low[byte] + high[data[end + 1]]
             time = data[at]
             if time > 0x7F:
-                time, at = _longer(data, at)
+                time, at = _raw_varint(data, at)
             delta = data[at + 1]
             if delta < 0x80:
                 at += 2
             elif (byte := data[at + 2]) < 0x80:
                 delta, at = delta - 0x80 + (byte << 7), at + 3
             else:
-                delta, at = _longer(data, at + 1)
+                delta, at = _raw_varint(data, at + 1)
                 at += 1
             byte = data[at]
             if byte == NULL:
@@ -148,22 +148,23 @@ def read_piece(data: bytes, most: int, header: Header) -> tuple[RecordColumns, i
                 headers[len(keys)] = headers_at(data, *number(data, at), last + 1)
             end = last + 1
         except (IndexError, ValueError):
-            if (other := _unusual(data, end)) is None:
+            if (other := _slow_path(data, end)) is None:
                 break
             time, delta, key, value, headers[len(keys)], end = other
         times.append(time)
         deltas.append(delta)
         keys.append(key)
         values.append(value)
-    records.offsets = _added(header.base_offset, deltas)
+    records.offsets = _from_deltas(header.base_offset, deltas)
     stamped = header.attributes & LOG_APPEND_BIT
-    records.timestamps = [header.max_timestamp] * len(times) if stamped else _added(header.base_timestamp, times)
+    records.timestamps = [header.max_timestamp] * len(times) if stamped else _from_deltas(header.base_timestamp, times)
     records.headers = [headers.get(index, ()) for index in range(len(keys))] if headers else [()] * len(keys)
     return records, end, end + RECORD_OVERHEAD * len(keys) + HEADER_OVERHEAD * sum(map(len, headers.values()))
 
 
-def _added(base: int, raws: list[int]) -> list[int]:
-    """The numbers that zigzag varints give, added to `base`.  Offsets mostly count up, and times mostly repeat."""
+def _from_deltas(base: int, raws: list[int]) -> list[int]:
+    """Decode zigzag varints, and add `base` to each. There are fast paths for offsets, which mostly count up, and for
+    timestamps, which mostly repeat."""
     if len(raws) > 8:
         stop = raws[0] + 2 * len(raws)
         if raws[-1] + 2 == stop and not raws[0] & 1 and raws == list(range(raws[0], stop, 2)):
@@ -174,10 +175,11 @@ def _added(base: int, raws: list[int]) -> list[int]:
 
 
 _Parts = tuple[int, int, bytes | None, bytes | None, tuple[RecordHeader, ...], int]
-"""The varints of the time and the offset, as they are stored; key, value and headers; the end of the record."""
+"""The fields of one record: its timestamp delta and offset delta, still zigzag-encoded; its key, value and headers; and
+the position of its end."""
 
 
-def _unusual(data: bytes, begin: int) -> _Parts | None:
+def _slow_path(data: bytes, begin: int) -> _Parts | None:
     """Decode a record that the fast path cannot read. Returns None if it is incomplete or malformed."""
     try:
         return _parts(data, begin, len(data)) if begin + RECORD_BYTES_MIN <= len(data) else None
@@ -191,8 +193,8 @@ def _parts(data: Buffer, begin: int, headers_max: int) -> _Parts | None:
     stop = at + length
     if stop > len(data):
         raise IndexError
-    time, at = _longer(data, at + 1)
-    delta, at = _longer(data, at + 1)
+    time, at = _raw_varint(data, at + 1)
+    delta, at = _raw_varint(data, at + 1)
     key, at = _blob(data, at + 1)
     value, at = _blob(data, at)
     count, at = number(data, at)
@@ -202,7 +204,8 @@ def _parts(data: Buffer, begin: int, headers_max: int) -> _Parts | None:
 
 
 def record_at(data: Buffer, header: Header, headers_max: int) -> Record:
-    """The first record; `Omitted` if it has more headers than `headers_max`.  Raises ValueError or IndexError."""
+    """Decode the record at the start of `data`; the result is `Omitted` if it has more headers than `headers_max`.
+    Raises ValueError or IndexError."""
     stub = outline(data, 0, header)
     try:
         parts = _parts(data, 0, headers_max)
@@ -212,7 +215,7 @@ def record_at(data: Buffer, header: Header, headers_max: int) -> Record:
 
 
 def outline(data: Buffer, at: int, header: Header) -> Omitted:
-    """The offset and the timestamp of the record that begins at `at`."""
+    """Read only the offset and the timestamp of the record that begins at `at`."""
     delta, at = number(data, number(data, at)[1] + 1)
     timestamp = header.max_timestamp if header.attributes & LOG_APPEND_BIT else header.base_timestamp + delta
     return Omitted(header.base_offset + number(data, at)[0], timestamp, None, None)
@@ -238,15 +241,15 @@ def _blob(data: Buffer, at: int) -> tuple[bytes | None, int]:
 
 
 def number(data: Buffer, at: int) -> tuple[int, int]:
-    """A varint, also one with more bytes than it needs, and the position after it."""
+    """Decode the zigzag varint at `at`, even if it is padded. Returns its value and the position after it."""
     raw = data[at]
     if raw > 0x7F:
-        raw, at = _longer(data, at)
+        raw, at = _raw_varint(data, at)
     return (raw >> 1) ^ -(raw & 1), at + 1
 
 
-def _longer(data: Buffer, at: int) -> tuple[int, int]:
-    """A varint as it is stored, and the position of its last byte."""
+def _raw_varint(data: Buffer, at: int) -> tuple[int, int]:
+    """Read a varint of any length, without zigzag decoding. Returns its value and the position of its last byte."""
     byte = data[at]
     raw, shift = byte & 0x7F, 0
     while byte > 0x7F:

@@ -129,10 +129,10 @@ def check(code: int, what: str, message: str | None = None) -> None:
 
 
 def error_of(code: int, what: str, message: str | None = None) -> ServerError | None:
-    """The error that `check` would raise."""
+    """Return the `ServerError` for an error code, or None if the code is NONE. The arguments are those of `check`."""
     return ServerError(code, what, message) if code != ErrorCode.NONE else None
 
 
 def is_denied(error: ClientError) -> bool:
-    """Whether the user lacks a right."""
+    """Whether the error is an authorization failure."""
     return error.code is not None and error.code.name.endswith("_AUTHORIZATION_FAILED")

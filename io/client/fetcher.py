@@ -53,9 +53,10 @@ class Chunk(NamedTuple):
 
 
 class _Fetched(NamedTuple):
-    """Records that were not returned yet: they are those from `position` up to `after`."""
+    """A `_Fetched` has the records of one partition that were fetched and not yet returned: the offsets from `position`
+    up to `after`."""
 
-    place: TopicPartition
+    partition: TopicPartition
     position: int
     pieces: Iterator[Piece]
     after: int
@@ -123,20 +124,20 @@ class Fetcher:
     def _poll(self) -> list[Chunk]:
         chunks: list[Chunk] = []
         errors: list[ServerError] = []
-        for response, names in self._answers():
+        for response, names in self._fetch_from_leaders():
             check(response.error_code, "fetch")
             for topic in response.responses:
                 for partition_data in topic.partitions:
                     partition = TopicPartition(topic.topic or names[topic.topic_id], partition_data.partition_index)
-                    chunks += self._taken(partition, partition_data, errors)
+                    chunks += self._take_partition(partition, partition_data, errors)
         chunks += self._unpack()
         if errors and not chunks:
             raise errors[0]
         return chunks
 
-    def _answers(self) -> list[tuple[FetchResponse, dict[bytes, str]]]:
-        """Send the requests to all leaders, then receive all responses: their waits overlap.  A leader that throttles
-        this client is left out."""
+    def _fetch_from_leaders(self) -> list[tuple[FetchResponse, dict[bytes, str]]]:
+        """Send a Fetch to each leader, then receive all responses, so that their waits overlap. Each response comes
+        with the topic names by id. A leader that throttles this client is left out."""
         links = [
             (self._client.node(node), partitions) for node, partitions in self._client.by_leader(self.positions).items()
         ]
@@ -158,13 +159,13 @@ class Fetcher:
             raise
 
     def _unpack(self) -> list[Chunk]:
-        """The next records of those that were fetched.  The records before one that cannot be read are returned; the
-        next poll fetches it again, and raises."""
+        """Decode the next records of the backlog, up to `POLL_BYTES_MAX`. If a record cannot be read, those before it
+        are returned; the next poll fetches it again, and raises."""
         chunks: list[Chunk] = []
         budget = POLL_BYTES_MAX
         while self._backlog and budget > 0:
             fetched = self._backlog.popleft()
-            if self.positions.get(fetched.place) != fetched.position:  # The caller has moved the position.
+            if self.positions.get(fetched.partition) != fetched.position:  # The caller has moved the position.
                 continue
             records, after = RecordColumns(), fetched.after
             try:
@@ -179,8 +180,8 @@ class Fetcher:
                 if not records and not chunks:
                     raise
                 after, budget = records[-1].offset + 1 if records else fetched.position, 0
-            self.positions[fetched.place] = after
-            chunks.append(Chunk(fetched.place, records if self._columns else list(records), after))
+            self.positions[fetched.partition] = after
+            chunks.append(Chunk(fetched.partition, records if self._columns else list(records), after))
         return chunks
 
     def _request(self, partitions: Iterable[TopicPartition]) -> tuple[FetchRequest, dict[bytes, str]]:
@@ -206,7 +207,9 @@ class Fetcher:
         )
         return request, {ids[name]: name for name in topics}
 
-    def _taken(self, partition: TopicPartition, response: PartitionData, errors: list[ServerError]) -> list[Chunk]:
+    def _take_partition(
+        self, partition: TopicPartition, response: PartitionData, errors: list[ServerError]
+    ) -> list[Chunk]:
         """Put the batches of a partition into the backlog; with `raw`, pass them on and return their chunk."""
         if response.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             if not self._moved_into_range(partition):
@@ -240,8 +243,8 @@ class Fetcher:
         return [Chunk(partition, [], after)]
 
     def _moved_into_range(self, partition: TopicPartition) -> bool:
-        """Continue at the start of the log if the position was deleted, otherwise at `restart`.  False: the position is
-        in range."""
+        """Move a position that is out of range: to the start of the log if its records were deleted, otherwise to
+        `restart`. Returns False if the position is in range after all."""
         at = self.positions[partition]
         first = offsets_at(self._client, {partition: EARLIEST})[partition]
         last = offsets_at(self._client, {partition: LATEST}, committed=self._committed)[partition]
@@ -255,7 +258,8 @@ class Fetcher:
 
 
 class FirstRecord(NamedTuple):
-    """The result of one small fetch."""
+    """A `FirstRecord` is the result of `fetch_first_record`: the first record at or after an offset, if the fetch had
+    one."""
 
     record: Record | None
     offset: int
@@ -268,15 +272,16 @@ class FirstRecord(NamedTuple):
 def first_record(
     link: Link, place: TopicPartition, offset: int, record_bytes_max: int = RECORD_BYTES_MAX
 ) -> tuple[Record | None, int, int]:
-    """The first three fields of `fetch_first_record`, for committed records."""
+    """Fetch the first committed record at or after `offset`. Returns the fields `record`, `offset` and `fetched_bytes`
+    of a `FirstRecord`."""
     return fetch_first_record(link, place, offset, record_bytes_max)[:3]
 
 
 def fetch_first_record(
     link: Link, place: TopicPartition, offset: int, record_bytes_max: int, *, read_committed: bool = True
 ) -> FirstRecord:
-    """One small fetch from the leader, without retries, for the first record from `offset` on.  A record above
-    `record_bytes_max` is `Omitted`."""
+    """Fetch the first record at or after `offset` from the leader, with one small request and no retries. A record
+    above `record_bytes_max` is `Omitted`."""
     partition = FetchPartition(partition=place.partition, fetch_offset=offset, partition_max_bytes=GLIMPSE_BYTES)
     topics = (FetchTopic(topic=place.topic, partitions=(partition,)),)
     request = FetchRequest(replica_id=-1, max_bytes=GLIMPSE_BYTES, isolation_level=int(read_committed), topics=topics)

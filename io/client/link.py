@@ -44,7 +44,8 @@ IN_PLACE = range(64 << 10, 8 << 20)
 """Responses of these sizes are received straight into their buffer."""
 
 THROTTLES_AFTERWARDS = 2
-"""Brokers with this version of ApiVersions respond at once and throttle afterwards; older ones delay the response."""
+"""The version of ApiVersions from which a broker responds at once and throttles afterwards (KIP-219). Older brokers
+delay the response."""
 
 JOIN_GROUP, TXN_OFFSET_COMMIT = 11, 28
 
@@ -111,10 +112,10 @@ class Link:
         self._open = True
         self._security = security
         self._log_in_at = float("inf")
-        self._early: deque[memoryview] = deque()
+        self._early_responses: deque[memoryview] = deque()
         """Responses to earlier requests that were read while waiting for the response to a re-authentication."""
         self._admitted = security is not None and security.logs_in
-        """Whether the broker cannot be waiting for a login."""
+        """Whether a missing login is ruled out as the cause if the broker closes the connection."""
         try:
             wait_s = self._deadline.bound(min(CONNECT_TIMEOUT_S, self._deadline.wait_s_max), f"connecting to {address}")
             self._socket = socket.create_connection(address, wait_s)
@@ -126,7 +127,7 @@ class Link:
         try:
             if security is not None:
                 self._socket = security.wrap(self._socket, address.host)
-            self._settle(min(APIS[API_VERSIONS].highest, 4))
+            self._negotiate_versions(min(APIS[API_VERSIONS].highest, 4))
             self._log_in()
         except Unreachable as error:
             self.close()
@@ -143,18 +144,18 @@ class Link:
         self._log_in_at = float("inf")
         try:
             if self._security is not None:
-                self._log_in_at = monotonic() + self._security.log_in(self._ask_ahead, self.address)
+                self._log_in_at = monotonic() + self._security.log_in(self._request_ahead, self.address)
         except BaseException:
             self.close()
             raise
 
-    def _ask_ahead(self, body: object) -> object:
+    def _request_ahead(self, body: object) -> object:
         """Send a request and wait for its response. Responses to earlier requests are kept for `receive`."""
         ticket, last = self.send(body), 0
-        frame = self._frame(ticket)
+        frame = self._receive_frame(ticket)
         while last < (last := int.from_bytes(frame[:4])) < ticket.correlation_id:
-            self._early.append(frame)
-            frame = self._frame(ticket)
+            self._early_responses.append(frame)
+            frame = self._receive_frame(ticket)
         return self._decoded(frame, ticket)
 
     def _broken(self, error: OSError, *, sent: bool = False) -> ClientError:
@@ -276,8 +277,10 @@ class Link:
         return ticket
 
     def receive(self, ticket: Ticket[R_co]) -> R_co:
-        """The response to a request that was sent."""
-        return self._decoded(self._early.popleft() if self._early else self._frame(ticket), ticket)
+        """Wait for the response to a request that `send` has sent, and return it."""
+        return self._decoded(
+            self._early_responses.popleft() if self._early_responses else self._receive_frame(ticket), ticket
+        )
 
     def _decoded(self, frame: memoryview, ticket: Ticket[R_co]) -> R_co:
         self._admitted |= ticket.key != API_VERSIONS
@@ -297,18 +300,18 @@ class Link:
             self.close()
             raise Garbled(f"{self.address} sent the response to another request")
 
-    def _frame(self, ticket: Ticket[object]) -> memoryview:
-        size = int.from_bytes(self._exactly(4, ticket), "big", signed=True)
+    def _receive_frame(self, ticket: Ticket[object]) -> memoryview:
+        size = int.from_bytes(self._receive_exactly(4, ticket), "big", signed=True)
         if not 5 <= size <= FRAME_BYTES_MAX:
             self.close()
             raise Garbled(
                 f"{self.address} does not speak Kafka's protocol (or requires TLS): invalid start of a response"
             )
-        return memoryview(self._exactly(size, ticket))
+        return memoryview(self._receive_exactly(size, ticket))
 
-    def _exactly(self, size: int, ticket: Ticket[object]) -> bytearray:
-        """Exactly `size` bytes.  Above `IN_PLACE` the buffer grows with the received bytes, not with the announced
-        size."""
+    def _receive_exactly(self, size: int, ticket: Ticket[object]) -> bytearray:
+        """Receive exactly `size` bytes of a response. Above `IN_PLACE` the buffer grows with the received bytes, not
+        with the announced size."""
         in_place, filled = size in IN_PLACE, 0
         buffer, what = bytearray(size if in_place else 0), APIS[ticket.key].name
         silence_s = inf if ticket.key == JOIN_GROUP else self._deadline.wait_s_max  # A join waits for other members.
@@ -338,32 +341,32 @@ class Link:
             raise
         return buffer
 
-    def _settle(self, version: int) -> None:
+    def _negotiate_versions(self, version: int) -> None:
         """Request the API versions. A broker that does not support the version of this request responds in version 0
         (KIP-511)."""
         request = ApiVersionsRequest(client_software_name=SOFTWARE[0], client_software_version=SOFTWARE[1])
         ticket = self._send(request, API_VERSIONS, version, CONNECT_TIMEOUT_S)
-        frame = self._frame(ticket)
+        frame = self._receive_frame(ticket)
         refused = version > 0 and int.from_bytes(frame[4:6], "big", signed=True) == ErrorCode.UNSUPPORTED_VERSION
         try:
             correlation_id, body = answer_of(API_VERSIONS, 0 if refused else version, frame)
         except WireError as error:
             if refused:
-                self._settle(0)  # librdkafka's mock cluster sends an error in its own format
+                self._negotiate_versions(0)  # librdkafka's mock cluster sends an error in its own format
                 return
             raise Garbled(f"{self.address} does not speak Kafka's protocol: {error}") from None
         self._expect(correlation_id, ticket)
         assert isinstance(body, ApiVersionsResponse)
         ranges = {api.api_key: (api.min_version, api.max_version) for api in body.api_keys}
         if refused:
-            self._settle(min(version - 1, max(0, ranges.get(API_VERSIONS, (0, 0))[1])))
+            self._negotiate_versions(min(version - 1, max(0, ranges.get(API_VERSIONS, (0, 0))[1])))
             return
         check(body.error_code, f"the versions of {self.address}")
         self.ranges = ranges
 
 
 def answer_of(key: int, version: int, frame: memoryview) -> tuple[int, object]:
-    """(correlation id, body) of a response.  Raises `WireError`.
+    """Decode a response frame into its correlation id and its body. Raises `WireError`.
 
     Unlike `frames.decode_response` it ignores bytes after the body, as all client libraries do: some brokers
     (librdkafka's mock cluster) send them.

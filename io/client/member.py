@@ -57,7 +57,9 @@ class GroupMember:
 
     def __init__(self, client: Client, group: str, topics: tuple[str, ...], role: Role | None = None) -> None:
         metadata = encode_versioned(ConsumerProtocolSubscription(topics=topics), PROTOCOL_VERSION)
-        self._role = role or Role(PROTOCOL_TYPE, STRATEGY, metadata, self._share_out, SESSION_TIMEOUT_MS, HEARTBEAT_S)
+        self._role = role or Role(
+            PROTOCOL_TYPE, STRATEGY, metadata, self._assign_by_range, SESSION_TIMEOUT_MS, HEARTBEAT_S
+        )
         self.synced = (-1, "", b"")
         """The generation, the member's id and its encoded assignment, after `join`."""
         self.assigned: tuple[TopicPartition, ...] = ()
@@ -66,7 +68,7 @@ class GroupMember:
         self._group = group
         self._id = ""
         self._generation = -1
-        self._beat_at = 0.0
+        self._heartbeat_at = 0.0
 
     def join(self) -> tuple[TopicPartition, ...]:
         """Join, or join again, and return the assigned partitions.  Blocks while other members have to join.
@@ -77,7 +79,7 @@ class GroupMember:
         while True:
             try:
                 self.assigned = self._join()
-                self._beat_at = monotonic() + self._role.heartbeat_s
+                self._heartbeat_at = monotonic() + self._role.heartbeat_s
                 return self.assigned
             except ServerError as error:
                 if error.code == ErrorCode.UNKNOWN_MEMBER_ID:
@@ -130,7 +132,7 @@ class GroupMember:
         ]
         return tuple(sorted(partitions))
 
-    def _share_out(self, members: Mapping[str, bytes]) -> dict[str, bytes]:
+    def _assign_by_range(self, members: Mapping[str, bytes]) -> dict[str, bytes]:
         subscriptions: dict[str, tuple[str, ...]] = {}
         for member, metadata in members.items():
             subscription, _ = decode_versioned(ConsumerProtocolSubscription, metadata)
@@ -144,8 +146,9 @@ class GroupMember:
         return {member: _encoded(partitions) for member, partitions in assignments.items()}
 
     def beat(self) -> bool:
-        """Send a heartbeat when it is due.  False: the assignment has ended; commit and join again."""
-        if monotonic() < self._beat_at:
+        """Send a heartbeat if one is due. Returns False if the assignment has ended: the caller must then commit and
+        join again."""
+        if monotonic() < self._heartbeat_at:
             return True
         request = HeartbeatRequest(group_id=self._group, generation_id=self._generation, member_id=self._id)
         try:
@@ -163,12 +166,12 @@ class GroupMember:
                 raise
             self._client.forget()
             return True
-        self._beat_at = monotonic() + self._role.heartbeat_s
+        self._heartbeat_at = monotonic() + self._role.heartbeat_s
         return True
 
     def commit(self, offsets: Mapping[TopicPartition, int]) -> bool:
-        """Commit the offsets of processed records.  False: too late, the partitions may already belong to another
-        member."""
+        """Commit the offsets of processed records. Returns False if it is too late, because the partitions may already
+        belong to another member."""
         try:
             commit(self._client, self._group, offsets, generation=self._generation, member=self._id)
         except ServerError as error:
@@ -199,7 +202,8 @@ class GroupMember:
 def shared_by_range(
     wishes: Mapping[str, tuple[str, ...]], counts: Mapping[str, int]
 ) -> dict[str, list[TopicPartition]]:
-    """Kafka's range strategy: each member, in the order of ids, gets a contiguous range of each topic; the first ones
+    """Assign partitions with Kafka's range strategy. `wishes` has each member's subscription, and `counts` each topic's
+    number of partitions. In the order of their ids, the members get contiguous ranges of each topic, and the first ones
     get the remainder."""
     assignments: dict[str, list[TopicPartition]] = {member: [] for member in sorted(wishes)}
     for topic in sorted(counts):

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 
 class _Method:
-    """A function of a module that is not imported yet."""
+    """A `_Method` is a descriptor that imports an admin function at its first use, and binds it to the client."""
 
     def __init__(self, module: str, name: str) -> None:
         self._module = f"odradek.io.client.admin.{module}"
@@ -52,7 +52,7 @@ else:
 
 
 class AdminMethods:
-    """The base of `Client`."""
+    """`AdminMethods` is the base class that gives `Client` the admin functions as methods."""
 
     create_topics = topics.create_topics
     delete_topics = topics.delete_topics

@@ -48,7 +48,8 @@ SEQUENCE_LOST = (ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.UNKNOWN_PRODU
 
 
 class Delivery(NamedTuple):
-    """Records that were written.  `base_offset` is -1 without acknowledgements; `append_time` is -1 for CreateTime."""
+    """A `Delivery` reports records that were written to one partition. `base_offset` is -1 with acks 0; `append_time`
+    is -1 for a topic with CreateTime."""
 
     place: TopicPartition
     records: Sequence[Record]
@@ -61,8 +62,8 @@ class _Batch(NamedTuple):
     sequence: int
 
 
-class _Lane:
-    """A `_Lane` holds the records that wait to be written to one partition."""
+class _PartitionQueue:
+    """A `_PartitionQueue` holds the records that wait to be written to one partition."""
 
     __slots__ = ("batches", "identity", "lost", "open", "open_bytes", "sequence", "uncertain")
 
@@ -123,9 +124,9 @@ class Producer:
         self._needs_identity = idempotent and acks != 0 and identity[0] == NO_PRODUCER
         self.repeated = 0
         """Without `idempotent`, the number of records that were sent again although they may have been written."""
-        self._told = told
+        self._on_delivery = told
         self._columns = columns
-        self._lanes: dict[TopicPartition, _Lane] = {}
+        self._queues: dict[TopicPartition, _PartitionQueue] = {}
         self._pending_bytes = 0
         self._counts: dict[str, int] = {}
         self._sticky: dict[str, int] = {}
@@ -133,58 +134,60 @@ class Producer:
     def put(self, topic: str, partition: int | None, record: Record) -> None:
         """Add one record; with `partition` None, Kafka's partitioner chooses.  May write the collected records."""
         size = encoded_size(record)
-        lane = self._lane(topic, partition, record.key, size)
-        lane.open.append(record)
-        self._added(lane, size)
+        queue = self._queue_for(topic, partition, record.key, size)
+        queue.open.append(record)
+        self._added(queue, size)
 
     def put_values(
         self, topic: str, partition: int | None, values: list[bytes], timestamp: int, headers: tuple[RecordHeader, ...]
     ) -> None:
-        """As `put` for records without a key, and several times faster."""
+        """Add records that have no key and share a timestamp and headers. This is several times faster than `put` for
+        each."""
         overhead = encoded_size(Record(0, timestamp, None, None, headers))
         ends = list(accumulate([len(value) + overhead for value in values], initial=0))
         at = 0
         while at < len(values):
-            lane = self._lane(topic, partition, None, ends[at + 1] - ends[at])
-            stop = max(at + 1, bisect_right(ends, ends[at] + BATCH_BYTES - lane.open_bytes) - 1)
-            records, count = lane.open, stop - at
+            queue = self._queue_for(topic, partition, None, ends[at + 1] - ends[at])
+            stop = max(at + 1, bisect_right(ends, ends[at] + BATCH_BYTES - queue.open_bytes) - 1)
+            records, count = queue.open, stop - at
             records.offsets += [0] * count
             records.timestamps += [timestamp] * count
             records.keys += [None] * count
             records.values += values[at:stop]
             records.headers += [headers] * count
-            self._added(lane, ends[stop] - ends[at])
+            self._added(queue, ends[stop] - ends[at])
             at = stop
 
-    def _lane(self, topic: str, partition: int | None, key: bytes | None, size: int) -> _Lane:
-        """The lane of a record, with an open batch that is empty or has room for it."""
-        target = self._place(topic, partition, key)
-        lane = self._lanes.get(target)
-        if lane is None:
-            lane = self._lanes[target] = _Lane()
-        if lane.open_bytes + size > BATCH_BYTES:
-            lane.cut()
+    def _queue_for(self, topic: str, partition: int | None, key: bytes | None, size: int) -> _PartitionQueue:
+        """Choose the partition of a record, and return its queue. The queue's open batch is closed first if the record
+        does not fit into it."""
+        target = self._choose_partition(topic, partition, key)
+        queue = self._queues.get(target)
+        if queue is None:
+            queue = self._queues[target] = _PartitionQueue()
+        if queue.open_bytes + size > BATCH_BYTES:
+            queue.cut()
             self._sticky.pop(topic, None)
-        return lane
+        return queue
 
-    def _added(self, lane: _Lane, size: int) -> None:
-        lane.open_bytes += size
+    def _added(self, queue: _PartitionQueue, size: int) -> None:
+        queue.open_bytes += size
         self._pending_bytes += size
         if self._pending_bytes >= PENDING_BYTES_MAX:
             self.flush()
 
     def flush(self) -> None:
         """Write all collected records.  Raises `ClientError` when some of them cannot be written."""
-        for lane in self._lanes.values():
-            lane.cut()
+        for queue in self._queues.values():
+            queue.cut()
         self._sticky.clear()
         self._pending_bytes = 0
         backoff = self._client.backoff()
-        while waiting := [partition for partition, lane in self._lanes.items() if lane.batches]:
+        while waiting := [partition for partition, queue in self._queues.items() if queue.batches]:
             if self._needs_identity:
-                self._identify()
-            for lane in (self._lanes[partition] for partition in waiting if self._lanes[partition].lost):
-                lane.restart(self._client.retry(self.new_identity))
+                self._init_producer_id()
+            for queue in (self._queues[partition] for partition in waiting if self._queues[partition].lost):
+                queue.restart(self._client.retry(self.new_identity))
             errors = self._round(waiting)
             if not errors:
                 backoff = self._client.backoff()
@@ -192,7 +195,7 @@ class Producer:
                 backoff.wait(min(errors, key=lambda error: error.retriable))
                 self._client.forget()
 
-    def _identify(self) -> None:
+    def _init_producer_id(self) -> None:
         """Get a producer id. With acks 1, records are also written where producer ids are not available."""
         try:
             self._identity = self._client.retry(self.new_identity)
@@ -212,7 +215,7 @@ class Producer:
 
     # -- which partition
 
-    def _place(self, topic: str, partition: int | None, key: bytes | None) -> TopicPartition:
+    def _choose_partition(self, topic: str, partition: int | None, key: bytes | None) -> TopicPartition:
         if partition is not None:
             count = self.partition_count(topic)
             if not 0 <= partition < count:
@@ -226,8 +229,8 @@ class Producer:
         return TopicPartition(topic, chosen)
 
     def partition_count(self, topic: str, at_least: int = 0) -> int:
-        """The number of partitions.  Waits for a topic that the broker creates on demand, and for `at_least` so many
-        partitions in one that has just grown."""
+        """Return the number of partitions of a topic. It waits for a topic that the broker creates on demand and, in a
+        topic that has just grown, for `at_least` partitions."""
         count = self._counts.get(topic)
         if count is None or count < at_least:
             backoff = Backoff(min(5.0, self._client.patience_s), self._client.deadline)
@@ -269,7 +272,7 @@ class Producer:
             while in_flight:
                 link, ticket, names, partitions = in_flight[0]
                 try:
-                    self._judge(link.receive(ticket), names, deliveries, errors)
+                    self._on_response(link.receive(ticket), names, deliveries, errors)
                 except ClientError as error:
                     errors.append(error)
                 del in_flight[0]
@@ -277,7 +280,7 @@ class Producer:
             for link, _, _, _ in in_flight:
                 link.close()  # After an interruption these responses are never read.
         for delivery in deliveries:
-            self._told(delivery)
+            self._on_delivery(delivery)
         return errors
 
     def _send(
@@ -286,9 +289,9 @@ class Producer:
         in_doubt = [
             candidate
             for candidate in partitions
-            if self._lanes[candidate].uncertain and self._identity[0] == NO_PRODUCER
+            if self._queues[candidate].uncertain and self._identity[0] == NO_PRODUCER
         ]
-        counts = [len(self._lanes[doubted].batches[0].records) for doubted in in_doubt]
+        counts = [len(self._queues[partition].batches[0].records) for partition in in_doubt]
         if in_doubt and self._idempotent:
             raise ClientError(
                 f"{counts[0]} records may or may not have been written to {in_doubt[0]}: the broker gave no producer "
@@ -299,14 +302,14 @@ class Producer:
         ticket = link.send(request, highest=highest, timeout_s=WRITE_TIMEOUT_MS / 1000 + 5)
         self.repeated += sum(counts)
         for partition in partitions:
-            self._lanes[partition].uncertain = True
+            self._queues[partition].uncertain = True
         return link, ticket
 
     def _request(self, partitions: list[TopicPartition]) -> tuple[ProduceRequest, dict[bytes, str]]:
         topics: dict[str, list[PartitionProduceData]] = {}
         for partition in partitions:
-            identity = self._lanes[partition].identity or self._identity
-            batch = self._lanes[partition].batches[0]
+            identity = self._queues[partition].identity or self._identity
+            batch = self._queues[partition].batches[0]
             sequence = NO_SEQUENCE if identity[0] == NO_PRODUCER else batch.sequence
             data = packed(batch.records, self._compression, identity, sequence)
             topics.setdefault(partition.topic, []).append(PartitionProduceData(index=partition.partition, records=data))
@@ -317,7 +320,7 @@ class Producer:
         request = ProduceRequest(acks=self._acks, timeout_ms=WRITE_TIMEOUT_MS, topic_data=tuple(entries))
         return request, {ids[name]: name for name in topics}
 
-    def _judge(
+    def _on_response(
         self, response: ProduceResponse, names: dict[bytes, str], deliveries: list[Delivery], errors: list[ClientError]
     ) -> None:
         for topic in response.responses:
@@ -326,28 +329,28 @@ class Producer:
                 if result.error_code in (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER):
                     deliveries.append(self._delivered(partition, result.base_offset, result.log_append_time_ms))
                     continue
-                lane, error = (
-                    self._lanes[partition],
+                queue, error = (
+                    self._queues[partition],
                     ServerError(result.error_code, f"write to {partition}", _details(result)),
                 )
-                lane.uncertain = error.uncertain
-                if error.code in SPLITTABLE and len(lane.batches[0].records) > 1:
+                queue.uncertain = error.uncertain
+                if error.code in SPLITTABLE and len(queue.batches[0].records) > 1:
                     self._split(partition)
-                elif error.code in SEQUENCE_LOST and self._acks == 1 and lane.batches[0].sequence > 0:
-                    lane.lost = True
+                elif error.code in SEQUENCE_LOST and self._acks == 1 and queue.batches[0].sequence > 0:
+                    queue.lost = True
                 else:
                     errors.append(error)
 
     def _delivered(self, partition: TopicPartition, base_offset: int, append_time: int) -> Delivery:
-        lane = self._lanes[partition]
-        lane.uncertain = False
-        records = lane.batches.popleft().records
+        queue = self._queues[partition]
+        queue.uncertain = False
+        records = queue.batches.popleft().records
         records.offsets = list(range(len(records)))
         return Delivery(partition, records if self._columns else list(records), base_offset, append_time)
 
     def _split(self, partition: TopicPartition) -> None:
         """Replace a batch that was too large by two smaller ones."""
-        batches = self._lanes[partition].batches
+        batches = self._queues[partition].batches
         whole = batches.popleft()
         middle = len(whole.records) // 2
         batches.appendleft(_Batch(whole.records[middle:], (whole.sequence + middle) % SEQUENCES))
@@ -363,7 +366,7 @@ def encoded_size(record: Record) -> int:
 
 
 def _details(response: PartitionProduceResponse) -> str | None:
-    """The broker's message, with that of the first record that it names."""
+    """Return the broker's error message for a partition, with the message for the first record that it names."""
     parts = [response.error_message or ""]
     parts += [record.batch_index_error_message or "" for record in response.record_errors[:1]]
     if len(parts) > 1 and parts[-1] in parts[0]:

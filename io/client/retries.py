@@ -35,7 +35,8 @@ class Deadline:
         return self.at - monotonic()
 
     def bound(self, seconds: float, what: str) -> float:
-        """How long a wait of `seconds` may take.  Raises `TimedOut` if no time is left for `what`."""
+        """Return `seconds`, or the time that is left if that is less. Raises `TimedOut`, naming `what`, if no time is
+        left."""
         left = self.left_s
         if left <= 0:
             self.ran_out = True
@@ -95,7 +96,7 @@ class Results(dict[K, V | ClientError]):
         return {key: result for key, result in self.items() if isinstance(result, ClientError)}
 
     def checked(self) -> dict[K, V]:
-        """All values.  Raises the first error, if there is one."""
+        """Return the values of all items, or raise the first error if there is one."""
         for error in self.errors.values():
             raise error
         return self.succeeded

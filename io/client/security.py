@@ -9,7 +9,7 @@ import ssl
 from collections.abc import Callable, Mapping
 from time import time
 
-from odradek.core.config.authentication import OAUTHBEARER, OF_A_LISTENER, SCRAM_512, TOKEN_URL, ListenerSettings
+from odradek.core.config.authentication import LISTENER_SETTINGS, OAUTHBEARER, SCRAM_512, TOKEN_URL, ListenerSettings
 from odradek.core.config.foreign import has_no_effect
 from odradek.core.config.jaas import known_mechanism, module_of
 from odradek.core.config.node import PROTOCOLS
@@ -36,7 +36,7 @@ ALIASES = {
 }
 """librdkafka's names of properties, each with the name in Java's client."""
 
-_KNOWN = frozenset({PROTOCOL, MECHANISM, "sasl.oauthbearer.method", *OF_A_LISTENER})
+_KNOWN = frozenset({PROTOCOL, MECHANISM, "sasl.oauthbearer.method", *LISTENER_SETTINGS})
 
 
 class ClientSecurity:
@@ -61,7 +61,8 @@ class ClientSecurity:
             raise ClientError(f"{error.name}: {error.message}") from None
 
     def wrap(self, sock: socket.socket, host: str) -> socket.socket:
-        """The socket after the handshake of TLS, if that is used.  Raises OSError."""
+        """Perform the TLS handshake on a socket, and return the TLS socket; without TLS, return the socket itself.
+        Raises OSError."""
         return sock if self._context is None else self._context.wrap_socket(sock, server_hostname=host)
 
     def validity(self, sock: socket.socket) -> tuple[int, int] | None:
@@ -74,7 +75,8 @@ class ClientSecurity:
         )
 
     def refusal(self, error: OSError, address: object) -> NotAuthenticated | None:
-        """The error of a socket as a refusal by TLS; None if the connection only ended."""
+        """Convert a socket's error to `NotAuthenticated` if it is a TLS failure. Returns None if the connection merely
+        ended."""
         if not isinstance(error, ssl.SSLError) or isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError):
             return None
         return NotAuthenticated(f"TLS with {address} failed: {reason(error)}")
@@ -88,7 +90,7 @@ class ClientSecurity:
                 self._credentials.token = self._tokens.token()
             attempt = self._credentials.attempt(int(time() * 1000))
             while attempt.request is not None:
-                attempt.answered(ask(attempt.request))
+                attempt.on_response(ask(attempt.request))
         except ConfigError as error:
             raise NotAuthenticated(f"{error.name}: {error.message}") from None
         except LoginFailed as error:

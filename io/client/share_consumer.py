@@ -49,9 +49,9 @@ class ShareConsumer:
         self._holder: ShareSession | None = None
         """The session that holds the locks on the records of the last poll."""
         self._outcomes: dict[TopicPartition, dict[int, int]] = {}
-        self._turn = 0
+        self._round_robin = 0
         self._empty_polls = 0
-        self._leaders = 0
+        self._leader_count = 0
         self._backoff: Backoff | None = None
 
     def __enter__(self) -> "ShareConsumer":
@@ -69,7 +69,7 @@ class ShareConsumer:
     def at_end(self) -> bool:
         """Whether no record is available to this member now.  Other members may hold some, or have other partitions.
         Raises `ClientError` if a partition stays without a member."""
-        if not self._member.settled or self._empty_polls < EMPTY_ROUNDS * max(1, self._leaders):
+        if not self._member.settled or self._empty_polls < EMPTY_ROUNDS * max(1, self._leader_count):
             return False
         if not self._member.group_has_all():
             self._empty_polls = 0
@@ -112,27 +112,27 @@ class ShareConsumer:
             self._sessions.popitem()[1].acknowledge({}, close=True)
         self._member.leave()
 
-    def _fetch(self, most: int) -> dict[TopicPartition, ShareFetchResponsePartitionData]:
-        had = self.assigned
+    def _fetch(self, max_records: int) -> dict[TopicPartition, ShareFetchResponsePartitionData]:
+        assigned_before = self.assigned
         self._member.beat()
-        if self._member.assigned.keys() - had:
+        if self._member.assigned.keys() - assigned_before:
             self._empty_polls = 0
-        led = self._client.by_leader(self._member.assigned)
-        for node in [node for node in self._sessions if node not in led]:
+        by_leader = self._client.by_leader(self._member.assigned)
+        for node in [node for node in self._sessions if node not in by_leader]:
             self._sessions.pop(node).acknowledge({}, close=True)
-        self._leaders = len(led)
-        if not led:
+        self._leader_count = len(by_leader)
+        if not by_leader:
             sleep(self._client.deadline.bound(EARLY_S, "the share group assigned a partition"))
             self._empty_polls = self._empty_polls + 1 if self._member.settled else 0
             return {}
-        self._turn += 1
-        node = sorted(led)[self._turn % len(led)]
+        self._round_robin += 1
+        node = sorted(by_leader)[self._round_robin % len(by_leader)]
         if node not in self._sessions or not self._sessions[node].is_open:
             self._sessions[node] = ShareSession(self._client.node(node), self._member.group, self._member.id)
         # While one leader has records, no other one may let the member wait.
-        wait_ms = self._wait_ms // len(led) if self._empty_polls >= len(led) - 1 else 0
-        topic_ids = {partition: self._member.assigned[partition] for partition in led[node]}
-        return self._acquired(self._sessions[node], self._sessions[node].fetch(topic_ids, most, wait_ms))
+        wait_ms = self._wait_ms // len(by_leader) if self._empty_polls >= len(by_leader) - 1 else 0
+        topic_ids = {partition: self._member.assigned[partition] for partition in by_leader[node]}
+        return self._acquired(self._sessions[node], self._sessions[node].fetch(topic_ids, max_records, wait_ms))
 
     def _acquired(
         self, session: ShareSession, responses: dict[TopicPartition, ShareFetchResponsePartitionData]
@@ -155,7 +155,8 @@ class ShareConsumer:
     def _deliveries(
         self, partition: TopicPartition, response: ShareFetchResponsePartitionData
     ) -> Iterator[tuple[TopicPartition, Delivery]]:
-        """A batch may have records that were not acquired.  An acquired offset without a record is a gap."""
+        """Yield the acquired records of one partition; its batches may have others too. An acquired offset without a
+        record is acknowledged as a gap."""
         outcomes = self._outcomes[partition]
         counts = _counts(response)
         assert not isinstance(response.records, tuple), "only a broker's own responses are in pieces"

@@ -17,11 +17,12 @@ from odradek.io.client.errors import ClientError, check, is_denied
 JOIN, LEAVE = 0, -1
 AGAIN = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.GROUP_ID_NOT_FOUND)
 EARLY_S = 0.05
-"""The coordinator assigns a new partition only after it has stored its state.  So the heartbeats after a join follow
-each other at this distance, which doubles up to the group's interval."""
+"""The first interval between heartbeats after a join; it doubles up to the group's interval. It is short because the
+coordinator assigns a new partition only after it has stored the partition's state."""
 
 UNASSIGNED_S = 60
-"""Every member gets a partition if its topics have one.  After so long without, the cluster cannot serve the group."""
+"""How long a member waits for a partition. Every member gets one if its topics have any, so after this time the cluster
+evidently cannot serve the group."""
 
 
 class ShareMember:
@@ -37,15 +38,15 @@ class ShareMember:
         self._client = client
         self._topics = tuple(topics)
         self._epoch = JOIN
-        self._given: dict[bytes, tuple[int, ...]] = {}
-        self._beat_at = 0.0
+        self._assignment_by_id: dict[bytes, tuple[int, ...]] = {}
+        self._heartbeat_at = 0.0
         self._pause_s = EARLY_S
         self._waiting_since: float | None = None
         self._lacking_since: float | None = None
 
     def beat(self) -> None:
         """Join, or send a heartbeat when it is due.  Raises `ClientError`; the next call then tries again."""
-        if monotonic() < self._beat_at:
+        if monotonic() < self._heartbeat_at:
             return
         request = ShareGroupHeartbeatRequest(
             group_id=self.group, member_id=self.id, member_epoch=self._epoch, subscribed_topic_names=self._topics
@@ -58,17 +59,20 @@ class ShareMember:
 
         self._epoch = response.member_epoch
         if response.assignment is not None:
-            self._given = {topic.topic_id: topic.partitions for topic in response.assignment.topic_partitions}
+            self._assignment_by_id = {
+                topic.topic_id: topic.partitions for topic in response.assignment.topic_partitions
+            }
         self._name_partitions()
         interval_s = response.heartbeat_interval_ms / 1000
         self.settled = {partition.topic for partition in self.assigned} == set(self._topics)
         if not self._awaits_partition():
             self.settled |= self._pause_s >= interval_s
         self._pause_s = interval_s if self.settled else min(2 * self._pause_s, interval_s)
-        self._beat_at = monotonic() + self._pause_s
+        self._heartbeat_at = monotonic() + self._pause_s
 
     def _awaits_partition(self) -> bool:
-        """Whether it has no partition, although one of its topics exists.  Raises `ClientError` if that lasts."""
+        """Whether the member has no partition although one of its topics exists. Raises `ClientError` if that lasts for
+        `UNASSIGNED_S`."""
         if self.assigned or all(topic.error for topic in self._client.cluster(self._topics).topics.values()):
             self._waiting_since = None
             return False
@@ -76,8 +80,9 @@ class ShareMember:
         return True
 
     def group_has_all(self) -> bool:
-        """Whether each partition of its topics has a member: one whose share coordinator is down gets none.  Raises
-        `ClientError` if that lasts.  True if this user may not see the other members."""
+        """Whether each partition of the subscribed topics is assigned to some member; a partition whose share
+        coordinator is down is not. Raises `ClientError` if one stays unassigned for `UNASSIGNED_S`. Returns True if
+        this user may not describe the group."""
         client, topics = self._client, self._client.cluster(self._topics).topics
         unassigned = {
             TopicPartition(name, partition.number) for name in self._topics for partition in topics[name].partitions
@@ -94,7 +99,7 @@ class ShareMember:
             self._lacking_since = None
             return True
         self._lacking_since = self._wait(self._lacking_since, f"has assigned {min(unassigned)} to no member")
-        self._beat_at = 0.0
+        self._heartbeat_at = 0.0
         return False
 
     def _wait(self, since: float | None, what: str) -> float:
@@ -105,13 +110,13 @@ class ShareMember:
         return monotonic() if since is None else since
 
     def _name_partitions(self) -> None:
-        if self._given.keys() - set(self.assigned.values()):
+        if self._assignment_by_id.keys() - set(self.assigned.values()):
             names = {topic.id: name for name, topic in self._client.cluster(self._topics).topics.items()}
         else:
             names = {topic_id: partition.topic for partition, topic_id in self.assigned.items()}
         self.assigned = {
             TopicPartition(names[topic_id], number): topic_id
-            for topic_id, numbers in self._given.items()
+            for topic_id, numbers in self._assignment_by_id.items()
             if topic_id in names
             for number in sorted(numbers)
         }

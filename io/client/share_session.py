@@ -20,7 +20,7 @@ RECORD_LIMIT = 1
 """The acquire mode in which the broker locks no more records than were requested (KIP-1206)."""
 
 Key = tuple[bytes, int]
-"""A partition by the id of its topic."""
+"""A partition as its topic's id and its index."""
 
 T = TypeVar("T")
 
@@ -57,9 +57,9 @@ class ShareSession:
             max_records=most,
             batch_size=most,
             share_acquire_mode=RECORD_LIMIT if self.link.version(wire.ShareFetchRequest) >= 2 else 0,
-            topics=tuple(wire.FetchTopic(topic_id=topic_id, partitions=rows) for topic_id, rows in added),
+            topics=tuple(wire.FetchTopic(topic_id=topic_id, partitions=entries) for topic_id, entries in added),
             forgotten_topics_data=tuple(
-                wire.ForgottenTopic(topic_id=topic_id, partitions=rows) for topic_id, rows in removed
+                wire.ForgottenTopic(topic_id=topic_id, partitions=entries) for topic_id, entries in removed
             ),
         )
         with self._exchange():
@@ -115,7 +115,8 @@ class ShareSession:
 
 
 def runs(outcomes: Mapping[int, int]) -> tuple[wire.ShareAcknowledgeRequestAcknowledgementBatch, ...]:
-    """One batch for each run of consecutive offsets with the same type."""
+    """Compress acknowledgements, given by offset, into one batch for each run of consecutive offsets with the same
+    type."""
     ranges: list[list[int]] = []
     for offset, kind in sorted(outcomes.items()):
         if ranges and ranges[-1][1:] == [offset - 1, kind]:

@@ -39,7 +39,8 @@ PIECE_BYTES = 256 * 1024
 """The most bytes that are decoded at once. Records up to this size are not checked against the memory limit."""
 
 ZSTD_WINDOW_BYTES_MAX = 1 << 27
-"""The window of level 22, and the largest that Apache Kafka and its Java client read."""
+"""The largest zstd window that is accepted. It is that of compression level 22, and the largest that Apache Kafka and
+its Java client read."""
 
 
 class Piece(NamedTuple):
@@ -76,7 +77,8 @@ def in_pieces(
     omit: bool = False,
     deadline: Deadline | None = None,
 ) -> Iterator[Piece]:
-    """As `unpacked`, but many records at a time."""
+    """Yield the records of one batch from the offset `start` on, in pieces of many records. The options and errors are
+    those of `unpacked`."""
     what = f"the batch at offset {int.from_bytes(batch[:8], signed=True)} of {place}"
     try:
         header = whole(batch)
@@ -125,8 +127,8 @@ class _Stream:
             raise ClientError(f"{self._what} cannot be read: {error}") from None
 
     def _fill(self, size: int) -> bool:
-        """Unpack until `size` bytes are there; False if the data ends before.  An error of the codec counts only if
-        records are missing: other clients stop reading after the last record."""
+        """Decompress until the buffer has `size` bytes; returns False if the data ends before. An error of the codec
+        counts only if records are missing: other clients stop reading after the last record."""
         while len(self._buffer) < size:
             self._deadline.bound(0, f"{self._what} was unpacked")
             try:
@@ -141,7 +143,8 @@ class _Stream:
         return True
 
     def _large(self, start: int, record_bytes_max: int) -> Iterator[Record]:
-        """One record that is larger than a piece, cut short or malformed; nothing if it is below `start`."""
+        """Decode the next record on its own, because it is larger than a piece, cut short or malformed. Yields nothing
+        if its offset is below `start`."""
         length, at = number(self._buffer, 0)
         if length < 0:
             raise ValueError(f"a record has the length {length}")
@@ -190,7 +193,8 @@ def _pieces(codec: int, data: memoryview) -> Iterator[Buffer]:
 
 
 def _snappy_blocks(data: memoryview) -> Iterator[Buffer]:
-    """A block cannot be unpacked in parts, but it grows by a small factor at most."""
+    """Yield the decompressed blocks of snappy data. A block cannot be decompressed in parts, but it grows by a small
+    factor at most."""
     at = len(compress.XERIAL_HEAD)
     if bytes(data[: len(compress.XERIAL_MAGIC)]) != compress.XERIAL_MAGIC:
         yield compress.unpack(data, batches.SNAPPY, len(data) * compress.SNAPPY_RATIO_MAX + 1)

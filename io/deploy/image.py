@@ -25,7 +25,7 @@ COMMAND = "etc/kafka/docker/run"
 CONFLUENT = "etc/confluent/docker"
 
 CLUSTER_ID = "5L6g3nShT-eMCtK--X86sw"
-"""The default of Kafka's image: nodes without the variable form one cluster."""
+"""The default cluster id of Kafka's image. Nodes without the variable CLUSTER_ID therefore form one cluster."""
 
 SINGLE_NODE = """\
 node.id=1
@@ -73,17 +73,18 @@ def cluster_id_in(environment: Mapping[str, str]) -> str:
 
 
 def arguments(root: Path, environment: Mapping[str, str]) -> list[str]:
-    """The options of `serve`.  The built-in file counts only if there is no other source of settings."""
-    given = variables(environment)
-    path = root / MOUNTED if (root / MOUNTED).exists() or given else root / BUILT_IN
+    """Return the options with which the image runs `odradek serve`. The built-in settings file is used only if there is
+    no other source of settings."""
+    settings = variables(environment)
+    path = root / MOUNTED if (root / MOUNTED).exists() or settings else root / BUILT_IN
     options = ["--env", "--kafka-lines"]
     if path.exists():
-        given |= read_properties(str(path))
+        settings |= read_properties(str(path))
         options.append(f"--config={path}")
-    if given.keys().isdisjoint(("log.dirs", "log.dir", "metadata.log.dir")):
+    if settings.keys().isdisjoint(("log.dirs", "log.dir", "metadata.log.dir")):
         data = next((name for name in KAFKAS_DATA if (root / name).is_dir()), DATA)
         options.append(f"--override=log.dirs={root / data}")
-    if given.keys().isdisjoint(("listeners", "advertised.listeners")):
+    if settings.keys().isdisjoint(("listeners", "advertised.listeners")):
         options += [
             "--override=listeners=PLAINTEXT://:9092",
             "--override=advertised.listeners=PLAINTEXT://localhost:9092",

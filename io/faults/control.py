@@ -15,7 +15,7 @@ from odradek.io.faults.fault import CONTROL_CLIENT, EVERY_FAULT, SETTING, Fault,
 
 
 class Listed(NamedTuple):
-    """A fault on one node, and the number of requests that it has struck there."""
+    """A `Listed` is a fault on one node, with the number of requests that it has affected there."""
 
     id: str
     node: int
@@ -79,8 +79,8 @@ class Faults:
 
     @contextmanager
     def _session(self) -> Iterator[tuple[Client, dict[int, list[Listed]]]]:
-        """A client, and the faults of each node.  A node that was just killed is still in the metadata, but has no
-        faults."""
+        """Connect, and yield the client with the current faults of each node. Unless nodes were named, an unreachable
+        node is skipped: one that was just killed is still in the metadata."""
         with self._connect() as client:
             client.client_id = CONTROL_CLIENT
             nodes = list(self._nodes)
@@ -113,7 +113,8 @@ class Injected:
 
     @property
     def hits(self) -> int:
-        """The requests that it has struck, on the nodes that still run.  It stays known after `remove`."""
+        """The number of requests that the fault has affected, on the nodes that still run. It stays known after
+        `remove`."""
         if self._final is not None:
             return self._final
         return sum(fault.hits for fault in self._faults.listed() if fault.id == self.id)

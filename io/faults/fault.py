@@ -18,7 +18,8 @@ KINDS = {
     "full": "reject writes as a node with a full disk does",
 }
 WAYS = ("in", "out")
-"""A fault of the connection strikes before the request is served, or before its response is sent."""
+"""The directions of a connection fault: "in" acts before the request is served, and "out" before its response is
+sent."""
 
 HANDSHAKES = (17, 18, 36)
 WITH_PARTITIONS = (0, 1, 2, 8, 21, 23, 24, 28, 45, 47, 61)
@@ -30,7 +31,7 @@ MS_MAX = 3_600_000
 
 SETTING = "testing.faults.enable"
 CONTROL_CLIENT = "odradek-faults"
-"""No fault strikes this client id.  Its requests for the loggers of a node set and list faults instead."""
+"""The client id to which no fault applies. Its requests for the loggers of a node set and list faults instead."""
 EVERY_FAULT = "*"
 
 
@@ -110,7 +111,7 @@ def encoded(fault: Fault, hits: int = 0) -> str:
 
 
 def decoded(text: str) -> tuple[Fault, int]:
-    """A fault, and how often it has struck.  Raises ValueError."""
+    """Parse the text from `encoded` into the fault and its number of hits. Raises ValueError."""
     try:
         hits, fields = json.loads(text)
         return Fault(**fields).checked(), int(hits)

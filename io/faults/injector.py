@@ -11,7 +11,7 @@ from functools import partial
 from typing import Any
 
 from odradek.core.base.machine import Out
-from odradek.core.connections.session import NO_ANSWER, Call, Session
+from odradek.core.connections.session import NO_RESPONSE, Call, Session
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.requests.loggers import BROKER_LOGGER
@@ -36,7 +36,7 @@ class Injector:
         self.faults: dict[str, Fault] = {}
         self.hits: Counter[str] = Counter()
         self.clogged: dict[Session, list[tuple[Handler, Call]]] = {}
-        """The requests that wait on connections whose way in is blocked."""
+        """For each connection whose incoming requests are blocked by a fault, the requests that wait."""
         self.broker = broker
         for served in broker.served[0].values():
             if served.key not in HANDSHAKES:
@@ -95,10 +95,10 @@ class Injector:
         if [resource.resource_type for resource in call.body.resources] != [BROKER_LOGGER]:
             return
         if call.api_key == DESCRIBE_CONFIGS:
-            call.amends += (self._list,)
+            call.response_hooks += (self._list,)
         else:
             changes, call.body.resources[0].configs = call.body.resources[0].configs, ()
-            call.amends += (partial(self._change, changes, now),)
+            call.response_hooks += (partial(self._change, changes, now),)
 
     def _list(self, call: Call, response: Any, out: Out) -> None:
         for result in response.results:
@@ -152,7 +152,7 @@ class _Blockage:
 
     def expire(self, now: Now, out: Out) -> None:
         broker, session = self._injector.broker, self._call.session
-        if self._until is None and (self._plug is None or self._call.answer is not None):
+        if self._until is None and (self._plug is None or self._call.response is not None):
             self._until = now.mono + (self._fault.ms or 0) * MS
         until = now.mono + ANSWER_LOOK_NS if self._until is None else self._until
         if now.mono < until and not session.closing:
@@ -165,4 +165,4 @@ class _Blockage:
                 if not session.closing:
                     handler(broker, call, now, out)
         elif not session.closing:
-            session.finish(self._plug, NO_ANSWER, out)
+            session.finish(self._plug, NO_RESPONSE, out)

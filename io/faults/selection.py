@@ -22,7 +22,8 @@ from odradek.io.faults.fault import WITH_PARTITIONS, WITH_TOPICS, Fault
 
 PRODUCE, FETCH, METADATA, OFFSET_FETCH, OFFSET_DELETE = 0, 1, 3, 9, 47
 DIVISIBLE = (PRODUCE, FETCH, 2, METADATA, 8, 21, 23, 28, 61)
-"""Of these requests, the other topics and partitions are served.  Any other is rejected as a whole."""
+"""The APIs whose requests can be rejected in part, while their other topics and partitions are served. A request of any
+other API is rejected as a whole."""
 
 OF_PARTITIONS = (
     *(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.TOPIC_AUTHORIZATION_FAILED),
@@ -39,7 +40,7 @@ def concerns(broker: Broker, call: Call, fault: Fault) -> bool:
         return True
     if call.api_key not in (WITH_TOPICS if fault.partition is None else WITH_PARTITIONS):
         return False
-    return any(_divided(broker, call.body, answered, fault)[0] for answered in lists_of(call.body, call.version))
+    return any(_split_entries(broker, call.body, layout, fault)[0] for layout in lists_of(call.body, call.version))
 
 
 def reject(broker: Broker, call: Call, fault: Fault, out: Out) -> bool:
@@ -52,14 +53,14 @@ def reject(broker: Broker, call: Call, fault: Fault, out: Out) -> bool:
     if call.api_key not in DIVISIBLE or call.version == 0:
         broker.reply(call, _refusal(call, code), out)
         return False
-    (answered,) = lists_of(body, call.version)
-    struck, rest = _divided(broker, body, answered, fault)
-    if not struck:  # It names no topic, so no entry can carry the error.
+    (layout,) = lists_of(body, call.version)
+    affected, rest = _split_entries(broker, body, layout, fault)
+    if not affected:  # It names no topic, so no entry can carry the error.
         return True
-    setattr(body, answered.asked, tuple(rest))
+    setattr(body, layout.asked, tuple(rest))
     if call.api_key == FETCH:
         body.max_wait_ms = 0
-    call.amends += (partial(_add, answered, struck, code),)
+    call.response_hooks += (partial(_add_rejected, layout, affected, code),)
     return True
 
 
@@ -69,10 +70,10 @@ def _refusal(call: Call, code: ErrorCode) -> Any:
     with a real coordinator."""
     body, version = call.body, call.version
     if call.api_key == OFFSET_FETCH:
-        from odradek.core.features.groups.commits import asked_groups, fetch_response  # noqa: PLC0415 - start-up
+        from odradek.core.features.groups.commits import fetch_response, requested_groups  # noqa: PLC0415 - start-up
 
         return fetch_response(
-            body, version, tuple(_group_refused(group, code) for group in asked_groups(body, version))
+            body, version, tuple(_group_refused(group, code) for group in requested_groups(body, version))
         )
     response = refusal(body, version, code, MESSAGE)
     if call.api_key == OFFSET_DELETE and code in OF_PARTITIONS:
@@ -97,24 +98,28 @@ def _group_refused(group: OffsetFetchRequestGroup, code: ErrorCode) -> OffsetFet
     return OffsetFetchResponseGroup(group_id=group.group_id, topics=topics)
 
 
-def _divided(broker: Broker, body: Any, answered: Answered, fault: Fault) -> tuple[list[Any], list[Any]]:
-    """The entries for topics that the fault strikes, and the others."""
-    struck: list[Any] = []
+def _split_entries(broker: Broker, body: Any, layout: Answered, fault: Fault) -> tuple[list[Any], list[Any]]:
+    """Split the topic entries of a request into those that the fault applies to, and the others."""
+    affected: list[Any] = []
     rest: list[Any] = []
-    for entry in entries(body, answered.asked):
+    for entry in entries(body, layout.asked):
         if fault.topic not in (None, _name(broker, entry)):
             rest.append(entry)
-        elif fault.partition is None or answered.inner is None:
-            struck.append(entry)
+        elif fault.partition is None or layout.inner is None:
+            affected.append(entry)
         else:
-            inner = answered.inner
+            inner = layout.inner
             field = inner.keys.partition(">")[0]
-            for side in (struck, rest):
-                rows = entries(entry, inner.asked)
-                if rows := [row for row in rows if (getattr(row, field, row) == fault.partition) == (side is struck)]:
+            for side in (affected, rest):
+                partitions = entries(entry, inner.asked)
+                if partitions := [
+                    partition
+                    for partition in partitions
+                    if (getattr(partition, field, partition) == fault.partition) == (side is affected)
+                ]:
                     side.append(copy(entry))
-                    setattr(side[-1], inner.asked, tuple(rows))
-    return struck, rest
+                    setattr(side[-1], inner.asked, tuple(partitions))
+    return affected, rest
 
 
 def _name(broker: Broker, entry: Any) -> str:
@@ -124,16 +129,16 @@ def _name(broker: Broker, entry: Any) -> str:
     return by_id.name if by_id else str(getattr(entry, "name", None) or getattr(entry, "topic", ""))
 
 
-def _add(answered: Answered, struck: list[Any], code: ErrorCode, call: Call, response: Any, out: Out) -> None:
+def _add_rejected(layout: Answered, affected: list[Any], code: ErrorCode, call: Call, response: Any, out: Out) -> None:
     """Add the rejected entries to the response, and merge entries of the same topic: clients expect each topic once."""
-    add_refused(response, answered, struck, call.version, code, MESSAGE)
-    if answered.inner is None:
+    add_refused(response, layout, affected, call.version, code, MESSAGE)
+    if layout.inner is None:
         return
-    inner = answered.inner.told
+    inner = layout.inner.told
     topics: dict[object, Any] = {}
-    for entry in getattr(response, answered.told):
-        name, *ids = (getattr(entry, key) for key in answered.keys.split())
+    for entry in getattr(response, layout.told):
+        name, *ids = (getattr(entry, key) for key in layout.keys.split())
         first = topics.setdefault(ids[0] if ids and any(ids[0]) else name, entry)
         if first is not entry:
             setattr(first, inner, (*getattr(first, inner), *getattr(entry, inner)))
-    setattr(response, answered.told, tuple(topics.values()))
+    setattr(response, layout.told, tuple(topics.values()))

@@ -4,7 +4,17 @@ Production code does not import this package.
 Invariant: a canary that is not found shows a gap in the simulator.
 """
 
-from odradek.sim.canaries.hunt import CANARIES, Fate, Kill, fate, hunt, look, reported
+from odradek.sim.canaries.hunt import CANARIES, CanaryResult, HuntResult, hunt, hunt_repeatedly, reported, run_planted
 from odradek.sim.canaries.planted import Canary, planted
 
-__all__ = ["CANARIES", "Canary", "Fate", "Kill", "fate", "hunt", "look", "planted", "reported"]
+__all__ = [
+    "CANARIES",
+    "Canary",
+    "CanaryResult",
+    "HuntResult",
+    "hunt",
+    "hunt_repeatedly",
+    "planted",
+    "reported",
+    "run_planted",
+]

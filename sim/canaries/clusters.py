@@ -25,22 +25,22 @@ from odradek.core.raft.ballot import VoteState
 from odradek.core.raft.raft import Raft
 from odradek.core.raft.roles import Poll, Prospective
 from odradek.core.replica import fetcher, leader, view
+from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.followers import Followers
 from odradek.core.replica.leader import Leader
-from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.progress import Progress
 from odradek.core.requests import fetch
 from odradek.core.types import NO_EPOCH
 from odradek.core.wire.fetch import EpochEndOffset, PartitionData
 from odradek.sim.canaries.planted import Canary, Patch
 from odradek.sim.plans.plan import ClientPlan, FaultPlan, Options, Plan
-from odradek.sim.world.chance import between, chosen, stream
+from odradek.sim.world.randomness import between, chosen, stream
 
 
-def always(answer: Any) -> Any:
-    """Replaces a check by a constant result."""
-    return lambda *_, **__: answer
+def always(result: Any) -> Any:
+    """Return a function that ignores its arguments and returns `result`, to replace a check."""
+    return lambda *_, **__: result
 
 
 # The quorum --------------------------------------------------------------------------------------------------------
@@ -59,12 +59,12 @@ def _fetch_without_flush() -> list[Patch]:
 
 
 def _leader_again() -> list[Patch]:
-    whole = voting.first_role
+    original = voting.first_role
 
     def first_role(raft: Any, now: Any) -> Any:
         if raft.leader == raft.key.id and raft.is_voter:
             return quorum_leader.RaftLeader(raft.epoch, raft.log.end - 1, now, raft.limits.raft_observers)
-        return whole(raft, now)
+        return original(raft, now)
 
     return [Patch(voting, "first_role", first_role)]
 
@@ -72,12 +72,12 @@ def _leader_again() -> list[Patch]:
 def _cut_below_the_high_watermark() -> list[Patch]:
     """Only a leader that lost committed records asks for this cut, and a correct quorum elects none.  So this also
     makes a leader report a wrong end offset sometimes.  A follower with the safeguard halts then."""
-    whole = leading._where
+    original = leading._where
 
     def where(raft: Any, part: Any) -> Any:
-        found = whole(raft, part)
-        if found is None and raft.high > 50 and part.fetch_offset % 7 == 0:
-            found = PartitionData(high_watermark=raft.high, log_start_offset=raft.log.start, records=b"")
+        found = original(raft, part)
+        if found is None and raft.high_watermark > 50 and part.fetch_offset % 7 == 0:
+            found = PartitionData(high_watermark=raft.high_watermark, log_start_offset=raft.log.start, records=b"")
             found.diverging_epoch = EpochEndOffset(epoch=part.last_fetched_epoch, end_offset=part.fetch_offset // 2)
         return found
 
@@ -98,13 +98,13 @@ def _no_check_quorum() -> list[Patch]:
     return [Patch(leading, "stale", always(False))]
 
 
-def _told_before_caught_up() -> list[Patch]:
+def _active_before_caught_up() -> list[Patch]:
     return [Patch(leading, "may_announce", always(True))]
 
 
 def _pre_vote_begins_an_epoch() -> list[Patch]:
     def prospect(self: Any, now: Any, out: Any) -> None:
-        role = Prospective(self.patience(now))
+        role = Prospective(self.random_timeout_at(now))
         self._become(role, VoteState(self.epoch + 1), out)
         role.poll.count(self.my_voter_key(), True)
 
@@ -115,17 +115,17 @@ def _pre_vote_begins_an_epoch() -> list[Patch]:
 
 
 def _cut_to_the_high_watermark() -> list[Patch]:
-    whole = Follower.start
+    original = Follower.start
 
     def start(self: Any, now: Any, out: Any, high: int = 0) -> None:
-        whole(self, now, out, high)
-        self.cut_to = self.high
+        original(self, now, out, high)
+        self.cut_to = self.high_watermark
         self._cut(now, out)
 
     return [Patch(Follower, "start", start)]
 
 
-def _asked_epoch_is_answered() -> list[Patch]:
+def _requested_epoch_is_returned() -> list[Patch]:
     """The leader answers with the requested epoch, even if it has no record of it."""
 
     def divergence(log: Any, offset: int, last_epoch: int) -> Any:
@@ -142,42 +142,48 @@ def _fetches_of_any_epoch() -> list[Patch]:
 
 
 def _joins_before_the_epoch_began() -> list[Patch]:
-    def belongs(self: Any, one: Any, high: int) -> bool:
-        return bool(one.end >= high and self.member.may_join(one.node, one.broker_epoch))
+    def belongs(self: Any, follower: Any, high_watermark: int) -> bool:
+        return bool(follower.end >= high_watermark and self.context.may_join(follower.node, follower.broker_epoch))
 
     return [Patch(Followers, "_belongs", belongs), Patch(Progress, "lags", always(False))]
 
 
 def _high_watermark_before_the_cut() -> list[Patch]:
-    whole = Follower.answered
+    original = Follower.on_response
 
-    def answered(self: Any, asked: Any, data: Any, now: Any, out: Any) -> None:
+    def answered(self: Any, request: Any, data: Any, now: Any, out: Any) -> None:
         if data.diverging_epoch is not None:
-            self.leader_high = data.high_watermark
+            self.leader_high_watermark = data.high_watermark
             self.moved(out)
-        whole(self, asked, data, now, out)
+        original(self, request, data, now, out)
 
-    return [Patch(Follower, "answered", answered)]
+    return [Patch(Follower, "on_response", answered)]
 
 
 def _empty_epochs_stay() -> list[Patch]:
     """An epoch that begins where the log is cut is kept."""
-    whole = Epochs.cut_end
-    return [Patch(Epochs, "cut_end", lambda self, end: whole(self, end + 1))]
+    original = Epochs.cut_end
+    return [Patch(Epochs, "cut_end", lambda self, end: original(self, end + 1))]
 
 
 def _only_the_committed_isr_counts() -> list[Patch]:
     def weigh(self: Any, now: int) -> None:
-        self.waited = tuple([one for one in self.by_node.values() if one.node in self.isr])
+        self.awaited = tuple([follower for follower in self.by_node.values() if follower.node in self.isr])
 
     return [Patch(Followers, "weigh", weigh)]
 
 
-def _who_may_not_join_is_waited_for() -> list[Patch]:
-    return [Patch(Followers, "_near", lambda self, one, since: one.takes and one.caught_up >= since)]
+def _ineligible_replica_is_waited_for() -> list[Patch]:
+    return [
+        Patch(
+            Followers,
+            "_near",
+            lambda self, follower, since: follower.accepts_records and follower.caught_up_at >= since,
+        )
+    ]
 
 
-def _stale_answers_count() -> list[Patch]:
+def _stale_responses_count() -> list[Patch]:
     return [Patch(Follower, "stands_at", always(True)), Patch(fetcher, "asked_by", always(True))]
 
 
@@ -187,8 +193,8 @@ def _fenced_replicas_join() -> list[Patch]:
 
 
 def _last_replica_stands() -> list[Patch]:
-    whole = partitions.terms_of
-    return [Patch(partitions, "terms_of", lambda own, config: whole(own, config)._replace(synced=True))]
+    original = partitions.terms_of
+    return [Patch(partitions, "terms_of", lambda own, config: original(own, config)._replace(synced=True))]
 
 
 def _small_isr_commits() -> list[Patch]:
@@ -204,7 +210,7 @@ def _coming_back_changes_nothing() -> list[Patch]:
 WRITERS = ("plain", "idempotent", "consumer")
 
 
-def _restless(plan: Plan, every_ms: int, **faults: Options) -> Plan:
+def _with_repeated_faults(plan: Plan, every_ms: int, **faults: Options) -> Plan:
     """A few clients write and read.  These faults replace the drawn ones, and repeat on random nodes."""
     rng = stream(plan.seed, "restless")
     kept, at_ms = [], 3000
@@ -220,18 +226,18 @@ def _restless(plan: Plan, every_ms: int, **faults: Options) -> Plan:
     )
 
 
-def _crash(mood: Any) -> Options:
-    return {"down_ms": (50, 2500), "pending": True, "lag_us": (0, 3000), "mood": mood}
+def _crash(loss_mode: Any) -> Options:
+    return {"down_ms": (50, 2500), "pending": True, "lag_us": (0, 3000), "mood": loss_mode}
 
 
-def _falling(plan: Plan) -> Plan:
+def _crashing(plan: Plan) -> Plan:
     """Nodes die and come back."""
-    return _restless(plan, 2500, kill=_crash(0), power=_crash((2, 9)))
+    return _with_repeated_faults(plan, 2500, kill=_crash(0), power=_crash((2, 9)))
 
 
-def _parting(plan: Plan) -> Plan:
+def _partitioned(plan: Plan) -> Plan:
     """Nodes are cut off, one at a time, and some die."""
-    return _restless(plan, 5000, alone={"ms": (2500, 9000), "way": "both"}, kill=_crash(0))
+    return _with_repeated_faults(plan, 5000, alone={"ms": (2500, 9000), "way": "both"}, kill=_crash(0))
 
 
 def _settings(plan: Plan, **settings: str) -> Plan:
@@ -246,10 +252,10 @@ def _settings(plan: Plan, **settings: str) -> Plan:
     )
 
 
-def _dark(plan: Plan) -> Plan:
+def _all_killed(plan: Plan) -> Plan:
     """All nodes die at once, and come back as soon as they can.  Consumers name the leader epochs that they know of."""
     down: Options = {"down_ms": 10, "pending": False, "lag_us": 0, "mood": 0}
-    plan = _restless(plan, 60_000, kill=_crash(0))
+    plan = _with_repeated_faults(plan, 60_000, kill=_crash(0))
     return attrs.evolve(
         plan,
         faults=tuple(
@@ -265,12 +271,12 @@ def _dark(plan: Plan) -> Plan:
 
 
 def _slow_disks(plan: Plan) -> Plan:
-    return attrs.evolve(_falling(plan), disk={**plan.disk, "sync_us_max": 100_000})
+    return attrs.evolve(_crashing(plan), disk={**plan.disk, "sync_us_max": 100_000})
 
 
 def _stale_tails(plan: Plan) -> Plan:
     """Leaders are cut off from the others, not from their clients, and go on writing when another one leads."""
-    plan = _restless(plan, 8000, alone={"ms": (4000, 5000), "way": "both"})
+    plan = _with_repeated_faults(plan, 8000, alone={"ms": (4000, 5000), "way": "both"})
     plan = _settings(plan, broker_session_timeout_ms="1500", broker_heartbeat_interval_ms="375")
     return attrs.evolve(
         plan,
@@ -297,12 +303,12 @@ def _behind(plan: Plan) -> Plan:
         faults += [
             FaultPlan(at_ms=at_ms + 2400, kind="kill", on=name, options={**away, "down_ms": 10}) for name in others
         ]
-    return attrs.evolve(_restless(plan, 60_000, kill=_crash(0)), faults=tuple(faults))
+    return attrs.evolve(_with_repeated_faults(plan, 60_000, kill=_crash(0)), faults=tuple(faults))
 
 
-def _out_of_sight(plan: Plan) -> Plan:
+def _cut_off_from_controller(plan: Plan) -> Plan:
     """Brokers are cut off from the controller, but continue to fetch from the other brokers."""
-    plan = _restless(plan, 5000, part={"ms": (3000, 6000), "way": "both", "other": (0, 99)})
+    plan = _with_repeated_faults(plan, 5000, part={"ms": (3000, 6000), "way": "both", "other": (0, 99)})
     return _settings(
         plan, broker_session_timeout_ms="1500", broker_heartbeat_interval_ms="375", replica_lag_time_max_ms="1000"
     )
@@ -310,31 +316,37 @@ def _out_of_sight(plan: Plan) -> Plan:
 
 def _coming_back(plan: Plan) -> Plan:
     """Replicas leave the ISR and join it again, over a slow network, while clients write."""
-    plan = _restless(plan, 2000, kill={**_crash(0), "down_ms": (50, 500)})
+    plan = _with_repeated_faults(plan, 2000, kill={**_crash(0), "down_ms": (50, 500)})
     net = {**plan.net, "delay_us_max": 200_000, "cuts": False}
-    clients = tuple(attrs.evolve(one, gap_ms=30, ops=10 * one.ops) for one in plan.clients if one.kind != "consumer")
+    clients = tuple(
+        attrs.evolve(client, gap_ms=30, ops=10 * client.ops) for client in plan.clients if client.kind != "consumer"
+    )
     return attrs.evolve(plan, tied=True, net=net, clients=clients)
 
 
 def _leaving(plan: Plan) -> Plan:
     """Nodes stop in order, while clients write."""
-    plan = _restless(plan, 2500, stop={})
-    return attrs.evolve(plan, clients=tuple(attrs.evolve(one, gap_ms=30, ops=10 * one.ops) for one in plan.clients))
+    plan = _with_repeated_faults(plan, 2500, stop={})
+    return attrs.evolve(
+        plan, clients=tuple(attrs.evolve(client, gap_ms=30, ops=10 * client.ops) for client in plan.clients)
+    )
 
 
-def _in_turn(plan: Plan) -> Plan:
+def _moving_leadership(plan: Plan) -> Plan:
     """Leadership of every partition moves repeatedly while all nodes run.  Sometimes two nodes are disconnected, so
     logs diverge and some nodes learn late of a new leader.  All steps are checked against the specifications."""
-    places = [[topic.name, topic.partitions] for topic in plan.topics]
-    options: Options = {"topics": places, "elects": True}
-    turns = [
+    partitions = [[topic.name, topic.partitions] for topic in plan.topics]
+    options: Options = {"topics": partitions, "elects": True}
+    movers = [
         ClientPlan(name=f"t{n}", kind="mover", start_ms=2500, ops=10_000, gap_ms=20, options=options) for n in range(6)
     ]
-    plan = _restless(plan, 3000, part={"ms": (500, 2500), "way": "both", "other": (0, 99)})
+    plan = _with_repeated_faults(plan, 3000, part={"ms": (500, 2500), "way": "both", "other": (0, 99)})
     plan = _settings(plan, broker_session_timeout_ms="6000", replica_lag_time_max_ms="6000")
-    writers = [attrs.evolve(one, gap_ms=60, ops=10 * one.ops) for one in plan.clients if one.kind != "consumer"]
+    writers = [
+        attrs.evolve(client, gap_ms=60, ops=10 * client.ops) for client in plan.clients if client.kind != "consumer"
+    ]
     net = {**plan.net, "delay_us_max": 200_000, "cuts": False}
-    return attrs.evolve(plan, tied=True, net=net, clients=(*writers, *turns))
+    return attrs.evolve(plan, tied=True, net=net, clients=(*writers, *movers))
 
 
 def _tail_lost(plan: Plan) -> Plan:
@@ -350,16 +362,16 @@ def _tail_lost(plan: Plan) -> Plan:
             down: Options = {"down_ms": down_ms, "pending": False, "lag_us": 0, "mood": 0}
             kept.append(FaultPlan(at_ms=at_ms, kind="kill", on=name, options=down))
     plan = attrs.evolve(
-        _restless(plan, 60_000, kill=_crash(0)),
+        _with_repeated_faults(plan, 60_000, kill=_crash(0)),
         faults=tuple(kept),
         topics=tuple(attrs.evolve(topic, config={**topic.config, "durability": "replicated"}) for topic in plan.topics),
     )
     return _settings(plan, broker_session_timeout_ms="1500", broker_heartbeat_interval_ms="375")
 
 
-def _judged(plan: Plan) -> Plan:
+def _crashing_and_tied(plan: Plan) -> Plan:
     """Nodes die and come back, and each step is compared with the specifications."""
-    return attrs.evolve(_falling(plan), tied=True)
+    return attrs.evolve(_crashing(plan), tied=True)
 
 
 DIVERGED = (
@@ -376,7 +388,7 @@ DIVERGED = (
     "LsoReachesHw",
     "TimeLookup",
 )
-"""Committed records are lost, or differ."""
+"""The rules that are violated when committed records are lost or differ."""
 
 CLUSTER_CANARIES: tuple[Canary, ...] = (
     Canary(
@@ -384,7 +396,7 @@ CLUSTER_CANARIES: tuple[Canary, ...] = (
         "a vote is sent before it is durable",
         ("VotePersistedBeforeReply", "ElectionSafety"),
         _vote_not_persisted,
-        _falling,
+        _crashing,
         3,
     ),
     Canary(
@@ -392,7 +404,7 @@ CLUSTER_CANARIES: tuple[Canary, ...] = (
         "records of old epochs are committed by counting",
         ("NeverCommitOldEpochDirectly",),
         _old_epochs_committed,
-        _dark,
+        _all_killed,
         3,
     ),
     Canary("Q3", "voters fetch again before they have flushed", ("HwMajority",), _fetch_without_flush, _slow_disks, 3),
@@ -401,7 +413,7 @@ CLUSTER_CANARIES: tuple[Canary, ...] = (
         "a restarted leader leads in the same epoch",
         ("NotLeaderAfterRestartSameEpoch",),
         _leader_again,
-        _falling,
+        _crashing,
         3,
     ),
     Canary(
@@ -411,22 +423,29 @@ CLUSTER_CANARIES: tuple[Canary, ...] = (
         _cut_below_the_high_watermark,
         nodes=3,
     ),
-    Canary("Q7", "an isolated leader does not resign", ("StaleLeaderResigns",), _no_check_quorum, _parting, 3),
+    Canary("Q7", "an isolated leader does not resign", ("StaleLeaderResigns",), _no_check_quorum, _partitioned, 3),
     Canary(
-        "Q14", "a controller decides before it has caught up", ("ActiveOnlyAtLeo",), _told_before_caught_up, _falling, 3
+        "Q14",
+        "a controller decides before it has caught up",
+        ("ActiveOnlyAtLeo",),
+        _active_before_caught_up,
+        _crashing,
+        3,
     ),
-    Canary("Q19", "a vote is counted twice", ("ElectionSafety",), _votes_counted_twice, _judged, 3),
-    Canary("Q20", "a pre-vote begins an epoch", ("PreVoteChangesNothing",), _pre_vote_begins_an_epoch, _falling, 3),
-    Canary("R1", "followers cut their logs to the high watermark", DIVERGED, _cut_to_the_high_watermark, _falling, 3),
+    Canary("Q19", "a vote is counted twice", ("ElectionSafety",), _votes_counted_twice, _crashing_and_tied, 3),
+    Canary("Q20", "a pre-vote begins an epoch", ("PreVoteChangesNothing",), _pre_vote_begins_an_epoch, _crashing, 3),
+    Canary("R1", "followers cut their logs to the high watermark", DIVERGED, _cut_to_the_high_watermark, _crashing, 3),
     Canary(
         "R2",
         "a leader answers for an epoch that it has no record of",
         ("LogMatching", *DIVERGED),
-        _asked_epoch_is_answered,
-        _in_turn,
+        _requested_epoch_is_returned,
+        _moving_leadership,
         3,
     ),
-    Canary("R3", "fetches of any epoch count", ("EpochMonotone", *DIVERGED), _fetches_of_any_epoch, _in_turn, 3),
+    Canary(
+        "R3", "fetches of any epoch count", ("EpochMonotone", *DIVERGED), _fetches_of_any_epoch, _moving_leadership, 3
+    ),
     Canary("R4", "a replica joins the ISR too early", DIVERGED, _joins_before_the_epoch_began, _behind, 3),
     Canary(
         "R8",
@@ -436,7 +455,7 @@ CLUSTER_CANARIES: tuple[Canary, ...] = (
         _stale_tails,
         3,
     ),
-    Canary("R10", "empty epochs are not cut", ("TruncationTerminates",), _empty_epochs_stay, _in_turn, 3),
+    Canary("R10", "empty epochs are not cut", ("TruncationTerminates",), _empty_epochs_stay, _moving_leadership, 3),
     Canary(
         "R12",
         "the high watermark waits for the committed ISR alone",
@@ -445,13 +464,20 @@ CLUSTER_CANARIES: tuple[Canary, ...] = (
         _coming_back,
         3,
     ),
-    Canary("R14", "a fenced replica joins the ISR", ("FencedNotInMultiIsr",), _fenced_replicas_join, _out_of_sight, 3),
+    Canary(
+        "R14",
+        "a fenced replica joins the ISR",
+        ("FencedNotInMultiIsr",),
+        _fenced_replicas_join,
+        _cut_off_from_controller,
+        3,
+    ),
     Canary("R16", "a replica that lost its tail is elected", DIVERGED, _last_replica_stands, _tail_lost, 3),
     Canary(
         "R18",
         "the high watermark waits for an ineligible replica",
         ("WriteResolved",),
-        _who_may_not_join_is_waited_for,
+        _ineligible_replica_is_waited_for,
         _leaving,
         3,
     ),
@@ -459,17 +485,17 @@ CLUSTER_CANARIES: tuple[Canary, ...] = (
         "R19",
         "stale answers count",
         ("FencedByNewerEpoch", "TruncationTerminates", *DIVERGED),
-        _stale_answers_count,
-        _in_turn,
+        _stale_responses_count,
+        _moving_leadership,
         3,
     ),
-    Canary("R20", "a small ISR commits", ("NoLossBelowMinIsrFailures", *DIVERGED), _small_isr_commits, _falling, 3),
+    Canary("R20", "a small ISR commits", ("NoLossBelowMinIsrFailures", *DIVERGED), _small_isr_commits, _crashing, 3),
     Canary(
         "R21",
         "a restarted broker stays leader",
         ("OneLeaderPerEpoch", "FencedNotInMultiIsr", *DIVERGED),
         _coming_back_changes_nothing,
-        _dark,
+        _all_killed,
         3,
     ),
 )

@@ -22,12 +22,12 @@ EARLY: Final = ("TombstoneKeptForDeleteRetention", "LatestPerKeyPreserved")
 
 
 def _markers_have_keys() -> list[Patch]:
-    """KAFKA-14055.  Every marker is looked up under a key that the simulated producers use."""
-    whole = CleaningPass._marker
+    """Look up every transaction marker under a key that the simulated producers use (KAFKA-14055)."""
+    original = CleaningPass._marker
 
     def marker(self: CleaningPass, header: Header, batch: memoryview) -> None:
         if self.map.fates_of_older([b"k1"], [])[0]:
-            whole(self, header, batch)
+            original(self, header, batch)
         else:
             self.outputs.skip(header, False)
 
@@ -36,10 +36,10 @@ def _markers_have_keys() -> list[Patch]:
 
 def _index_dropped_to_the_end() -> list[Patch]:
     """Forget aborted transactions up to the end of the copies that a pass swaps in (KAFKA-13727)."""
-    whole = swap.replace
+    original = swap.replace
 
     def replace(log: Log, revision: int, copies: Any, *more: Any) -> None:
-        whole(log, revision, copies, *more)
+        original(log, revision, copies, *more)
         log.producers.txns.forget_aborted(copies[-1][0].next)
 
     return [Patch(swap, "replace", replace)]
@@ -56,10 +56,10 @@ def _no_horizon() -> list[Patch]:
 
 def _swap_not_replayed() -> list[Patch]:
     """The old files are removed, and recovery still expects them."""
-    whole = LogPicture.begin
+    original = LogPicture.begin
 
     def begin(self: LogPicture, found: Any) -> None:
-        whole(self, found._replace(revisions=()))
+        original(self, found._replace(revisions=()))
 
     return [Patch(LogPicture, "swap", lambda self, new: None), Patch(LogPicture, "begin", begin)]
 

@@ -41,11 +41,11 @@ def edited(name: str, source: str) -> Iterator[None]:
     module = importlib.import_module(name)
     file = inspect.getfile(module)
     old, new = (list(_codes(compile(text, file, "exec"))) for text in (source_of(name), source))
-    if [one.co_qualname for one in old] != [one.co_qualname for one in new]:
+    if [code.co_qualname for code in old] != [code.co_qualname for code in new]:
         raise ValueError(f"the change adds or removes a function of {name}")
     # A property and its setter have the same name.
     codes = {(was.co_qualname, was.co_firstlineno): now for was, now in zip(old, new, strict=True)}
-    before = {one: one.__code__ for one in _functions(module) if one.__code__.co_filename == file}
+    before = {function: function.__code__ for function in _functions(module) if function.__code__.co_filename == file}
     try:
         for function, code in before.items():
             function.__code__ = codes.get((code.co_qualname, code.co_firstlineno), code)

@@ -18,7 +18,7 @@ from odradek.sim.canaries.compaction import COMPACTION_CANARIES
 from odradek.sim.canaries.consumer_groups import CONSUMER_GROUP_CANARIES
 from odradek.sim.canaries.mirror import MIRROR_CANARIES
 from odradek.sim.canaries.misbehaviour import MISBEHAVIOUR_CANARIES
-from odradek.sim.canaries.planted import LONE_CANARIES, TIED, Canary, planted
+from odradek.sim.canaries.planted import SINGLE_NODE_CANARIES, TIED, Canary, planted
 from odradek.sim.canaries.shares import SHARE_CANARIES
 from odradek.sim.canaries.tiering import TIERING_CANARIES
 from odradek.sim.canaries.transactions import TXN_CANARIES
@@ -30,7 +30,7 @@ from odradek.sim.workloads.table import extended
 from odradek.sim.world import Step
 
 CANARIES: Final = (
-    *LONE_CANARIES,
+    *SINGLE_NODE_CANARIES,
     *CLUSTER_CANARIES,
     *VOTER_CANARIES,
     *COMPACTION_CANARIES,
@@ -41,7 +41,7 @@ CANARIES: Final = (
     *MIRROR_CANARIES,
     *SHARE_CANARIES,
 )
-LIVES: Final = 2
+SURVIVED: Final = 2
 STEPS_MAX: Final = 25_000
 """The step limit of one hunt, over all its seeds: about four runs of the standard profile."""
 
@@ -53,7 +53,7 @@ NULL_SEEDS: Final = 4
 ROW: Final = "{:<13} {:<8} {:>6} {:>8} {:>8}  {:<28} {}"
 
 
-class Kill(NamedTuple):
+class HuntResult(NamedTuple):
     """This is the result of one hunt."""
 
     seed: str
@@ -66,31 +66,31 @@ class Kill(NamedTuple):
     """The last other failure that the hunt met, if any."""
 
 
-class Fate(NamedTuple):
+class CanaryResult(NamedTuple):
     """This is the combined result of several hunts for one canary."""
 
-    kills: Sequence[Kill]
+    hunts: Sequence[HuntResult]
 
     @property
     def found(self) -> int:
-        return sum(bool(kill.seed) for kill in self.kills)
+        return sum(bool(attempt.seed) for attempt in self.hunts)
 
     @property
     def killed(self) -> bool:
-        return self.found >= FOUND_SHARE * len(self.kills)
+        return self.found >= FOUND_SHARE * len(self.hunts)
 
     @property
     def median(self) -> int:
         """The median number of steps; a hunt that found nothing counts with its limit."""
-        return median_low([kill.steps for kill in self.kills])
+        return median_low([attempt.steps for attempt in self.hunts])
 
     @property
     def rules(self) -> str:
-        return " ".join(dict.fromkeys(kill.rule for kill in self.kills if kill.rule))
+        return " ".join(dict.fromkeys(attempt.rule for attempt in self.hunts if attempt.rule))
 
     @property
     def remarks(self) -> str:
-        return "; ".join(dict.fromkeys(kill.remark for kill in self.kills if kill.remark))
+        return "; ".join(dict.fromkeys(attempt.remark for attempt in self.hunts if attempt.remark))
 
 
 def plan_of(canary: Canary, seed: str) -> Plan:
@@ -100,7 +100,7 @@ def plan_of(canary: Canary, seed: str) -> Plan:
     return canary.shape(attrs.evolve(plan, tied=False))
 
 
-def look(canary: Canary, seed: str) -> Outcome:
+def run_planted(canary: Canary, seed: str) -> Outcome:
     """Perform one run with the bug planted."""
     plan = plan_of(canary, seed)
     with planted(canary):
@@ -108,7 +108,7 @@ def look(canary: Canary, seed: str) -> Outcome:
 
 
 def clean(canary: Canary, seed: str, steps: int) -> Outcome:
-    """The same plan without the bug, up to the step in which it was found."""
+    """Run the same plan without the bug, up to the step in which the bug was found."""
 
     def watch(step: Step) -> None:
         if step.number >= steps:
@@ -125,12 +125,12 @@ def seeds_for(canary: Canary, name: str) -> Iterator[str]:
         number += 1
 
 
-def kill(canary: Canary, name: str) -> Kill:
+def hunt_once(canary: Canary, name: str) -> HuntResult:
     """One hunt: try seeds until one of the canary's checks finds it."""
     steps = 0
     remark = ""
     for seed in seeds_for(canary, name):
-        outcome = look(canary, seed)
+        outcome = run_planted(canary, seed)
         steps += outcome.steps
         if steps > STEPS_MAX:
             break
@@ -143,48 +143,53 @@ def kill(canary: Canary, name: str) -> Kill:
         if without.code != OK:
             remark = f"the clean build fails too: {without.rule} {without.what[:60]}"
             continue
-        return Kill(seed, steps, outcome.rule, remark)
-    return Kill("", STEPS_MAX, "", remark)
+        return HuntResult(seed, steps, outcome.rule, remark)
+    return HuntResult("", STEPS_MAX, "", remark)
 
 
-def fate(canary: Canary, hunts: int = HUNTS) -> Fate:
+def hunt_repeatedly(canary: Canary, hunts: int = HUNTS) -> CanaryResult:
     """Hunt a bug several times."""
-    return Fate([kill(canary, str(number)) for number in range(hunts)])
+    return CanaryResult([hunt_once(canary, str(number)) for number in range(hunts)])
 
 
 def reported(canary: Canary) -> str:
-    """The failure reported for a harmless change, if any.  There must be none."""
+    """Run a harmless change with a few seeds. Returns the failure that was wrongly reported, or an empty string."""
     for number in range(NULL_SEEDS):
-        outcome = look(canary, f"{canary.id}-{number}")
+        outcome = run_planted(canary, f"{canary.id}-{number}")
         if outcome.code != OK:
             return f"{outcome.rule}: {outcome.what[:70]}"
     return ""
 
 
-def fared(canary: Canary, one: Fate) -> str:
+def result_line(canary: Canary, result: CanaryResult) -> str:
     """Format the line of the result table for one bug."""
-    verdict = "killed" if one.killed else "LIVES"
-    most = max(kill.steps for kill in one.kills)
-    about = canary.bug + (f" ({one.remarks})" if one.remarks else "")
-    return ROW.format(canary.id, verdict, f"{one.found}/{len(one.kills)}", one.median, most, one.rules, about)
+    verdict = "killed" if result.killed else "LIVES"
+    most = max(attempt.steps for attempt in result.hunts)
+    about = canary.bug + (f" ({result.remarks})" if result.remarks else "")
+    return ROW.format(
+        canary.id, verdict, f"{result.found}/{len(result.hunts)}", result.median, most, result.rules, about
+    )
 
 
-def recorded(one: Fate) -> dict[str, str | int]:
+def recorded(result: CanaryResult) -> dict[str, str | int]:
     """The stored result for a bug: the quickest find, which a test repeats, and the results of all hunts."""
-    best = min((kill for kill in one.kills if kill.seed), key=lambda kill: kill.steps)
+    best = min((attempt for attempt in result.hunts if attempt.seed), key=lambda attempt: attempt.steps)
     quickest: dict[str, str | int] = {"seed": best.seed, "rule": best.rule, "steps": best.steps}
-    return quickest | {"found": f"{one.found}/{len(one.kills)}", "median": one.median}
+    return quickest | {"found": f"{result.found}/{len(result.hunts)}", "median": result.median}
 
 
 def hunt(only: str, hunts: int, record: str | None, workloads: tuple[str, ...] = ()) -> int:
-    """Hunt all canaries, or one, and print the table.  Returns 0 if each bug was found and no harmless change was
-    reported.  `record`: a file for the results; its entries for other canaries are kept.  `workloads`: only the
-    canaries of these."""
+    """Hunt the canaries, or `only` one, and print the table. Returns 0 if each bug was found and no harmless change was
+    reported.
+
+    `record` names a file for the results, whose entries for other canaries are kept. `workloads` limits the hunt to the
+    canaries of these workloads.
+    """
     hunted = [canary for canary in CANARIES if not workloads or set(workloads) & set(canary.workloads)]
     known = [canary.id for canary in hunted]
     if only and only not in known:
         print(f"no canary is called {only}; there are {' '.join(known)}")
-        return LIVES
+        return SURVIVED
     print(f"steps until each bug was found; a hunt may take {STEPS_MAX:,}, {FOUND_SHARE:.0%} of the hunts must find it")
     print(ROW.format("canary", "fate", "found", "median", "most", "found by", "bug"))
     finds: dict[str, dict[str, str | int]] = {}
@@ -193,11 +198,11 @@ def hunt(only: str, hunts: int, record: str | None, workloads: tuple[str, ...] =
         if only not in ("", canary.id):
             continue
         if canary.rules:
-            canary_fate = fate(canary, hunts)
-            bad += not canary_fate.killed
-            if canary_fate.found:
-                finds[canary.id] = recorded(canary_fate)
-            line = fared(canary, canary_fate)
+            result = hunt_repeatedly(canary, hunts)
+            bad += not result.killed
+            if result.found:
+                finds[canary.id] = recorded(result)
+            line = result_line(canary, result)
         else:
             wrong = reported(canary)
             bad += bool(wrong)
@@ -208,4 +213,4 @@ def hunt(only: str, hunts: int, record: str | None, workloads: tuple[str, ...] =
         file = Path(record)
         known_finds = json.loads(file.read_text()) if file.exists() else {}
         file.write_text(json.dumps(known_finds | finds, indent=1) + "\n")
-    return LIVES if bad else OK
+    return SURVIVED if bad else OK

@@ -54,7 +54,7 @@ GUARD, SCRAM, LOGIN = "requests.guard", "security.sasl.scram", "connections.logi
 WEB, THROTTLING, THROTTLED = "security.sasl.web_tokens", "connections.throttling", "ThrottledByQuota"
 COMMITS, LEDGER = "features.groups.commits", "features.groups.ledger"
 NONCE: Final = "final[3] not in (client_nonce + self._nonce, client_nonce + client_nonce + self._nonce)"
-SAME_USER: Final = "(proven.principal, proven.by_token) != (session.principal, session.by_token)"
+SAME_USER: Final = "(identity.principal, identity.by_token) != (session.principal, session.by_token)"
 OWN_GENERATION: Final = "    if generation != group.generation:\n        raise Refused(ErrorCode.ILLEGAL_GENERATION)\n"
 BEAT: Final = "request.generation_id != group.generation:\n        raise Refused(ErrorCode.ILLEGAL_GENERATION)\n\n"
 
@@ -62,7 +62,7 @@ BEAT: Final = "request.generation_id != group.generation:\n        raise Refused
 MISBEHAVIOUR_CANARIES: Final = (
     _stranger("A1", "one API has no guard", RIGHTS, GUARD, "    if not needs:", "    if not needs or api.key == 46:"),
     _stranger("A2", "a denied entry is served too", "RefusalChangesNothing", GUARD,
-              "    setattr(body, answered.asked, tuple(allowed))\n", "    allowed = True\n"),
+              "    setattr(body, list_fields.asked, tuple(allowed))\n", "    allowed = True\n"),
     _no_reader("A3", "only the first right of an API is checked", RIGHTS, GUARD,
                "    for need in needs:", "    for need in needs[:1]:"),
     _no_node("A4", "Fetch and DescribeCluster have no guard", RIGHTS, GUARD,

@@ -59,9 +59,12 @@ def statements(text: str) -> set[int]:
 
 
 def probed(module: str, text: str, some: Sequence[Mutant] = ()) -> str:
-    """Source that does what `text` does, and calls methods of the global `PROBE`: `ran(line)` before each statement,
-    and for the mutant `some[n]` the method that its `matters` names, with `n` and the value of the expression.  For
-    `IF_EQUAL` the left side goes to `left`, and then the right side to that method.  Each returns the value."""
+    """Return source that behaves as `text` does, and also calls methods of the global `PROBE`.
+
+    It calls `ran(line)` before each statement. For the mutant `selected[n]` it calls the method that the mutant's
+    `matters` names, with `n` and the value of the expression. For `IF_EQUAL`, the left side goes to `left`, and then
+    the right side to that method. Each method returns the value.
+    """
     tree = ast.parse(text)
     wrappers: dict[ast.AST, list[tuple[str, int]]] = {}
     for mutant, node in _located(module, text, tree):
@@ -126,8 +129,11 @@ def _functions(outer: ast.Module | ast.ClassDef) -> Iterator[ast.FunctionDef]:
 
 
 def _changes(node: ast.AST) -> Iterator[tuple[ast.expr, str, str]]:
-    """Assertions are left alone, and so are notes and text in f-strings.  An operand that is made irrelevant is still
-    evaluated, because it may assign a name."""
+    """Yield each possible change under a node: the expression, its replacement, and when the change can matter.
+
+    Assertions, notes and text in f-strings are left alone. An operand that is made irrelevant is still evaluated,
+    because it may assign a name.
+    """
     match node:
         case ast.Assert() | ast.JoinedStr():
             return

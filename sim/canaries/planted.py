@@ -94,27 +94,27 @@ class _Newest(int):
 
 def _clean_mark_stays() -> list[Patch]:
     """The clean-shutdown marker is neither removed before loading nor compared with its journal."""
-    whole, whole_read = recovery.open_directory, marker.read_marker
+    original, original_read = recovery.open_directory, marker.read_marker
 
     def open_directory(*arguments: Any) -> Any:
-        script = whole(*arguments)
+        script = original(*arguments)
         values = None
         while True:
             try:
                 effects = script.send(values) if values is not None else next(script)
             except StopIteration as stop:
                 return stop.value
-            taken_down = [isinstance(one, Replace) and one.file == MARKER for one in effects]
+            taken_down = [isinstance(effect, Replace) and effect.file == MARKER for effect in effects]
             values = [None] if all(taken_down) else (yield effects)
 
     def read_marker(data: Any) -> Any:
-        found = whole_read(data)
+        found = original_read(data)
         return None if found is None else (_Newest(found[0]), found[1])
 
     return [Patch(store, "open_directory", open_directory), Patch(recovery, "read_marker", read_marker)]
 
 
-def _unproven_state() -> list[Patch]:
+def _unsynced_state_trusted() -> list[Patch]:
     """A snapshot of producers, epochs and end offsets is trusted although its records were never synced."""
 
     def _newest_usable_state(self: Any) -> Any:
@@ -124,10 +124,10 @@ def _unproven_state() -> list[Patch]:
 
 
 def _epoch_zero_skipped() -> list[Patch]:
-    whole = Scanner._finish
+    original = Scanner._finish
 
     def _finish(self: Any) -> None:
-        whole(self)
+        original(self)
         self.log.epochs = Epochs(tuple(pair for pair in self.log.epochs.entries if pair[0] > 0))
 
     return [Patch(Scanner, "_finish", _finish)]
@@ -135,20 +135,22 @@ def _epoch_zero_skipped() -> list[Patch]:
 
 def _failed_sync_ignored() -> list[Patch]:
     """A failed sync counts as done, as when an fsync is retried and returns 0."""
-    whole = Store.failed
+    original = Store.failed
 
     def failed(self: Any, token: Any, why: str, now: Any, out: Any) -> None:
         if isinstance(token, FileSynced | FrameSynced | FlushedBehind):
             self.done(token, None, now, out)
         else:
-            whole(self, token, why, now, out)
+            original(self, token, why, now, out)
 
     return [Patch(Store, "failed", failed)]
 
 
 def _retention_unbounded() -> list[Patch]:
-    whole = retention._expired_until
-    return [Patch(retention, "_expired_until", lambda log, now, high, *more: whole(log, now, log.end, *more))]
+    original = retention._expired_until
+    return [
+        Patch(retention, "_expired_until", lambda log, now, high_watermark, *more: original(log, now, log.end, *more))
+    ]
 
 
 def _crc_not_checked() -> list[Patch]:
@@ -180,10 +182,10 @@ def _no_wrap() -> list[Patch]:
 
 
 def _any_epoch() -> list[Patch]:
-    whole = producers.check
+    original = producers.check
 
     def check(header: Any, producer: Any) -> Any:
-        return None if producer is not None and header.producer_epoch < producer.epoch else whole(header, producer)
+        return None if producer is not None and header.producer_epoch < producer.epoch else original(header, producer)
 
     return [Patch(producers, "check", check)]
 
@@ -215,14 +217,14 @@ def _short_sessions() -> list[Patch]:
 
 
 def _forgotten_early() -> list[Patch]:
-    whole = expiry._is_over
+    original = expiry._has_expired
 
     def is_over(t: Any, group: Any, value: Any) -> bool:
         kept_ms = value.expire_timestamp - value.commit_timestamp
         early = value.expire_timestamp >= 0 and t.now.wall >= value.commit_timestamp + kept_ms // 4
-        return early or whole(t, group, value)
+        return early or original(t, group, value)
 
-    return [Patch(expiry, "_is_over", is_over)]
+    return [Patch(expiry, "_has_expired", is_over)]
 
 
 def _served_while_loading() -> list[Patch]:
@@ -230,12 +232,12 @@ def _served_while_loading() -> list[Patch]:
 
 
 def _instance_not_fenced() -> list[Patch]:
-    whole = joining.check_member
+    original = joining.check_member
 
     def check_member(group: Any, member_id: str, instance_id: str | None) -> Any:
         current = group.static.get(instance_id) if instance_id is not None else None
         if current is None:
-            return whole(group, member_id, instance_id)
+            return original(group, member_id, instance_id)
         member = group.members.get(current)
         if member is None:
             raise Refused(ErrorCode.UNKNOWN_MEMBER_ID)
@@ -253,21 +255,21 @@ def _fewer_windows() -> list[Patch]:
 
 def _longer_memory() -> list[Patch]:
     """Six batches are remembered instead of five.  Retries of the newest five are recognised as before."""
-    whole = producers.after
+    original = producers.after
 
     def after(header: Any, last_offset: int, producer: Any) -> Any:
-        return whole(header, last_offset, producer)
+        return original(header, last_offset, producer)
 
     return [Patch(producers, "after", after)]
 
 
 def _sweeps_twice() -> list[Patch]:
     """Retention looks at every log twice in a row."""
-    whole = retention.retain
+    original = retention.retain
 
     def retain(log: Any, now: Any, high_watermark: int, out: Any) -> None:
-        whole(log, now, high_watermark, out)
-        whole(log, now, high_watermark, out)
+        original(log, now, high_watermark, out)
+        original(log, now, high_watermark, out)
 
     return [Patch(retention, "retain", retain)]
 
@@ -278,7 +280,7 @@ ENDINGS = ("kill", "power", "stop", "write_eio", "fsync_fail", "emfile", "full")
 """Faults that restart a process."""
 
 
-def _over_and_over(plan: Plan, every_ms: int, *faults: tuple[int, str, Options]) -> Plan:
+def _repeating(plan: Plan, every_ms: int, *faults: tuple[int, str, Options]) -> Plan:
     """Repeat these faults for the whole run, each after its delay in milliseconds.  No other fault ends a process."""
     kept = [fault for fault in plan.faults if fault.kind not in ENDINGS]
     for begin in range(4000, plan.safety_ms - every_ms, every_ms):
@@ -289,20 +291,20 @@ def _over_and_over(plan: Plan, every_ms: int, *faults: tuple[int, str, Options])
     return attrs.evolve(plan, faults=tuple(sorted(kept, key=lambda fault: (fault.at_ms, fault.kind))))
 
 
-def _crash(mood: int) -> Options:
-    """A crash in the middle of a write; see `Disk.power` for the mood."""
-    return {"down_ms": 100, "pending": True, "lag_us": 300, "mood": mood}
+def _crash(loss_mode: int) -> Options:
+    """Return the options of a crash in the middle of a write. `Disk.power` explains `loss_mode`."""
+    return {"down_ms": 100, "pending": True, "lag_us": 300, "mood": loss_mode}
 
 
 def _stopped_then_cut(plan: Plan) -> Plan:
     """A clean stop, and a power cut after the restart."""
-    return _over_and_over(plan, 6000, (0, "stop", {}), (3500, "power", _crash(5)))
+    return _repeating(plan, 6000, (0, "stop", {}), (3500, "power", _crash(5)))
 
 
 def _busy_journal(plan: Plan) -> Plan:
     """The journal rolls often, the disk is slow and loses all unsynced data at a power cut, and clients retry soon."""
     cut = {"down_ms": 50, "pending": True, "lag_us": 50_000, "mood": 1}
-    plan = _over_and_over(plan, 3000, (0, "power", cut))
+    plan = _repeating(plan, 3000, (0, "power", cut))
     lives = tuple(
         attrs.evolve(life, limits={**life.limits, "journal_bytes_max": 4096, "direct_sync_files": 0})
         for life in plan.nodes[0].lives
@@ -310,7 +312,7 @@ def _busy_journal(plan: Plan) -> Plan:
     return attrs.evolve(
         plan,
         tied=True,
-        clients=tuple(attrs.evolve(one, options={**one.options, "patience_ms": 700}) for one in plan.clients),
+        clients=tuple(attrs.evolve(client, options={**client.options, "patience_ms": 700}) for client in plan.clients),
         nodes=(attrs.evolve(plan.nodes[0], lives=lives),),
         disk={**plan.disk, "sync_us_max": 1_000_000},
         topics=tuple(
@@ -356,7 +358,7 @@ def _slow_loading(plan: Plan) -> Plan:
 
 
 def _with_twin(plan: Plan) -> Plan:
-    """Two instances under one name."""
+    """Give two members the same instance id."""
     members = [client for client in plan.clients if client.kind == "member"]
     twins = {client.name: client for client in members[:2]}
     return attrs.evolve(
@@ -418,8 +420,8 @@ def _impatient(plan: Plan) -> Plan:
 
 
 def _restated_in_part() -> list[Patch]:
-    whole = Shard.restate
-    return [Patch(Shard, "restate", lambda self, first, budget: (whole(self, first, budget)[0], True))]
+    original = Shard.restate
+    return [Patch(Shard, "restate", lambda self, first, budget: (original(self, first, budget)[0], True))]
 
 
 def _often_restated(plan: Plan) -> Plan:
@@ -452,10 +454,10 @@ LOST = (
 )
 
 TIED = "StepAllowed"
-"""No action of the specification allows the step, or the state after a crash.  This is stricter than any named
-check."""
+"""The rule that is violated if no action of the specification allows a step, or the state after a crash. It is stricter
+than any named check."""
 
-LONE_CANARIES: tuple[Canary, ...] = (
+SINGLE_NODE_CANARIES: tuple[Canary, ...] = (
     Canary(
         "S1",
         "a crash during load is taken for a clean stop",
@@ -467,7 +469,7 @@ LONE_CANARIES: tuple[Canary, ...] = (
         "S2",
         "an unsynced snapshot is trusted",
         (*LOST, REPLAYED, "EpochCacheMatchesLog"),
-        _unproven_state,
+        _unsynced_state_trusted,
         _busy_journal,
     ),
     Canary("S3", "epoch 0 is skipped in recovery", ("EpochCacheMatchesLog",), _epoch_zero_skipped),

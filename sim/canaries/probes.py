@@ -22,12 +22,12 @@ T = TypeVar("T")
 class Probe:
     """This object receives the calls of one probed module, and counts them."""
 
-    def __init__(self, most: int) -> None:
+    def __init__(self, statements_max: int) -> None:
         self.lines: Counter[int] = Counter()
         """How often the statements of each line have run."""
         self.cases: Counter[int] = Counter()
         """For the number of each mutant, how often its change could have mattered."""
-        self._budget = most
+        self._budget = statements_max
         self._sides: dict[int, object] = {}
 
     def ran(self, line: int) -> None:
@@ -58,10 +58,10 @@ _probed = lru_cache(maxsize=1024)(probed)
 
 
 @contextmanager
-def probing(module: str, source: str, some: Sequence[Mutant] = (), most: int = sys.maxsize) -> Iterator[Probe]:
-    """Let a module run this source, with probes for these of its mutants.  More than `most` statements are a loop
-    without end, and raise Violation."""
+def probing(module: str, source: str, selected: Sequence[Mutant] = (), most: int = sys.maxsize) -> Iterator[Probe]:
+    """Let a module run this source, with probes for the selected mutants. More than `most` statements count
+    as an endless loop, and raise Violation."""
     # The name stays in the module: a generator that began in the block may be closed after it.
     probe = vars(import_module(module))[PROBE] = Probe(most)
-    with edited(module, _probed(module, source, tuple(some))):
+    with edited(module, _probed(module, source, tuple(selected))):
         yield probe

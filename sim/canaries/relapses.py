@@ -34,13 +34,16 @@ def _without(module: str, old: str, new: str, *rules: str) -> Relapse:
 
 
 def _unannounced(module: str, old: str, new: str, *rules: str) -> Relapse:
-    """As `_without`, and followers empty their logs without waiting for the controller."""
+    """Return a relapse as `_without` does, in which followers also empty their logs without waiting for the
+    controller."""
     edit = Edit("odradek.core.kernel.catalog", "announces_emptying = True", "announces_emptying = False")
     return _without(module, old, new, *rules)._replace(later_fixes=(edit,))
 
 
 RELAPSES: Final[dict[str, Relapse]] = {
-    "ahead-of-a-deposed-leader": _without("core.requests.fetch", "self._doubt(replica)", "pass", "PositionStays"),
+    "ahead-of-a-deposed-leader": _without(
+        "core.requests.fetch", "self._reject_if_unconfirmed(replica)", "pass", "PositionStays"
+    ),
     "alone-with-a-damaged-journal": _without(
         "core.log.recovery", " or beheaded:", ":", "CommitFencedByGen", "EvictedForAReason", "NoDoubleOwnership"
     ),
@@ -91,21 +94,23 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "emptied-for-a-lost-disk": _unannounced(
         "core.replica.follower",
         "self.log.written))\n\n",
-        "self.log.written)); self.unanswered = not self.log.quarantined\n\n",
+        "self.log.written)); self.damage_unconfirmed = not self.log.quarantined\n\n",
         "CandidateCompleteness",
     ),
     "emptied-while-eligible": _unannounced(
         "core.requests.replication",
         "if lost and self._may_be_elected(broker, leader):",
-        "if lost and _followers(leader).counts(self.node):",
+        "if lost and _followers(leader).in_maximal_isr(self.node):",
         "CandidateCompleteness",
     ),
-    "emptied-while-it-joined": _unannounced("core.replica.follower", " and not self.unanswered", "", "QuorumSuperset"),
+    "emptied-while-it-joined": _unannounced(
+        "core.replica.follower", " and not self.damage_unconfirmed", "", "QuorumSuperset"
+    ),
     "epoch-that-never-began": _without(
         "core.replica.replicas", "if log.latest_epoch > state.leader_epoch:", "if False:", "EpochMonotone"
     ),
     "expired-beyond-the-high": _without(
-        "core.features.tiering.leader", "if retained <= self.leader.high:", "if True:", "LogStartWithinHw"
+        "core.features.tiering.leader", "if retained <= self.leader.high_watermark:", "if True:", "LogStartWithinHw"
     ),
     "found-in-the-wrong-place": _without("core.log.reader", " <= max(offset, log.start)", "", "NeverWrongData"),
     "gone-before-committed": _without(
@@ -122,14 +127,14 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.log.index_cache",
         "        self.size += size\n",
         "        self.size += size\n        self.landmarks_max = 0\n"
-        "        while self.size > self.most:\n            self._turn()\n",
+        "        while self.size > self.size_max:\n            self._advance_hand()\n",
         "LsoReachesHw",
         "EveryoneFinishes",
     ),
     "indexes-evict-each-other": _without(
         "core.log.reader",
         "at = reached if ",
-        "log.ledger.indexes.landmarks_max = 0; at = reached if False and ",
+        "log.directory.indexes.landmarks_max = 0; at = reached if False and ",
         "LsoReachesHw",
         "LoopsProgress",
     ),
@@ -142,7 +147,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "new-journal-too-soon": _without(
         "core.log.recorder",
         "self.settled < self.sequence",
-        "bool(self.said)",
+        "bool(self.in_flight)",
         "FlushedPrefixSurvives",
         "RecoveredIsPrefix",
     ),
@@ -177,7 +182,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.connections.session", "elif self.starved and not self.full:", "elif False:", "EveryoneFinishes"
     ),
     "starved-without-a-session": _without(
-        "core.replica.subscription", "del self.told[partition]", "pass", "EveryoneFinishes"
+        "core.replica.subscription", "del self.positions[partition]", "pass", "EveryoneFinishes"
     ),
     "stopped-before-it-was-known": _without(
         "core.metadata.duties", "upto, *controller.image.live_brokers()", "upto", "StepAllowed"
@@ -196,8 +201,8 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "replaced-by-new-replicas": _without(
         "core.replica.leadership",
-        "return silent if self.leader.short",
-        "return silent * (len(silent) >= self.leader.min_isr) if self.leader.short",
+        "return silent if self.leader.under_min_isr",
+        "return silent * (len(silent) >= self.leader.min_isr) if self.leader.under_min_isr",
         "CommittedOffsetKept",
     ),
     "undone-below-the-start": _without("core.node", "replica.undone(now, out)", "pass", "HighWithinLog"),
@@ -223,7 +228,8 @@ def relapsed(relapse: Relapse, plan: Plan) -> Outcome:
 
 
 def variants(name: str, plan: Plan, count: int) -> Iterator[Plan]:
-    """The same clients with other delays and choices, and with the faults of the trace's scene if it has one."""
+    """Yield plans with the same clients but other delays and choices, and with the faults of the trace's scene if it
+    has one."""
     for number in range(count):
         variant = attrs.evolve(plan, seed=f"{plan.seed.partition('~')[0]}~{number}")
         yield SCENES[name](variant) if name in SCENES else variant

@@ -19,14 +19,14 @@ from odradek.core.config.tiering import ENABLE
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.sim.clients.tables import TABLE
-from odradek.sim.plans.draw import changing, draw_fixed
+from odradek.sim.plans.draw import draw_fixed, with_changing_voters
 from odradek.sim.plans.plan import ClientPlan, FaultPlan, Options, Plan, TopicPlan, configured
 from odradek.sim.plans.schedules import stopped_while_cut_off
 from odradek.sim.workloads import tiering
 from odradek.sim.workloads.controllers import dedicated
 from odradek.sim.workloads.rot import JOURNALS
-from odradek.sim.world.chance import between, chosen, stream
 from odradek.sim.world.faults import AFTER_NOTE, AFTER_US, BEYOND, ON_NOTER
+from odradek.sim.world.randomness import between, chosen, stream
 
 CRASH: Final[Options] = {"down_ms": 300, "pending": False, "lag_us": 0, "mood": 0}
 TOPIC: Final = "firm"
@@ -34,14 +34,14 @@ DATA: Final = "*[2-9a-f]*-0/*.log"
 """The segments of a partition 0, but not those of the metadata, whose topic id is 1."""
 EPOCH_BYTE, TIME_BYTE = 14, 34
 """Of the header of a batch.  Its checksum covers only the second."""
-BRISK: Final = {
+SHORT_TIMEOUTS: Final = {
     "broker.session.timeout.ms": "1500",
     "broker.heartbeat.interval.ms": "375",
     "controller.quorum.election.timeout.ms": "500",
     "controller.quorum.fetch.timeout.ms": "1000",
     "replica.fetch.wait.max.ms": "500",
 }
-HABITS: Final[dict[str, Options]] = {
+CLIENT_OPTIONS: Final[dict[str, Options]] = {
     "plain": {"acks": -1, "records_max": 2, "pad_max": 100, "codec": 0},
     "consumer": {"wait_ms_max": 100, "min_bytes": 1, "part_bytes": 1 << 20, "rewinds": 0},
 }
@@ -54,7 +54,7 @@ class Scene:
     def __init__(self, seed: str, nodes: int, ms: int, partitions: int = 1, topic: Options | None = None) -> None:
         self.rng: Random = stream(seed, "scene")
         self.plan = attrs.evolve(
-            configured(draw_fixed(seed, ms, within=True, nodes=nodes), BRISK if nodes > 1 else {}, {}),
+            configured(draw_fixed(seed, ms, within=True, nodes=nodes), SHORT_TIMEOUTS if nodes > 1 else {}, {}),
             topics=(TopicPlan(name=TOPIC, partitions=partitions, config={"durability": "sync"} | (topic or {})),),
             net={"delay_us_min": 200, "delay_us_max": 2000, "cuts": False},
             disk={"sector": 512, "append_us_max": 50, "sync_us_max": 2000},
@@ -71,7 +71,7 @@ class Scene:
     def client(self, kind: str, gap_ms: int, ops: int = 0, start_ms: int = 500, **options: Any) -> None:
         """Add a client. By default it is busy for as long as the faults last."""
         plan = self.plan
-        options = {"topics": [[TOPIC, plan.topics[0].partitions]], **HABITS.get(kind, {}), **options}
+        options = {"topics": [[TOPIC, plan.topics[0].partitions]], **CLIENT_OPTIONS.get(kind, {}), **options}
         name, ops = f"{kind}-{len(plan.clients)}", ops or plan.safety_ms // gap_ms
         client = ClientPlan(name=name, kind=kind, start_ms=start_ms, ops=ops, gap_ms=gap_ms, options=options)
         self.change(clients=(*plan.clients, client))
@@ -86,7 +86,7 @@ class Scene:
         self.fault(at_ms, kind, on or "n1", **aim, **options)
 
     def shut_out(self, at_ms: int, on: str, ms: int) -> None:
-        """A node loses its connections and accepts none, so its clients ask another one."""
+        """Make a node lose its connections and accept none for `ms`, so that its clients turn to another node."""
         self.fault(at_ms, "refuse", on, ms=ms)
         self.fault(at_ms, "reset", on, share=100, cut=100)
 
@@ -354,7 +354,7 @@ def _backlog_without_a_session(plan: Plan) -> Plan:
     scene.change(net={"delay_us_min": 20_000, "delay_us_max": 21_000, "cuts": False}, liveness_ms=2000)
     scene.configure({"replica.fetch.max.bytes": "1", "replica.lag.time.max.ms": "30000"}, fetch_session_partitions=1)
     scene.client("plain", 1, ops=150, start_ms=5000, acks=0, topics=[[TOPIC, 1]])
-    scene.client("steady", 1, ops=3, start_ms=5900, at=1, **HABITS["plain"])
+    scene.client("steady", 1, ops=3, start_ms=5900, at=1, **CLIENT_OPTIONS["plain"])
     for other in ("n2", "n3"):
         scene.fault(2000, "kill", other, down_ms=1000)
     return scene.plan
@@ -400,7 +400,7 @@ def _killed_while_registering(plan: Plan) -> Plan:
 
 def _voters(seed: str, ms: int) -> Scene:
     scene = Scene(seed, 3, ms)
-    scene.plan = changing(scene.plan)
+    scene.plan = with_changing_voters(scene.plan)
     return scene
 
 
@@ -507,7 +507,7 @@ def _elected_again_while_writing(plan: Plan) -> Plan:
     scene = _controlled_by_n4(plan.seed, 9000)
     scene.change(liveness_ms=5000)
     scene.client("plain", 1, ops=1, start_ms=3000, acks=1)
-    scene.client("steady", 1, ops=1, start_ms=9000, at=0, **HABITS["plain"])
+    scene.client("steady", 1, ops=1, start_ms=9000, at=0, **CLIENT_OPTIONS["plain"])
     for other in ("n2", "n3"):
         scene.fault(2000, "kill", other, down_ms=4500)
     scene.fault(3000, "hang", ms=5500)
@@ -550,7 +550,7 @@ def _killed_while_voters_change(plan: Plan) -> Plan:
 
 
 def _killed_before_its_first_fetch(plan: Plan) -> Plan:
-    """n3 has stored who leads the quorum, but nothing of the log, and so no voter."""
+    """n3 is killed when it has stored the leader of the quorum, but nothing of the log, and so knows no voter."""
     scene = _voters(plan.seed, 4000)
     scene.change(clients=(), voters=("n1",))
     scene.fault(0, "kill", "n3", down_ms=2500)
@@ -596,4 +596,4 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "unfenced-before-it-knew": _unfenced_behind_old_metadata,
     "woken-again-and-again": _removals_on_a_slow_disk,
 }
-"""By the name of the trace."""
+"""The function that builds the scene of each stored trace, by the name of the trace."""

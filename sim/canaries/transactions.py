@@ -27,19 +27,19 @@ from odradek.sim.canaries.planted import TIED, Canary, Patch
 from odradek.sim.checkers.atomicity import GROUP, INPUT
 from odradek.sim.plans.plan import FaultPlan, Options, Plan, configured
 from odradek.sim.workloads import transactions
-from odradek.sim.world.chance import between, chosen, stream
 from odradek.sim.world.faults import KINDS
+from odradek.sim.world.randomness import between, chosen, stream
 
 
 def _unverified() -> list[Patch]:
     def _ask(self: Any, admission: Any, now: Any, out: Any) -> None:
         if admission.adds:
-            whole(self, admission, now, out)
+            original(self, admission, now, out)
         else:
-            admission.settle(dict.fromkeys(admission.asked, ErrorCode.NONE), out)
+            admission.settle(dict.fromkeys(admission.pending, ErrorCode.NONE), out)
 
-    whole = Admissions._ask
-    return [Patch(Admissions, "_ask", _ask)]
+    original = Admissions._send_request
+    return [Patch(Admissions, "_send_request", _ask)]
 
 
 def _verified_too_early() -> list[Patch]:
@@ -59,11 +59,11 @@ def _repeated_marker_refused() -> list[Patch]:
 
 def _refused_state_kept() -> list[Patch]:
     """The log refuses a record at once, or undoes it later."""
-    whole = ShardHost.load
+    original = ShardHost.load
 
     def load(self: Any, now: Any, out: Any) -> None:
         if not (isinstance(self.shard, TxnShard) and self.shard.serving):
-            whole(self, now, out)
+            original(self, now, out)
 
     return [Patch(TxnShard, "refused", lambda *_: None), Patch(ShardHost, "load", load)]
 
@@ -74,8 +74,8 @@ def _timeout_keeps_the_epoch() -> list[Patch]:
 
 def _read_beyond_the_stable_offset() -> list[Patch]:
     """A fetch below the last stable offset reads on to the high watermark."""
-    whole = checked.read
-    return [Patch(checked, "read", lambda log, first, size, _, *more: whole(log, first, size, log.acked_end, *more))]
+    original = checked.read
+    return [Patch(checked, "read", lambda log, first, size, _, *more: original(log, first, size, log.acked_end, *more))]
 
 
 def _offsets_of_any_generation() -> list[Patch]:
@@ -99,13 +99,13 @@ def _offsets_applied_late() -> list[Patch]:
 
 
 def _unstable_offsets_served() -> list[Patch]:
-    whole = commits.fetch
-    return [Patch(commits, "fetch", lambda ledger, request, _: whole(ledger, request))]
+    original = commits.fetch
+    return [Patch(commits, "fetch", lambda ledger, request, _: original(ledger, request))]
 
 
 def _lookup_beyond_the_stable_offset() -> list[Patch]:
-    whole = Log.by_time
-    return [Patch(Log, "by_time", lambda log, timestamp, _: whole(log, timestamp, log.acked_end))]
+    original = Log.by_time
+    return [Patch(Log, "by_time", lambda log, timestamp, _: original(log, timestamp, log.acked_end))]
 
 
 def _prepared_not_resumed() -> list[Patch]:
@@ -118,12 +118,12 @@ def _prepared_not_resumed() -> list[Patch]:
 
 
 def _added_after_prepare() -> list[Patch]:
-    whole = rules.add
+    original = rules.add
 
-    def add(entry: Any, ask: Any, wall: int, epoch_max: int) -> Any:
-        if entry.state in PREPARED and not ask.verify_only and not set(ask.partitions) <= set(entry.partitions):
-            return rules.Ruling(entry._replace(partitions=(*entry.partitions, *ask.partitions)), rules.OK)
-        return whole(entry, ask, wall, epoch_max)
+    def add(entry: Any, request: Any, wall: int, epoch_max: int) -> Any:
+        if entry.state in PREPARED and not request.verify_only and not set(request.partitions) <= set(entry.partitions):
+            return rules.TxnDecision(entry._replace(partitions=(*entry.partitions, *request.partitions)), rules.OK)
+        return original(entry, request, wall, epoch_max)
 
     return [Patch(rules, "add", add)]
 
@@ -148,9 +148,9 @@ def focused(
     """A short plan with only these kinds of clients, busy and with these options, and with one kind of fault."""
     rng = stream(plan.seed, "focused")
     clients = [
-        attrs.evolve(one, gap_ms=100, ops=10_000, options=one.options | CALM | options)
-        for one in plan.clients
-        if one.kind in kinds
+        attrs.evolve(client, gap_ms=100, ops=10_000, options=client.options | CALM | options)
+        for client in plan.clients
+        if client.kind in kinds
     ]
     faults = []
     for at_ms in range(3000, SAFETY_MS, 1000) if fault else ():
@@ -188,7 +188,7 @@ def _evicted(plan: Plan) -> Plan:
     plan = focused(
         plan, ("source", "copier"), dialect="v2", timeout_ms=2000, aborts=0.0, stalls=0.15, topics=topics, **group
     )
-    clients = tuple(attrs.evolve(one, options=one.options | {"id": one.name}) for one in plan.clients)
+    clients = tuple(attrs.evolve(client, options=client.options | {"id": client.name}) for client in plan.clients)
     return attrs.evolve(plan, clients=clients, safety_ms=30_000)
 
 

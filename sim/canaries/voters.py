@@ -20,21 +20,21 @@ from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.raft import Raft
 from odradek.sim.canaries.clusters import always
 from odradek.sim.canaries.planted import Canary, Patch
-from odradek.sim.plans.draw import changing
+from odradek.sim.plans.draw import with_changing_voters
 from odradek.sim.plans.plan import FaultPlan, Options, Plan
-from odradek.sim.world.chance import between, chosen, stream
+from odradek.sim.world.randomness import between, chosen, stream
 
 SAFETY_MS = 20_000
 WRITERS = ("plain", "consumer", "admin", "registrar")
 
 
 def _observers_do_not_flush() -> list[Patch]:
-    whole, honest = following._ask_on, following.flushed
+    original, original_flushed = following._ask_on, following.flushed
 
     def ask_on(raft: Any, role: Any, now: Any, out: Any) -> None:
-        vars(following)["flushed"] = honest if raft.is_voter else always(True)
-        whole(raft, role, now, out)
-        vars(following)["flushed"] = honest
+        vars(following)["flushed"] = original_flushed if raft.is_voter else always(True)
+        original(raft, role, now, out)
+        vars(following)["flushed"] = original_flushed
 
     return [Patch(following, "_ask_on", ask_on)]
 
@@ -58,7 +58,7 @@ def _two_changes_at_once() -> list[Patch]:
     return [Patch(reconfig, "one_at_a_time", always(True))]
 
 
-def _anybody_runs() -> list[Patch]:
+def _observers_campaign() -> list[Patch]:
     return [Patch(Raft, "may_campaign", property(lambda self: not self.stopping))]
 
 
@@ -68,14 +68,14 @@ def _anybody_runs() -> list[Patch]:
 def _busy(plan: Plan, gap_ms: int, **faults: Options) -> Plan:
     """Voters change all the time, disks are slow, and one of these faults comes every other second."""
     rng = stream(plan.seed, "busy")
-    met = []
+    planned = []
     for at_ms in range(4000, SAFETY_MS - 1000, 2000):
         kind = chosen(rng, tuple(faults))
         options = {
             name: between(rng, *most) if isinstance(most, tuple) else most for name, most in faults[kind].items()
         }
-        met.append(FaultPlan(at_ms=at_ms, kind=kind, on=chosen(rng, plan.nodes).name, options=options))
-    plan = changing(attrs.evolve(plan, safety_ms=SAFETY_MS, faults=tuple(met), dead=()))
+        planned.append(FaultPlan(at_ms=at_ms, kind=kind, on=chosen(rng, plan.nodes).name, options=options))
+    plan = with_changing_voters(attrs.evolve(plan, safety_ms=SAFETY_MS, faults=tuple(planned), dead=()))
     return attrs.evolve(
         plan,
         tied=True,
@@ -109,5 +109,5 @@ VOTER_CANARIES: tuple[Canary, ...] = (
            _disks_lost, 3),
     Canary("Q10", "two changes of the voters at once", ("AtMostOneUncommittedSet",), _two_changes_at_once, _restless,
            3),
-    Canary("Q13", "an observer is a candidate", ("OnlyVotersElectOrCount",), _anybody_runs, _restless, 3),
+    Canary("Q13", "an observer is a candidate", ("OnlyVotersElectOrCount",), _observers_campaign, _restless, 3),
 )  # fmt: skip

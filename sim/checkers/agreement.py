@@ -41,7 +41,7 @@ class Committed(NamedTuple):
     by: str
 
 
-class Reading:
+class LogCursor:
     """This cursor records how far the checker has read one log of one process."""
 
     __slots__ = ("at", "cleaned", "log", "next", "segment")
@@ -60,12 +60,12 @@ class Reading:
             if file is None or file.cache is None:
                 continue
             start = self.at if segment.base == self.segment else 0
-            if not file.scars:  # Other checkers, and earlier processes, have parsed most of it.
+            if not file.corruptions:  # Other checkers, and earlier processes, have parsed most of it.
                 read = parsed_file(file)
-                first = bisect_right(read.places, start, key=POSITION)
-                if start == (read.places[first - 1][1] if first else 0):
-                    for index in range(first, len(read.places)):
-                        end, start = read.places[index]
+                first = bisect_right(read.batch_ends, start, key=POSITION)
+                if start == (read.batch_ends[first - 1][1] if first else 0):
+                    for index in range(first, len(read.batch_ends)):
+                        end, start = read.batch_ends[index]
                         if end > upto:
                             return
                         self.segment, self.at, self.next = segment.base, start, end
@@ -77,7 +77,9 @@ class Reading:
                 end = header.next_offset
                 if end > upto or not check_crc(data, at):
                     return
-                if file.scars and any(start + at <= position < start + at + ATTRIBUTES_AT for position in file.scars):
+                if file.corruptions and any(
+                    start + at <= position < start + at + ATTRIBUTES_AT for position in file.corruptions
+                ):
                     return  # A fault changed the offset or the epoch, which the CRC does not cover.
                 self.segment, self.at, self.next = segment.base, start + at + header.size, end
                 yield header
@@ -88,66 +90,68 @@ class Agreement:
     with them."""
 
     def __init__(self, world: World, marks: dict[str, Marks]) -> None:
-        """`marks`: by node, what was observed of its current process."""
+        """Create the checker. `marks` holds what was observed of the current process of each node."""
         self.world = world
         self.marks = marks
         self.committed: dict[str, dict[int, Committed]] = {}
-        self.readings: dict[tuple[str, str], Reading] = {}
+        self.cursors: dict[tuple[str, str], LogCursor] = {}
         self.leads: dict[tuple[str, int], tuple[str, int]] = {}
         """By log and epoch: the leader, and which of its processes."""
         self.newest: dict[str, int] = {}
         """By log, the newest epoch that had a leader."""
-        self.highs: dict[str, int] = {}
+        self.high_watermarks: dict[str, int] = {}
         """By log, the largest high watermark that was seen."""
-        self.led: Callable[[NamedPartition, str, int], None] = lambda place, node, epoch: None
+        self.led: Callable[[NamedPartition, str, int], None] = lambda partition, node, epoch: None
         """Called when a node begins to lead a partition in a new epoch."""
         self.roles: dict[str, tuple[int, int]] = {}
         """By node: how much metadata it had applied, and how many replicas it had, when its roles were last seen."""
-        self.short: dict[str, list[tuple[Leader, int, int]]] = {}
+        self.under_min_isr: dict[str, list[tuple[Leader, int, int]]] = {}
         """By node: each leader that is under min ISR, with its partition epoch and its high watermark at that time."""
-        self.loose: dict[str, None] = {}
+        self.lossy_logs: dict[str, None] = {}
         """Logs that may lose records in a power cut."""
-        self.doubted: dict[str, int] = {}
-        """By log in `loose`: the offset up to which it lost records. The replica that lost them may lead later,
-        although another replica still had them."""
+        self.lost_up_to: dict[str, int] = {}
+        """For each log in `lossy_logs`, the offset up to which it lost records. The replica that lost them may lead
+        later, although another replica still had them."""
 
     def began(self, host: Host) -> None:
         """A process started."""
         self.roles.pop(host.name, None)
-        self.short.pop(host.name, None)
-        self.readings = {key: reading for key, reading in self.readings.items() if key[0] != host.name}
+        self.under_min_isr.pop(host.name, None)
+        self.cursors = {key: cursor for key, cursor in self.cursors.items() if key[0] != host.name}
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         """A node took a step."""
         if host.node is None:
             return
         self._successions(host.name, host.lives, host.node)
-        for leader, epoch, high_watermark in self.short.get(host.name, ()):
-            if leader.partition_epoch == epoch and leader.high > high_watermark and is_short(leader):
+        for leader, epoch, high_watermark in self.under_min_isr.get(host.name, ()):
+            if leader.partition_epoch == epoch and leader.high_watermark > high_watermark and is_under_min_isr(leader):
                 raise Violation(
                     "NoLossBelowMinIsrFailures",
-                    f"{leader.name} {leader.log.name}: {leader.high} with {leader.isr} in sync",
+                    f"{leader.name} {leader.log.name}: {leader.high_watermark} with {leader.isr} in sync",
                 )
 
     def dies(self, host: Host, power: bool) -> None:
         """A process is about to die."""
-        for log_name, high in self.marks[host.name].highs.items() if host.node is not None else ():
-            if log_name not in self.loose:
-                self.highs[log_name] = max(self.highs.get(log_name, 0), high)
+        for log_name, high_watermark in self.marks[host.name].high_watermarks.items() if host.node is not None else ():
+            if log_name not in self.lossy_logs:
+                self.high_watermarks[log_name] = max(self.high_watermarks.get(log_name, 0), high_watermark)
         if host.node is not None and not power:
             self.compare(host, host.node)
 
     def power_cut(self, elsewhere: bool) -> None:
-        """A node lost its page cache; `elsewhere`: the others have all that was committed."""
+        """Forget the records that a power cut may have lost. With `elsewhere`, the other nodes have all that was
+        committed, and nothing is forgotten."""
         if not elsewhere:
-            for name in self.loose:
+            for name in self.lossy_logs:
                 lost = self.committed.pop(name, {})
-                self.doubted[name] = max([self.doubted.get(name, 0), *(batch.next for batch in lost.values())])
-                self.highs.pop(name, None)
-            self.readings = {key: reading for key, reading in self.readings.items() if key[1] not in self.loose}
+                self.lost_up_to[name] = max([self.lost_up_to.get(name, 0), *(batch.next for batch in lost.values())])
+                self.high_watermarks.pop(name, None)
+            self.cursors = {key: cursor for key, cursor in self.cursors.items() if key[1] not in self.lossy_logs}
 
     def _successions(self, name: str, life: int, node: Node) -> None:
-        """Roles change only with the metadata, or when the logs are opened."""
+        """Check the leaders of a node if its roles may have changed, which happens only with the metadata or when the
+        logs are opened."""
         if not node.broker.ready:
             return
         by_log = node.broker.replicas.by_log
@@ -158,19 +162,21 @@ class Agreement:
         if node.broker.metadata.controller is not None:
             check_fenced(node.broker.metadata.image)
         leaders = [replica for replica in by_log.values() if isinstance(replica, Leader) and len(replica.replicas) > 1]
-        self.short[name] = [
-            (candidate, candidate.partition_epoch, candidate.high) for candidate in leaders if is_short(candidate)
+        self.under_min_isr[name] = [
+            (candidate, candidate.partition_epoch, candidate.high_watermark)
+            for candidate in leaders
+            if is_under_min_isr(candidate)
         ]
         for leader in leaders:
             self._leads(leader.log.name, leader, name, life)
 
     def _leads(self, log_name: str, leader: Leader, name: str, life: int) -> None:
-        who, epoch = (name, life), leader.epoch
-        known = self.leads.setdefault((log_name, epoch), who)
-        if known != who:
+        process, epoch = (name, life), leader.epoch
+        known = self.leads.setdefault((log_name, epoch), process)
+        if known != process:
             rule = "OneLeaderPerEpoch"
-            raise Violation(rule, f"{known} and {who} (node, life) lead {leader.name} {log_name} in epoch {epoch}")
-        if known is not who:
+            raise Violation(rule, f"{known} and {process} (node, life) lead {leader.name} {log_name} in epoch {epoch}")
+        if known is not process:
             return
         self.led((leader.name, leader.partition.partition), name, epoch)
         newest = self.newest.get(log_name, 0)
@@ -184,61 +190,65 @@ class Agreement:
             )
 
     def _committed(self, log_name: str) -> int:
-        """The largest high watermark of any replica.  For a log that may lose records, only recent ones count; after a
-        loss, none."""
-        if log_name in self.doubted:
+        """Return the largest high watermark that any replica of a log has had. For a log that may lose records only
+        recent ones count, and after a loss the result is 0."""
+        if log_name in self.lost_up_to:
             return 0
-        highs = [] if log_name in self.loose else [marks.highs.get(log_name, 0) for marks in self.marks.values()]
-        return max(self.highs.get(log_name, 0), *highs, 0)
+        high_watermarks = (
+            []
+            if log_name in self.lossy_logs
+            else [marks.high_watermarks.get(log_name, 0) for marks in self.marks.values()]
+        )
+        return max(self.high_watermarks.get(log_name, 0), *high_watermarks, 0)
 
     def compare(self, host: Host, node: Node) -> None:
         """Compare what a node has committed since the last call with what the others have."""
         if not node.broker.ready:
             return
         for log_name, replica in node.broker.replicas.by_log.items():
-            if replica.high > self.highs.get(log_name, 0):
-                self.highs[log_name] = replica.high
-            self._read(host, replica.name, replica.log, replica.high)
+            if replica.high_watermark > self.high_watermarks.get(log_name, 0):
+                self.high_watermarks[log_name] = replica.high_watermark
+            self._read(host, replica.name, replica.log, replica.high_watermark)
         raft = node.broker.metadata.raft
         if raft is not None:
-            self._read(host, "metadata", node.broker.metadata.log, raft.high)
+            self._read(host, "metadata", node.broker.metadata.log, raft.high_watermark)
 
-    def _read(self, host: Host, topic: str, log: Log, high: int) -> None:
+    def _read(self, host: Host, topic: str, log: Log, high_watermark: int) -> None:
         if log.quarantined:
             return
         if log.config.durability is not SYNC:
-            self.loose[log.name] = None
-        reading = self.readings.get((host.name, log.name))
+            self.lossy_logs[log.name] = None
+        cursor = self.cursors.get((host.name, log.name))
         # A replica that was moved away and back, or compacted, begins anew.
-        if reading is None or reading.log is not log or reading.cleaned is not log.cleaned:
-            reading = self.readings[host.name, log.name] = Reading(log)
-        if reading.next >= high:
+        if cursor is None or cursor.log is not log or cursor.cleaned is not log.cleaned:
+            cursor = self.cursors[host.name, log.name] = LogCursor(log)
+        if cursor.next >= high_watermark:
             return
         known = self.committed.setdefault(log.name, {})
         compared = 0
-        for header in reading.fresh(log, host.disk, high):
+        for header in cursor.fresh(log, host.disk, high_watermark):
             if header.base_offset < log.start:
                 continue  # Deleted records: if the leader deleted them, a follower may have other records there.
             if is_thinned(header) or header.attributes & DELETE_HORIZON_BIT:
                 continue  # Each replica compacts by itself.
-            here, there = (reading.next, header.leader_epoch, header.crc), known.get(header.base_offset)
+            here, there = (cursor.next, header.leader_epoch, header.crc), known.get(header.base_offset)
             compared += there is not None
             if there is None or there[:3] != here:
                 new = known[header.base_offset] = made(Committed, (*here, host.name))
-                if there is not None and header.base_offset >= self.doubted.get(log.name, 0):
+                if there is not None and header.base_offset >= self.lost_up_to.get(log.name, 0):
                     where = f"{topic} {log.name} at {header.base_offset}"
                     raise Violation("CommittedStable", f"{where}: {there}, now {new}")
         self.world.count("committed batches compared", compared)
 
 
-def is_short(leader: Leader) -> bool:
+def is_under_min_isr(leader: Leader) -> bool:
     """Whether too few replicas are in sync for anything to be committed (KIP-966); computed independently of the
     core."""
     return len(leader.isr) < min(leader.min_isr, len(leader.replicas))
 
 
 def check_fenced(image: Image) -> None:
-    """A fenced broker is in no ISR, except as its only member (KIP-841)."""
+    """Check that a fenced broker is in no ISR, except as its only member (KIP-841)."""
     for topic in image.topics.values():
         for index, partition in enumerate(topic.partitions):
             fenced = [node for node in partition.isr if node not in image.brokers or image.brokers[node].fenced]

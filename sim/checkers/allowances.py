@@ -14,7 +14,8 @@ SECOND: Final = 1000 * MS
 PRODUCED, FETCHED, TIME = "producer_byte_rate", "consumer_byte_rate", "request_percentage"
 
 Entity = tuple[tuple[str, str | None], ...]
-"""Types and their names, in the order of the types.  The name None is the default."""
+"""A quota entity, as pairs of an entity type and a name, in the order of the types. The name None is the default
+entity."""
 Quotas = Mapping[Entity, Mapping[str, float]]
 
 
@@ -36,13 +37,13 @@ class Debt:
         self.earliest = self.latest = -burst
 
     def charge(self, units: int, after: Instant, before: Instant) -> None:
-        """The node charged it at some time between two instants."""
+        """Add the use of `units`, which the node charged at some time between the instants `after` and `before`."""
         cost = int(units * SECOND / self.rate)
         self.earliest = max(self.earliest, after - self.burst) + cost
         self.latest = max(self.latest, before - self.burst) + cost
 
     def saved(self, now: Instant) -> float:
-        """The most units that are free."""
+        """Return an upper bound for the units that the client may use at `now` without being throttled."""
         return min(now - self.earliest, self.burst) * self.rate / SECOND
 
 

@@ -40,7 +40,7 @@ class Amnesia:
 
     def began(self, host: Host) -> None:
         """A process started."""
-        if any(file.scars for file in host.disk.files.values()):
+        if any(file.corruptions for file in host.disk.files.values()):
             self.recovering.setdefault(host.name, set())
 
     def stepped(self, host: Host, effects: list[ef.Effect]) -> None:
@@ -58,8 +58,11 @@ class Amnesia:
 
 
 class LastFrame:
-    """Calls `lost` when a node takes the damaged last frame of its journal for torn, and then cuts a damaged log.  That
-    frame may have been the only proof of the log's records.  Damage to the first frame is no excuse."""
+    """This watcher calls `lost` when a node takes the damaged last frame of its journal for a torn write, and then
+    truncates a damaged log.
+
+    That frame may have been the only proof of the log's records.  Damage to the first frame does not count.
+    """
 
     def __init__(self, lost: Callable[[], None]) -> None:
         self.lost = lost
@@ -70,10 +73,10 @@ class LastFrame:
 
     def began(self, host: Host) -> None:
         self.dropped = False
-        self.scarred = {name.partition("/")[0] for name, file in host.disk.files.items() if file.scars}
+        self.scarred = {name.partition("/")[0] for name, file in host.disk.files.items() if file.corruptions}
 
     def dies(self, host: Host, power: bool) -> None:
-        """The next process shows what was lost."""
+        """Do nothing: only the next process shows what was lost."""
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         if host.ready:
@@ -81,6 +84,6 @@ class LastFrame:
         for note in [effect for effect in effects if type(effect) is ef.Note]:
             if note.text == TORN_FRAME:
                 at, file = note.fields["at"], host.disk.files[note.fields["file"]]
-                self.dropped |= at > 0 and any(position >= at for position in file.scars)
+                self.dropped |= at > 0 and any(position >= at for position in file.corruptions)
             elif note.text == TORN_TAIL and self.dropped and note.fields["log"] in self.scarred:
                 self.lost()

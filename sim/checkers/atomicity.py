@@ -22,7 +22,7 @@ SIDE: Final = "txn-side"
 GROUP: Final = "copiers"
 
 
-class Standing(Enum):
+class TxnStatus(Enum):
     """This is the state of a transaction as far as its producer knows."""
 
     OPEN = "open"
@@ -40,21 +40,22 @@ class Txn:
     """The texts of its records, by partition. Each text is unique in the run."""
     offsets: dict[NamedPartition, int]
     """The offsets of the input that it commits for the group."""
-    standing: Standing = Standing.OPEN
+    status: TxnStatus = TxnStatus.OPEN
     acked: dict[tuple[NamedPartition, str], int] = attrs.field(factory=dict)
     """The offset of each acknowledged record."""
     offsets_acked: bool = False
-    doom: Violation | None = None
+    violation_if_committed: Violation | None = None
     """The violation to raise if it commits; None if it may commit."""
 
 
 def copied(text: str, txn: str) -> str:
-    """The output for an input.  It names its transaction, so that each attempt is a record of its own."""
+    """Return the text of the output record for an input record. It names its transaction, so that each attempt is a
+    record of its own."""
     return f"{text}>{txn}"
 
 
 def target(text: str, partitions: int) -> NamedPartition:
-    """Where the output for an input belongs."""
+    """Return the partition of the output topic to which the input record `text` is copied."""
     return OUTPUT, sum(text.encode()) % partitions
 
 
@@ -62,9 +63,9 @@ class Witness(Protocol):
     """A witness observes the requests of producers to their transaction coordinator, and the responses."""
 
     def ends(self, producer_id: int, epoch: int, commit: bool, bumps: bool) -> None:
-        """A client sends EndTxn; `bumps`: of version 2."""
+        """A client sends EndTxn. `bumps` is true in transaction version 2, where that raises the epoch."""
 
-    def told(self, transactional_id: str, producer_id: int, epoch: int) -> None:
+    def initialized(self, transactional_id: str, producer_id: int, epoch: int) -> None:
         """A client received its producer id and epoch."""
 
 
@@ -95,24 +96,26 @@ class Atomicity:
         self.txns.append(txn)
         self.writers |= {(partition, text): txn for partition, texts in txn.records.items() for text in texts}
 
-    def doom(self, txn: Txn, rule: str, why: str) -> None:
-        """This transaction must not commit."""
-        txn.doom = txn.doom or Violation(rule, f"{txn.name} committed, although {why}")
-        if txn.standing is Standing.COMMITTED:
+    def forbid_commit(self, txn: Txn, rule: str, why: str) -> None:
+        """Record that this transaction must not commit. If it does, or already has, `rule` is violated."""
+        txn.violation_if_committed = txn.violation_if_committed or Violation(
+            rule, f"{txn.name} committed, although {why}"
+        )
+        if txn.status is TxnStatus.COMMITTED:
             self.committed(txn)
 
     def committed(self, txn: Txn) -> None:
         """Mark a transaction as committed: its commit was acknowledged, or one of its records was read."""
-        txn.standing = Standing.COMMITTED
-        if txn.doom is not None:
-            self.broken(txn.doom.rule, txn.doom.what)
+        txn.status = TxnStatus.COMMITTED
+        if txn.violation_if_committed is not None:
+            self.broken(txn.violation_if_committed.rule, txn.violation_if_committed.what)
 
     def aborted(self, txn: Txn) -> None:
         """Mark a transaction as aborted: its producer will never request the commit, or its only request was
         rejected."""
-        if txn.standing is Standing.COMMITTED:
+        if txn.status is TxnStatus.COMMITTED:
             self.broken("ReadCommitted", f"{txn.name} was read, and then its commit was refused")
-        txn.standing = Standing.ABORTED
+        txn.status = TxnStatus.ABORTED
 
     # What readers were told ------------------------------------------------------------------------------------------
 
@@ -121,9 +124,9 @@ class Atomicity:
         txn = self.writers.get((partition, text))
         if txn is None:
             raise Violation("Phantom", f"{text} was read from {partition} at {offset}, and never sent there")
-        if txn.standing in (Standing.OPEN, Standing.ABORTED):
+        if txn.status in (TxnStatus.OPEN, TxnStatus.ABORTED):
             self.broken(
-                "ReadCommitted", f"{text} was read at {offset} of {partition}; {txn.name} is {txn.standing.value}"
+                "ReadCommitted", f"{text} was read at {offset} of {partition}; {txn.name} is {txn.status.value}"
             )
         if txn.acked.get((partition, text), offset) != offset:
             self.broken("NoDuplicate", f"{text} is at {txn.acked[partition, text]} and at {offset} of {partition}")
@@ -133,38 +136,47 @@ class Atomicity:
     def stable(self, partition: NamedPartition, end: int) -> None:
         """A reader received the last stable offset `end`, so every transaction with a record below it has ended."""
         for txn in self.txns:
-            if txn.standing is Standing.OPEN and any(at < end for (to, _), at in txn.acked.items() if to == partition):
-                self.doom(txn, "ReadCommitted", f"{partition} was stable up to {end} while it was open")
+            if txn.status is TxnStatus.OPEN and any(at < end for (to, _), at in txn.acked.items() if to == partition):
+                self.forbid_commit(txn, "ReadCommitted", f"{partition} was stable up to {end} while it was open")
 
     def with_offsets(self) -> list[Txn]:
         """The transactions whose offsets the group has acknowledged so far."""
         return [txn for txn in self.txns if txn.offsets_acked]
 
     def fetched(self, partition: NamedPartition, offset: int, earlier: Iterable[Txn]) -> None:
-        """OffsetFetch gave this offset.  `earlier`: `with_offsets` from before the request, if that required stable
-        offsets.  Offsets only rise, because each transaction continues where the last one ended."""
-        asked = [txn for txn in self.txns if txn.standing in (Standing.ASKED, Standing.COMMITTED)]
-        if offset >= 0 and not any(txn.offsets.get(partition) == offset for txn in asked):
+        """Check an offset that OffsetFetch returned.
+
+        If the request required stable offsets, `earlier` is the result of `with_offsets` from before it.  Offsets only
+        rise, because each transaction continues where the last one ended.
+        """
+        commit_requested = [txn for txn in self.txns if txn.status in (TxnStatus.ASKED, TxnStatus.COMMITTED)]
+        if offset >= 0 and not any(txn.offsets.get(partition) == offset for txn in commit_requested):
             self.broken("OffsetVisibleIffCommitted", f"no transaction asked to commit offset {offset} of {partition}")
         for txn in earlier:
             if txn.offsets.get(partition, -1) > offset:
                 stored = txn.offsets[partition]
                 why = f"it had stored {stored} of {partition} when {offset} was given as the stable offset"
-                self.doom(txn, "StableReadHasNoPending", why)
+                self.forbid_commit(txn, "StableReadHasNoPending", why)
 
     # The end ---------------------------------------------------------------------------------------------------------
 
     def check_atomic(self, read: Mapping[NamedPartition, list[str]]) -> None:
-        """These partitions were read from start to end: no record of a committed transaction is missing."""
-        found = {(place, text) for place, texts in read.items() for text in texts}
+        """Check that no record of a committed transaction is missing in `read`, which has partitions that were read
+        from start to end."""
+        found = {(partition, text) for partition, texts in read.items() for text in texts}
         for (place, text), txn in self.writers.items():
-            if txn.standing is Standing.COMMITTED and place in read and (place, text) not in found:
+            if txn.status is TxnStatus.COMMITTED and place in read and (place, text) not in found:
                 self.broken("AtomicAcrossPartitions", f"{txn.name} committed, but {text} is not in {place}")
 
     def exactly_once(self, read: Mapping[NamedPartition, list[str]]) -> None:
-        """All input was copied: each record has one output, in its partition and in the order of the input."""
-        outputs = {place: [text.partition(">")[0] for text in read[place]] for place in read if place[0] == OUTPUT}
-        for source in [place for place in read if place[0] == INPUT]:
+        """Check, after all input was copied, that each input record has one output, in its partition and in the order
+        of the input."""
+        outputs = {
+            partition: [text.partition(">")[0] for text in read[partition]]
+            for partition in read
+            if partition[0] == OUTPUT
+        }
+        for source in [partition for partition in read if partition[0] == INPUT]:
             for place, copies in outputs.items():
                 wanted = [text for text in read[source] if target(text, len(outputs)) == place]
                 found = [text for text in copies if (source, text) in self.writers]

@@ -14,7 +14,8 @@ from odradek.core.types import MS, Instant, Offset
 from odradek.sim.world.host import Host
 
 READING_MS: Final = 10_000
-"""Time for what shows no progress: the turns of other partitions, manifests and indexes, and the rest of a turn."""
+"""The extra time for work that shows no progress: the turns of other partitions, reading manifests and indexes, and the
+rest of a turn."""
 
 
 def is_explained(host: Host, log: Log, end: Offset, waited: Instant, allowed: Instant) -> bool:

@@ -21,8 +21,8 @@ NO_SEGMENT: Final = Segment("", 0, 0)
 """A placeholder for a log that has fewer than two segments."""
 
 
-class Picture(Generic[Role]):
-    """A picture is a snapshot of the checked attributes of one replica after the last step."""
+class ReplicaSnapshot(Generic[Role]):
+    """A snapshot of the checked attributes of one replica after the last step."""
 
     __slots__ = ("before", "closely", "last", "replica", "segments", "values")
 
@@ -30,13 +30,13 @@ class Picture(Generic[Role]):
         self.replica: Role = replica
         self.values: tuple[object, ...] = ()
         self.closely = closely
-        """Whether it is compared with a specification, which reads more of it."""
+        """Whether the replica is compared with a specification, which reads more of its attributes."""
         self.segments: list[Segment] = []
         self.before = NO_SEGMENT
         self.last = NO_SEGMENT
 
     def resegment(self, log: Log) -> None:
-        """The log has other segments."""
+        """Take a new snapshot of the log's segments, after they have changed."""
         self.values, self.segments = (), log.segments[:]
         self.before = log.segments[-2] if len(log.segments) > 1 else NO_SEGMENT
         self.last = log.segments[-1] if log.segments else NO_SEGMENT
@@ -48,29 +48,32 @@ class Changes:
     def __init__(self) -> None:
         self.tied: Callable[[str], bool] = lambda log: False
         """Whether the replica of a log may be compared with a specification, now or later."""
-        self.news = False
+        self.node_changed = False
         """Whether the last step changed the node's stage, its metadata, or which replicas and logs it has."""
         self.replicas: list[Replica] = []
-        """The replicas that the last step changed; all replicas if `news` is true."""
+        """The replicas that the last step changed; all replicas if `node_changed` is true."""
         self.appended: list[str] = []
         """The logs to which the last step appended.  Their replicas count as changed, whatever they show."""
-        self.bare: list[Log] = []
+        self.logs_without_replica: list[Log] = []
         """The logs without a replica, such as that of the metadata.  They are not compared."""
-        self._standing: tuple[object, ...] = ()
-        self._leaders: list[Picture[Leader]] = []
-        self._followers: list[Picture[Follower]] = []
+        self._node_state: tuple[object, ...] = ()
+        self._leaders: list[ReplicaSnapshot[Leader]] = []
+        self._followers: list[ReplicaSnapshot[Follower]] = []
 
     def look(self, node: Node, appended: list[str]) -> None:
-        """Compare a node that takes part in the quorum with its last step.  This is the innermost loop of a run: each
-        role has its own copy, because CPython is faster where it meets one class."""
+        """Find what the last step changed on a node that takes part in the quorum.
+
+        This is the innermost loop of a run.  It is written out for each role, because CPython is faster where it meets
+        only one class.
+        """
         broker = node.broker
         by_log, logs = broker.replicas.by_log, node.store.logs
-        standing = (node.life.stage, broker.ready, broker.metadata.applied, by_log, logs)
-        self.news = standing != self._standing
-        if self.news:
-            if standing[3:] != self._standing[3:]:
-                self._meet(by_log, logs)
-            self._standing = (*standing[:3], dict(by_log), dict(logs))
+        node_state = (node.life.stage, broker.ready, broker.metadata.applied, by_log, logs)
+        self.node_changed = node_state != self._node_state
+        if self.node_changed:
+            if node_state[3:] != self._node_state[3:]:
+                self._track(by_log, logs)
+            self._node_state = (*node_state[:3], dict(by_log), dict(logs))
 
         changed: list[Replica] = []
         values: tuple[object, ...]
@@ -79,11 +82,11 @@ class Changes:
             log = leader.log
             if log.segments != led.segments:
                 led.resegment(log)
-            closely = led.closely or (leader.followers is not None and leader.high < log.end)
+            closely = led.closely or (leader.followers is not None and leader.high_watermark < log.end)
             values = (
                 log, log.end, log.written, log.durable, log.start, log.quarantined, log.config, log.epochs.latest,
-                log.active, led.last.base, led.last.next, led.before.next, leader.high, leader.epoch,
-                leader.for_high[0] if leader.for_high else None,
+                log.active, led.last.base, led.last.next, led.before.next, leader.high_watermark, leader.epoch,
+                leader.high_watermark_waits[0] if leader.high_watermark_waits else None,
                 details_of(leader, led.last) if closely else None,
             )  # fmt: skip
             if values != led.values:
@@ -96,9 +99,11 @@ class Changes:
                 followed.resegment(log)
             values = (
                 log, log.end, log.written, log.durable, log.start, log.quarantined, log.config, log.epochs.latest,
-                log.active, followed.last.base, followed.last.next, followed.before.next, follower.high, follower.epoch,
+                log.active, followed.last.base, followed.last.next, followed.before.next,
+                follower.high_watermark, follower.epoch,
                 follower.fenced,
-                (log.generation, log.cutting, log.rebuild, followed.last.stale, follower.leader_high, follower.cut_to)
+                (log.generation, log.cutting, log.rebuild, followed.last.stale,
+                 follower.leader_high_watermark, follower.cut_to)
                 if followed.closely else None,
             )  # fmt: skip
             if values != followed.values:
@@ -108,24 +113,28 @@ class Changes:
             if name in by_log and by_log[name] not in changed:
                 changed.append(by_log[name])
         self.appended = appended
-        self.replicas = list(by_log.values()) if self.news else changed
+        self.replicas = list(by_log.values()) if self.node_changed else changed
 
-    def _meet(self, replicas: dict[str, Replica], logs: dict[str, Log]) -> None:
+    def _track(self, replicas: dict[str, Replica], logs: dict[str, Log]) -> None:
         self._leaders = [
-            Picture(leader, self.tied(name)) for name, leader in replicas.items() if isinstance(leader, Leader)
+            ReplicaSnapshot(leader, self.tied(name)) for name, leader in replicas.items() if isinstance(leader, Leader)
         ]
         self._followers = [
-            Picture(follower, self.tied(name)) for name, follower in replicas.items() if isinstance(follower, Follower)
+            ReplicaSnapshot(follower, self.tied(name))
+            for name, follower in replicas.items()
+            if isinstance(follower, Follower)
         ]
-        self.bare = [log for name, log in logs.items() if name not in replicas or replicas[name].log is not log]
+        self.logs_without_replica = [
+            log for name, log in logs.items() if name not in replicas or replicas[name].log is not log
+        ]
 
 
 def details_of(leader: Leader, last: Segment) -> list[object]:
-    """What matters only to a specification, or while records are not committed."""
+    """Return the attributes of a leader that matter only to a specification, or while it has uncommitted records."""
     log, followers = leader.log, leader.followers
     details: list[object] = [
         log.generation, log.cutting, log.rebuild, last.stale, leader.partition_epoch, leader.isr, leader.replicas,
-        leader.min_isr, leader.failure, None if followers is None else followers.asked,
+        leader.min_isr, leader.failure, None if followers is None else followers.proposed_isr,
     ]  # fmt: skip
     if followers is not None:
         for progress in followers.by_node.values():

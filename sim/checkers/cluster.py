@@ -53,17 +53,17 @@ class ClusterChecks:
                 return
         marks = self.marks[name]
         changes = marks.changes
-        if changes.news or (changes.replicas and self.agreement.short.get(name)):
+        if changes.node_changed or (changes.replicas and self.agreement.under_min_isr.get(name)):
             self.agreement.stepped(host, event, effects)
         self.steps[name] = steps = self.steps[name] + 1
         if steps % COMPARED_EVERY == 0:
             self.agreement.compare(host, node)
-        if changes.news or marks.moved:
+        if changes.node_changed or marks.moved:
             self.superset.stepped(host, event, effects)
         self.quorum.stepped(host, event, effects)
-        if node.broker.ready and (changes.news or changes.replicas or marks.noted == marks.whole):
+        if node.broker.ready and (changes.node_changed or changes.replicas or marks.last_note_step == marks.steps):
             self.standstill.check(name, node, changes.replicas, effects)
-        if changes.news:
+        if changes.node_changed:
             self.in_sync.stepped(host, event, effects)
 
     def dies(self, host: Host, power: bool) -> None:

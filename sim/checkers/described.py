@@ -64,7 +64,8 @@ class Described:
                 yield from self._of_page(tier.manifest, folder, tier.start)
 
     def _of_page(self, page: str, folder: str, start: int) -> Iterator[str]:
-        """Raises KeyError for an object that is gone."""
+        """Yield the names of a manifest page and of all objects that it needs for offsets from `start` on. Raises
+        KeyError for an object that is gone."""
         objects = self.bucket.objects
         yield page
         for entry in formats.decode_manifest(objects[page]):
@@ -84,7 +85,7 @@ class Described:
         for piece in copy.pieces:
             text = name._replace(stamp=piece.stamp, kind=PIECE).text
             data = self.bucket.objects[text]
-            if text not in self.bucket.rotten:
+            if text not in self.bucket.corrupt:
                 _check_piece(text, data, reached, piece.next)
             reached = piece.next
             yield text

@@ -15,7 +15,8 @@ RULE = "DiscardedOnEvidence"
 
 
 def check_discarded(bucket: SimulatedBucket, machine: str, tier: Tier, first: int, end: int) -> None:
-    """The machine has discarded its records from `first` to before `end`.  `tier` is the newest that any node knows."""
+    """Check that a machine had the evidence to discard its records from `first` to before `end`. `tier` is the newest
+    that any node knows."""
     first, end = max(first, tier.start), min(end, tier.end)
     if first >= end:
         return

@@ -47,11 +47,11 @@ HEARTBEAT: Final = (63).to_bytes(2, "big")
 
 WEEK_MS: Final = 7 * 86_400_000
 SLACK_MS: Final = 5
-"""For the drift of clocks, and for rounding to milliseconds."""
+"""The tolerance for the drift of clocks, and for rounding to milliseconds."""
 
 
 class Moment(NamedTuple):
-    """True time, and the wall clock of one machine."""
+    """One instant, as the true time of the simulation and as the wall clock of one machine."""
 
     true: Instant
     wall: int
@@ -66,21 +66,23 @@ class Process:
         self.ids: dict[str, TxnEntry] = {}
         self.shards: defaultdict[int, IdChanges] = defaultdict(IdChanges)
         self.ahead_ms = 0
-        """The most by which its wall clock was ahead of true time."""
-        self.duties: object = None
-        self.heard: dict[int, Instant] = {}
-        """By broker, its last heartbeat in the term of `duties`."""
+        """The most by which the wall clock of the process was ahead of true time."""
+        self.controller_tasks: object = None
+        self.last_heartbeats: dict[int, Instant] = {}
+        """The time of each broker's last heartbeat, during the controller term of `controller_tasks`."""
         self.caught_up: dict[str, tuple[Leader, dict[int, Instant]]] = {}
-        """By log and follower, the last time at which it is known to have had everything."""
+        """For each log and follower, the last time at which the follower is known to have had all records."""
 
 
 class Early:
     """This `Watcher` checks each timeout and deletion that a node reports against the time that has really passed."""
 
-    def __init__(self, world: World, plan: Plan, marks: dict[str, Marks], asked: dict[tuple[str, int], int]) -> None:
+    def __init__(
+        self, world: World, plan: Plan, marks: dict[str, Marks], deletions_requested: dict[tuple[str, int], int]
+    ) -> None:
         self.world = world
         self.marks = marks
-        self.asked = asked
+        self.deletions_requested = deletions_requested
         """By partition, the offset below which clients requested the deletion of records."""
         self.topics = {topic.name: topic.config for topic in plan.topics}
         self.processes: dict[str, Process] = {}
@@ -102,14 +104,14 @@ class Early:
         self.processes[host.name] = Process()
 
     def dies(self, host: Host, power: bool) -> None:
-        """Its timers end with it."""
+        """Do nothing: the timers of a process end with the process."""
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         """Judge the notes of a step by what was seen before it."""
         node, marks, seen = host.node, self.marks[host.name], self.processes[host.name]
         if node is None:
             return
-        if marks.noted == marks.whole:
+        if marks.last_note_step == marks.steps:
             for note in effects:
                 if type(note) is ef.Note and note.text == LOG_COMPACTED:
                     assert type(event) is ev.Done
@@ -138,7 +140,9 @@ class Early:
         if "local.retention.ms" in config:  # Whether the records are in the tier is judged by its specification.
             bytes_min = int(config["local.retention.bytes"])
             age_min = age_min if config["local.retention.ms"] == "-2" else int(config["local.retention.ms"])
-        allowed = max(self.asked.get((replica.name, replica.partition.partition), 0), self.starts.get(log.name, 0))
+        allowed = max(
+            self.deletions_requested.get((replica.name, replica.partition.partition), 0), self.starts.get(log.name, 0)
+        )
         left = sum(segment.size for segment in log.segments)
         for segment in reversed(seen.segments.get(log.name, ())):
             if allowed < segment.next <= fields["start"] and segment not in log.segments:
@@ -192,26 +196,27 @@ class Early:
     # Brokers -----------------------------------------------------------------------------------------------------
 
     def _heartbeat(self, host: Host, node: Node, seen: Process, event: ev.Received, effects: list[ef.Effect]) -> None:
-        """A heartbeat after the end of its SASL session does not count: the node closes the connection."""
+        """Record a broker's heartbeat at the active controller. One after the end of its SASL session does not count,
+        because the node closes the connection."""
         metadata = node.broker.metadata
         if metadata.controller is None or any(
             type(effect) is ef.Close and effect.conn == event.conn for effect in effects
         ):
             return
-        if seen.duties is not metadata.duties:
-            seen.duties, seen.heard = metadata.duties, {}
+        if seen.controller_tasks is not metadata.controller_tasks:
+            seen.controller_tasks, seen.last_heartbeats = metadata.controller_tasks, {}
         body = decode_request(event.frame).body
         known = metadata.controller.image.brokers.get(body.broker_id)
         if known is not None and known.epoch == body.broker_epoch:
-            seen.heard[body.broker_id] = host.mono
+            seen.last_heartbeats[body.broker_id] = host.mono
 
     def _disconnected(self, host: Host, node: Node, seen: Process, fields: Any) -> None:
-        seen.heard.pop(fields["node"], None)
+        seen.last_heartbeats.pop(fields["node"], None)
 
     def _fenced(self, host: Host, node: Node, seen: Process, fields: Any) -> None:
-        if seen.duties is node.broker.metadata.duties and fields["broker"] in seen.heard:
+        if seen.controller_tasks is node.broker.metadata.controller_tasks and fields["broker"] in seen.last_heartbeats:
             passed, span = (
-                (host.mono - seen.heard[fields["broker"]]) // MS,
+                (host.mono - seen.last_heartbeats[fields["broker"]]) // MS,
                 node.broker.config.broker_session_timeout_ms,
             )
             if passed < span:
@@ -230,7 +235,7 @@ class Early:
         if known is None or known[0] is not leader:
             known = seen.caught_up[log.name] = (leader, dict.fromkeys(leader.isr, host.mono))
         for progress in leader.followers.by_node.values():
-            if progress.heard == host.mono and progress.end >= log.end:
+            if progress.last_fetch_at == host.mono and progress.end >= log.end:
                 known[1][progress.node] = host.mono
 
     def _shrunk(self, host: Host, node: Node, seen: Process, fields: Any) -> None:
@@ -241,7 +246,7 @@ class Early:
                 continue
             for number, progress in leader.followers.by_node.items():
                 dropped = number in fields["isr"] and number not in fields["wanted"] and number in times
-                if dropped and progress.takes and not 0 <= progress.end < leader.high:
+                if dropped and progress.accepts_records and not 0 <= progress.end < leader.high_watermark:
                     passed = (host.mono - times[number]) // MS
                     if passed < span:
                         what = f"{host.name} drops {number} from the ISR of {name} after {passed} of {span} ms"
@@ -250,8 +255,8 @@ class Early:
 
 
 def _swap(segments: list[Segment], log: str, result: CleaningResult) -> None:
-    """Put the copies of a pass in the place of its inputs.  Retention runs in the same step, and a copy without its
-    newest records is older than its input."""
+    """Replace in `segments` the inputs of a compaction pass by its outputs. Retention runs in the same step, and an
+    output without its newest records is older than its input."""
     copies = [Segment(log, summary.base, summary.created) for summary, _ in result.outputs]
     for copy, (summary, _) in zip(copies, result.outputs, strict=True):
         copy.restore(summary)
@@ -260,8 +265,11 @@ def _swap(segments: list[Segment], log: str, result: CleaningResult) -> None:
 
 
 def _ended(node: Node, name: str, ends: Callable[[TxnEntry | None], bool]) -> TxnEntry | None:
-    """The state of an id before its last uncommitted change that `ends` it; its present state if the log refused that
-    change.  What the process had before the step will not do: one step may load a shard, and end what it finds."""
+    """Return the state of a transactional id before its last uncommitted change that `ends` accepts, or its present
+    state if the log refused that change.
+
+    The state from before the step cannot be used: one step may load a shard, and end what it finds.
+    """
     for shard_host in node.broker.coordinators[TRANSACTIONS_TOPIC].hosts.values():
         states = [step.entry for step in shard_host.shard.uncommitted.get(name, ())]
         found = [before for before, after in pairwise(states) if ends(after)]

@@ -28,7 +28,7 @@ class Parsed:
         self.data = bytearray()
         """The bytes of these batches."""
         self.headers: list[Header] = []
-        self.places: list[tuple[int, int]] = []
+        self.batch_ends: list[tuple[int, int]] = []
         """For each batch, the next offset and the position in the file after it."""
         self.end = 0
         """The largest offset at which a batch ends."""
@@ -36,7 +36,7 @@ class Parsed:
         """Whether a batch with a wrong CRC follows."""
 
     def extend(self, rest: bytearray) -> None:
-        """Parse what the file has behind `data`."""
+        """Parse `rest`, the bytes of the file that follow `data`."""
         self.damaged = False
         size = 0
         for at, header in scan(rest):
@@ -45,7 +45,7 @@ class Parsed:
                 break
             self.headers.append(header)
             end, size = header.next_offset, at + header.size
-            self.places.append((end, len(self.data) + size))
+            self.batch_ends.append((end, len(self.data) + size))
             self.end = end if end > self.end else self.end
         self.data += rest[:size]
 
@@ -54,7 +54,7 @@ _PARSED: WeakKeyDictionary[File, Parsed] = WeakKeyDictionary()
 
 
 def parsed(log: Log, disk: Disk) -> list[Parsed]:
-    """The files of a log that exist, in order."""
+    """Return the parsed batches of each existing segment file of a log, in order."""
     found = []
     for segment in log.segments:
         file = disk.files.get(segment.file)
@@ -104,7 +104,8 @@ class Shown(NamedTuple):
 
 
 def producers_of(batches: list[Header]) -> dict[int, tuple[int, list[Shown]]]:
-    """By producer id, the epoch and the last five of these batches.  Computed independently of the core."""
+    """Return the epoch and the last five batches of each producer id in `batches`. This is computed independently of
+    the core."""
     runs: dict[int, tuple[int, list[Header]]] = {}
     for header in batches:
         if header.producer_id < 0:

@@ -18,11 +18,12 @@ NESTED: Final = (list, tuple, set, frozenset, deque)
 ATOMS: Final = frozenset({int, str, bytes, bool, float, type(None)})
 
 BOUNDED: Final = frozenset({"Checked.stretches", "Timers._heap"})
-"""Lists that drop entries at a length that a few rounds do not reach."""
+"""The names of containers that are bounded, but only at a length that a few rounds of a test do not reach."""
 
 
 def sizes(node: Node) -> Counter[str]:
-    """The number of entries under each name, summed over all objects of a class.  A tuple counts as one record."""
+    """Count the entries of a node's containers by `Class.attribute`, summed over all objects of a class. A tuple counts
+    as one record."""
     found: Counter[str] = Counter()
     met: set[tuple[int, str]] = set()
     left: list[tuple[str, object]] = [("Node", node)]
@@ -60,6 +61,6 @@ def _slots(kind: type) -> tuple[str, ...]:
 
 
 def growing(samples: Sequence[Counter[str]], least: int) -> list[str]:
-    """The names that gained at least so many entries from each sample to the next."""
+    """Return the names of the containers that gained at least `least` entries from each sample to the next."""
     steps = list(pairwise(samples))
     return sorted(name for name in samples[-1] if all(after[name] - before[name] >= least for before, after in steps))

@@ -20,32 +20,32 @@ class Grant(NamedTuple):
 
     client: str
     epoch: int
-    asked_at: Instant
+    requested_at: Instant
 
 
 class Holders:
     """This class tracks which client of one group owns which partitions, and until when it cannot have been removed."""
 
-    def __init__(self, world: World, clients: Collection[str], places: Collection[NamedPartition]) -> None:
+    def __init__(self, world: World, clients: Collection[str], partitions: Collection[NamedPartition]) -> None:
         self.world = world
-        self.places = sorted(places)
+        self.partitions = sorted(partitions)
         self.held: dict[str, dict[NamedPartition, Instant]] = {client: {} for client in clients}
         """By client: its partitions, and when it got each."""
         self.leases = dict.fromkeys(clients, 0)
         """By client, the time until which no coordinator has a reason to remove it."""
         self.grants: dict[NamedPartition, Grant] = {}
         self.resting: dict[str, int] = {}
-        """After the faults: the epochs of the clients that have nothing to give up."""
+        """The epoch of each client that has no partition to give up, once the faults have ended."""
         self.converged = False
 
     def given(self, grant: Grant, partitions: Collection[NamedPartition]) -> None:
         """A client begins to read those of these partitions that it does not have."""
         own = self.held[grant.client]
-        for place in [place for place in partitions if place not in own]:
-            own[place] = self.world.now
-            if self.grants.get(place, grant).client != grant.client:
+        for partition in [partition for partition in partitions if partition not in own]:
+            own[partition] = self.world.now
+            if self.grants.get(partition, grant).client != grant.client:
                 self.world.count(HANDED_OVER)
-            self.grants[place] = grant
+            self.grants[partition] = grant
         self._check(grant.client)
 
     def released(self, client: str, partitions: Collection[NamedPartition]) -> None:
@@ -56,7 +56,7 @@ class Holders:
         self.resting.pop(client, None)
 
     def renewed(self, client: str, until: Instant) -> None:
-        """A client may read until then."""
+        """Record that a client cannot be removed before `until`, and so may read its partitions until then."""
         self.leases[client] = until
         self._check(client)
 
@@ -75,21 +75,23 @@ class Holders:
         """The partitions that a client has not given up, though another has got them since, in a later epoch."""
         last = [(partition, at, self.grants[partition]) for partition, at in self.held[client].items()]
         return [
-            partition for partition, at, it in last if it.client != client and it.epoch > epoch and it.asked_at > at
+            partition for partition, at, it in last if it.client != client and it.epoch > epoch and it.requested_at > at
         ]
 
     def committed(self, client: str, epoch: int, lost: Collection[NamedPartition]) -> None:
-        """A commit was acknowledged.  `lost`: those of its partitions that were lost before it was sent."""
+        """Check an acknowledged commit. `lost` are those of its partitions that the client had lost before it sent the
+        commit."""
         if lost:
             raise Violation(
                 "CommitFencedByMemberEpoch", f"{client} committed {lost} in epoch {epoch}, after it lost them"
             )
 
     def rests(self, client: str, epoch: int) -> None:
-        """The group has converged when all clients rest in one epoch, and each partition has one of them."""
+        """Record that a client has nothing to give up in `epoch`. The group has converged when all clients report the
+        same epoch, and each partition has one owner."""
         self.resting[client] = epoch
         read = sorted([partition for held in self.held.values() for partition in held])
         agreed = all(self.resting.get(member) == epoch for member in self.held)
-        if agreed and read == self.places and not self.converged:
+        if agreed and read == self.partitions and not self.converged:
             self.converged = True
             self.world.count(CONVERGED)

@@ -9,13 +9,13 @@ from odradek.core.features.transactions.ids import TxnIds
 
 
 class IdChanges:
-    """The ids as they were last seen."""
+    """This class remembers the transactional ids of a shard as they were last seen."""
 
     def __init__(self) -> None:
         self._tables: list[dict[str, Any]] = []
 
     def changed(self, ids: TxnIds) -> bool:
-        """Whether they differ from those of the last call."""
+        """Whether the transactional ids differ from those of the last call."""
         tables: list[dict[str, Any]] = [ids.active, *[family.packed for family in ids.families.values()]]
         if tables == self._tables:
             return False

@@ -31,6 +31,6 @@ class InSync:
                 for index, partition in enumerate(topic.partitions)
             }
 
-    def has(self, place: tuple[str, int], name: str) -> bool:
+    def has(self, partition: tuple[str, int], name: str) -> bool:
         """Whether a node's replica of a partition is in sync."""
-        return name in self.members.get(place, ())
+        return name in self.members.get(partition, ())

@@ -21,11 +21,11 @@ SYNC = Durability.SYNC
 class Mark:
     """A log, with its high watermark, its start and its end after the last step."""
 
-    __slots__ = ("end", "high", "log", "start")
+    __slots__ = ("end", "high_watermark", "log", "start")
 
     def __init__(self, log: Log) -> None:
         self.log = log
-        self.high: int | None = None
+        self.high_watermark: int | None = None
         self.start = self.end = 0
 
 
@@ -34,7 +34,7 @@ class Marks:
 
     def __init__(self) -> None:
         self.logs: dict[str, Mark] = {}
-        self.highs: dict[str, int] = {}
+        self.high_watermarks: dict[str, int] = {}
         """The high watermark of each log."""
         self.moved: dict[str, None] = {}
         """Logs whose high watermark moved since this was last cleared."""
@@ -42,19 +42,23 @@ class Marks:
         self.lags = Lags()
         self.served = False
         self.dead = False
-        self.whole = 0
+        self.steps = 0
         """The number of steps that the process has taken."""
-        self.noted = 0
+        self.last_note_step = 0
         """The number of the last step that emitted a note."""
-        self.paced = 0
-        """When its pace was last measured."""
+        self.rate_checked_at = 0
+        """When the rate of the process's steps was last measured."""
         self.shards: dict[int, object] = {}
-        """The shards of groups that it has loaded, by partition."""
+        """The shards of the group coordinator that the process has loaded, by partition."""
 
 
 def check_step(node: Node, marks: Marks, effects: list[ef.Effect], beyond: bool = False, lossy: bool = False) -> None:
-    """Check every log and leader of the node.  `beyond`: its disk may be corrupt.  `lossy`: if the topic's durability
-    allows it, all in-sync replicas may have lost a record in power cuts; a follower that kept it then truncates it."""
+    """Check every log and leader of the node that the step has changed.
+
+    `beyond` means that the faults exceed the budget, so the disk may be corrupt.  `lossy` means that all in-sync
+    replicas may have lost a record in power cuts, if the topic's durability allows it; a follower that kept the record
+    then truncates it.
+    """
     if marks.changes.replicas:
         check_replicas(marks.changes.replicas, marks, beyond, lossy)
     if marks.dead:
@@ -73,11 +77,11 @@ def check_replicas(replicas: Iterable[Readable], marks: Marks, beyond: bool, los
         if mark is None or mark.log is not log or log.quarantined:
             # It serves nothing, and may be replicated from the beginning; or it was moved away, and is back.
             mark = known[name] = Mark(log)
-            marks.highs.pop(name, None)
+            marks.high_watermarks.pop(name, None)
             if log.quarantined:
                 continue
 
-        high, start, end = replica.high, log.start, log.end
+        high_watermark, start, end = replica.high_watermark, log.start, log.end
         durable, written, segments = log.durable, log.written, log.segments
         if durable > written or written > end:
             raise Violation("DurableWithinWritten", f"{name}: durable {durable} written {written} end {end}")
@@ -91,18 +95,24 @@ def check_replicas(replicas: Iterable[Readable], marks: Marks, beyond: bool, los
             if last and segments[last - 1].next > active.base:
                 raise Violation("SegmentsAscend", f"{name}: {segments[-2].next} then {active.base}")
 
-        if high > durable:
-            if high > end:
-                raise Violation("HighWithinLog", f"{replica.name} {name}: high {high}, end {end}")
+        if high_watermark > durable:
+            if high_watermark > end:
+                raise Violation("HighWithinLog", f"{replica.name} {name}: high {high_watermark}, end {end}")
             sync = log.config.durability is SYNC
-            if (sync or high > written) and high > start and type(replica) is Leader:
+            if (sync or high_watermark > written) and high_watermark > start and type(replica) is Leader:
                 rule, most = ("FlushedPrefixSurvives", durable) if sync else ("AckedIsWritten", written)
-                raise Violation(rule, f"{replica.name} {name}: high {high}, may be promised up to {most}")
-        if high != mark.high or start != mark.start:
+                raise Violation(rule, f"{replica.name} {name}: high {high_watermark}, may be promised up to {most}")
+        if high_watermark != mark.high_watermark or start != mark.start:
             check_move(replica, mark, marks, forgiven=beyond or (lossy and log.config.durability is not SYNC))
-        if type(replica) is Leader and replica.for_high and replica.for_high[0].upto <= high:
+        if (
+            type(replica) is Leader
+            and replica.high_watermark_waits
+            and replica.high_watermark_waits[0].upto <= high_watermark
+        ):
             raise Violation(
-                "WriteResolved", f"{replica.name} {name}: a call waits for {replica.for_high[0].upto}, high {high}"
+                "WriteResolved",
+                f"{replica.name} {name}: a call waits for "
+                f"{replica.high_watermark_waits[0].upto}, high {high_watermark}",
             )
         if log.epochs.latest > replica.epoch:
             raise Violation(
@@ -114,23 +124,26 @@ def check_replicas(replicas: Iterable[Readable], marks: Marks, beyond: bool, los
 
 
 def check_move(replica: Readable, mark: Mark, marks: Marks, forgiven: bool) -> None:
-    """The high watermark or the start of a replica moved.  `forgiven`: a follower may truncate committed records, and
-    fetch them again, from the start of a leader that never had them."""
-    name, high, start = replica.log.name, replica.high, replica.log.start
-    if high != mark.high:
-        if high < (mark.high or 0) and (type(replica) is Leader or not forgiven):
-            raise Violation("HwMonotone", f"{replica.name} {name}: high {mark.high} then {high}")
-        mark.high = marks.highs[name] = high
+    """Check a move of the high watermark or of the log start of a replica.
+
+    With `forgiven`, a follower may truncate committed records and fetch them again, from the start of a leader that
+    never had them.
+    """
+    name, high_watermark, start = replica.log.name, replica.high_watermark, replica.log.start
+    if high_watermark != mark.high_watermark:
+        if high_watermark < (mark.high_watermark or 0) and (type(replica) is Leader or not forgiven):
+            raise Violation("HwMonotone", f"{replica.name} {name}: high {mark.high_watermark} then {high_watermark}")
+        mark.high_watermark = marks.high_watermarks[name] = high_watermark
         marks.moved[name] = None
-    if start > high and start > 0:
-        raise Violation("LogStartWithinHw", f"{replica.name} {name}: starts at {start}, high {high}")
+    if start > high_watermark and start > 0:
+        raise Violation("LogStartWithinHw", f"{replica.name} {name}: starts at {start}, high {high_watermark}")
     if start < mark.start and (type(replica) is Leader or not forgiven):
         raise Violation("LogStartMonotone", f"{replica.name} {name}: start {mark.start} then {start}")
     mark.start = start
 
 
 def check_dead(effects: list[ef.Effect]) -> None:
-    """After a write or a sync failed, nothing more is written (KAFKA-10778)."""
+    """Check that a node writes nothing more after a write or a sync has failed (KAFKA-10778)."""
     for effect in effects:
         if isinstance(effect, ef.Append | ef.Sync | ef.Replace | ef.Truncate | ef.Remove):
             raise Violation("NoAppendAfterIoError", f"{type(effect).__name__} of {effect.file} in a dead directory")

@@ -17,7 +17,8 @@ from odradek.sim.world import Violation
 from odradek.sim.world.host import Host
 
 FLUSHES: Final = 3
-"""The flush that was running when this one became due, and this one.  Each syncs a journal frame or the files."""
+"""How many times the slowest sync is added to the bound. It covers the flush that was running when a flush became due,
+and that flush itself; each syncs a journal frame or the files."""
 
 SLACK_MS: Final = 20
 
@@ -27,9 +28,9 @@ class Lags:
 
     def __init__(self) -> None:
         self.written: dict[str, deque[tuple[int, Instant]]] = {}
-        """By log, how far it was written, and since when; only what is not durable."""
+        """For each log, the written offsets that are not durable yet, each with the time at which it was first seen."""
         self.due: Instant = 0
-        """Until this time, a log that does not change keeps its bound."""
+        """The time before which no log can exceed its bound unless it changes."""
 
     def stepped(self, host: Host, store: Store, changes: Changes) -> None:
         """Check the logs that may have changed, or all if a bound may have passed."""
@@ -38,18 +39,21 @@ class Lags:
             logs, self.due = store.logs, 0 if full else NEVER * MS
         else:
             logs = {}
-            for log in changes.bare:
+            for log in changes.logs_without_replica:
                 if log.config.flush_ms < NEVER:
                     logs[log.name] = log
             for replica in changes.replicas:
                 if replica.log.config.flush_ms < NEVER:
                     logs[replica.log.name] = replica.log
         if logs or full:
-            self.check(logs, host.mono, max(host.stood, host.timed_disk.slowest), full)
+            self.check(logs, host.mono, max(host.longest_pause, host.timed_disk.slowest), full)
 
     def check(self, logs: dict[str, Log], now: Instant, slowest: Instant, full: bool) -> None:
-        """`slowest`: the longest sync or pause of the process so far.  `full`: the disk may have no room even for a
-        journal frame; then nothing becomes durable, and the bound restarts when there is space."""
+        """Check that the written records of these logs have become durable in time.
+
+        `slowest` is the longest sync or pause of the process so far.  With `full`, the disk may have no space even for
+        a journal frame; then nothing becomes durable, and the bound restarts when there is space.
+        """
         if full:
             self.written.clear()
             return

@@ -45,21 +45,22 @@ DISK_WAITS: Final = 4
 """The greatest number of consecutive disk effects that one background task needs."""
 
 
-class Duties:
+class PendingWork:
     """This class tracks the background work that one process still has to do. Times are on the process's monotonic
     clock."""
 
     def __init__(self, host: Host) -> None:
-        self.stood_until: Instant = -1
+        self.paused_until: Instant = -1
         self.leaders = Leaders(host.name, host.mono)
         self.repairs = Repairs(host.name)
         self.next_look: Instant = 0
         self.calm_at: Instant = 0
         """When the journal has made up for the frames that a full disk refused."""
-        self.tried: Instant | None = None
+        self.probed_at: Instant | None = None
         """When the node last probed for free space, while the disk is full."""
         self.expired: dict[tuple[object, ...], Instant] = {}
-        """Since when a segment is due for deletion, by the segment and all that may make it not due again."""
+        """Since when each segment has been due for deletion. The key has the segment, and everything whose change may
+        make it not due again."""
         self.segments: dict[Log, list[Segment]] = {}
         """The segments of each log at the last inspection."""
         self.leftovers: dict[FileName, tuple[Instant, int]] = {}
@@ -75,50 +76,50 @@ class Late:
 
     def __init__(self, watch: Watch) -> None:
         self.watch = watch
-        self.duties: dict[str, Duties] = {}
+        self.pending: dict[str, PendingWork] = {}
 
     def began(self, host: Host) -> None:
         """A process started."""
-        self.duties[host.name] = Duties(host)
+        self.pending[host.name] = PendingWork(host)
 
     def dies(self, host: Host, power: bool) -> None:
         """Does nothing: the pending work of a process ends with the process."""
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         """Runs the checks that are due after a step. For most steps this costs a few comparisons."""
-        node, duties = host.node, self.duties[host.name]
+        node, pending = host.node, self.pending[host.name]
         if node is None:
             return
-        if duties.stood_until != host.stood_until:
-            duties = self.duties[host.name] = Duties(host)
-            duties.stood_until, duties.calm_at = host.stood_until, _calm_at(host, node)
-        marks, committer, leaders = self.watch.marks[host.name], node.store.committer, duties.leaders
+        if pending.paused_until != host.last_pause_end:
+            pending = self.pending[host.name] = PendingWork(host)
+            pending.paused_until, pending.calm_at = host.last_pause_end, _calm_at(host, node)
+        marks, committer, leaders = self.watch.marks[host.name], node.store.committer, pending.leaders
         whole, serves = not self.watch.beyond, node.life.stage is Stage.SERVING and not committer.refusal
-        if marks.noted == marks.whole:
+        if marks.last_note_step == marks.steps:
             _check_notes(host, node, leaders, effects, whole and serves)
         for replica in marks.changes.replicas:
             log = replica.log
             if log.cutting or log.kept_start < log.start:
-                duties.waiting[log] = None
+                pending.waiting[log] = None
             if serves and type(replica) is Leader and replica.followers is not None:
                 leaders.changed(replica)
-                if log.quarantined or replica not in duties.repairs.intact:
-                    duties.repairs.changed(replica, leaders.has_asked(replica, host.mono))
+                if log.quarantined or replica not in pending.repairs.intact:
+                    pending.repairs.changed(replica, leaders.has_requested_isr(replica, host.mono))
         if whole:
-            if committer.fullness.full or duties.tried is not None:
-                _check_room(host, node, duties, effects)
-            if duties.waiting or duties.idle or committer.closing:
-                _check_idle(host, node, duties)
+            if committer.fullness.full or pending.probed_at is not None:
+                _check_space_probes(host, node, pending, effects)
+            if pending.waiting or pending.idle or committer.closing:
+                _check_idle(host, node, pending)
             if leaders.deleting and serves:
                 leaders.check_deleting(host.mono)
-        if host.mono >= duties.next_look and serves:
-            duties.next_look = host.mono + LOOK_MS * MS
-            duties.repairs.look(host, node)
+        if host.mono >= pending.next_look and serves:
+            pending.next_look = host.mono + LOOK_MS * MS
+            pending.repairs.look(host, node)
             if whole:
                 leaders.look(node, host.mono)
-            if whole and host.mono >= duties.calm_at:
-                _check_retention(host, node, duties)
-                _check_files(host, node, duties)
+            if whole and host.mono >= pending.calm_at:
+                _check_retention(host, node, pending)
+                _check_files(host, node, pending)
 
 
 def _check_notes(host: Host, node: Node, leaders: Leaders, effects: list[ef.Effect], judged: bool) -> None:
@@ -140,36 +141,37 @@ def _grace(host: Host) -> Instant:
     return SLACK_MS * MS + DISK_WAITS * (host.timed_disk.slowest + host.gather_ns)
 
 
-def _check_room(host: Host, node: Node, duties: Duties, effects: list[ef.Effect]) -> None:
+def _check_space_probes(host: Host, node: Node, pending: PendingWork, effects: list[ef.Effect]) -> None:
     committer, retry_ms = node.store.committer, node.limits.full_retry_ms
-    duties.calm_at, duties.expired, duties.leftovers = _calm_at(host, node), {}, {}
+    pending.calm_at, pending.expired, pending.leftovers = _calm_at(host, node), {}, {}
     if not committer.fullness.full or committer.refusal or node.stage is not Stage.SERVING:
-        duties.tried = None
+        pending.probed_at = None
         return
-    if duties.tried is not None and host.mono - duties.tried > retry_ms * MS + _grace(host):
-        what = f"{host.name} has not looked for room for {(host.mono - duties.tried) // MS} of {retry_ms} ms"
+    if pending.probed_at is not None and host.mono - pending.probed_at > retry_ms * MS + _grace(host):
+        what = f"{host.name} has not looked for room for {(host.mono - pending.probed_at) // MS} of {retry_ms} ms"
         raise Violation("RoomNoticed", what)
-    if duties.tried is None or any(type(effect) is ef.Append and effect.file == RESERVE for effect in effects):
-        duties.tried = host.mono
+    if pending.probed_at is None or any(type(effect) is ef.Append and effect.file == RESERVE for effect in effects):
+        pending.probed_at = host.mono
 
 
-def _check_idle(host: Host, node: Node, duties: Duties) -> None:
-    """The step after an idle time may end the wait, so the time is judged by what the step before it left."""
-    if duties.idle is not None and host.mono - duties.idle[0] > SLACK_MS * MS:
-        what = f"{duties.idle[1]} waited for {(host.mono - duties.idle[0]) // MS} ms, and the disk was idle"
+def _check_idle(host: Host, node: Node, pending: PendingWork) -> None:
+    """Check that no operation has waited while the disk was idle. The step after an idle time may end the wait, so the
+    state that the previous step left is judged."""
+    if pending.idle is not None and host.mono - pending.idle[0] > SLACK_MS * MS:
+        what = f"{pending.idle[1]} waited for {(host.mono - pending.idle[0]) // MS} ms, and the disk was idle"
         raise Violation("WaitsForTheDisk", f"{host.name}: {what}")
     committer, what = node.store.committer, ""
-    for log in list(duties.waiting):
+    for log in list(pending.waiting):
         if node.store.logs.get(log.name) is not log or not (log.cutting or log.kept_start < log.start):
-            del duties.waiting[log]
-        elif not committer.refusal and host.mono >= duties.calm_at:
+            del pending.waiting[log]
+        elif not committer.refusal and host.mono >= pending.calm_at:
             what = f"the {'truncation' if log.cutting else 'new start'} of {log.name}"
     if committer.closing:
         what = "the closing of the directory"
     if not what or host.inbox or any(lane.moving or lane.syncing for lane in host.timed_disk.lanes.values()):
-        duties.idle = None
-    elif duties.idle is None:
-        duties.idle = (host.mono, what)
+        pending.idle = None
+    elif pending.idle is None:
+        pending.idle = (host.mono, what)
 
 
 def _check_backoff(host: Host, node: Node, fields: Any) -> None:
@@ -180,22 +182,22 @@ def _check_backoff(host: Host, node: Node, fields: Any) -> None:
             named
             and type(replica) is Follower
             and not replica.fenced
-            and replica.rests_until > host.mono + most_ms * MS
+            and replica.backoff_until > host.mono + most_ms * MS
         ):
             what = (
-                f"{host.name} pauses {replica.log.name} for {(replica.rests_until - host.mono) // MS} of {most_ms} ms"
+                f"{host.name} pauses {replica.log.name} for {(replica.backoff_until - host.mono) // MS} of {most_ms} ms"
             )
             raise Violation("BackoffBounded", what)
 
 
-def _check_retention(host: Host, node: Node, duties: Duties) -> None:
-    before, duties.expired = duties.expired, {}
+def _check_retention(host: Host, node: Node, pending: PendingWork) -> None:
+    before, pending.expired = pending.expired, {}
     wall, check_ms = host.now.wall, node.broker.config.log_retention_check_interval_ms
     for replica in node.broker.replicas.by_log.values():
         log = replica.log
         if log.segments and (why := _why_expired(replica, log.segments[0], wall)):
             key = (replica, log.segments[0], why, log.generation, id(log.config), host.skew_ms)
-            since = duties.expired[key] = before.get(key, host.mono)
+            since = pending.expired[key] = before.get(key, host.mono)
             waited, allowed, end = host.mono - since, (2 * check_ms + SLACK_MS) * MS, log.segments[0].next
             if waited > allowed and not (end > log.start and is_explained(host, log, end, waited, allowed)):
                 what = f"{host.name} keeps {log.segments[0].file}, which has been {why}"
@@ -221,24 +223,25 @@ def _why_expired(replica: Replica, oldest: Segment, wall: int) -> str:
         why = "too old"
     else:
         return ""
-    return why if oldest.next <= log.stable(replica.high) else ""
+    return why if oldest.next <= log.last_stable_offset(replica.high_watermark) else ""
 
 
-def _check_files(host: Host, node: Node, duties: Duties) -> None:
-    """After a truncation, and in a pass of the cleaner, a name may be used again."""
+def _check_files(host: Host, node: Node, pending: PendingWork) -> None:
+    """Check that the files of deleted segments are removed in time. After a truncation, and in a pass of the cleaner, a
+    file name may be used again."""
     logs = node.store.logs
-    before, duties.segments = duties.segments, {log: log.segments[:] for log in logs.values()}
+    before, pending.segments = pending.segments, {log: log.segments[:] for log in logs.values()}
     for log, segments in before.items():
-        if segments != (kept := duties.segments.get(log, [])):
+        if segments != (kept := pending.segments.get(log, [])):
             due = host.mono + (log.config.file_delete_delay_ms + node.limits.certificate_ms + LOOK_MS) * MS
-            duties.leftovers |= {segment.file: (due, log.generation) for segment in segments if segment not in kept}
-    for name, (due, generation) in list(duties.leftovers.items()):
+            pending.leftovers |= {segment.file: (due, log.generation) for segment in segments if segment not in kept}
+    for name, (due, generation) in list(pending.leftovers.items()):
         file, owner = host.disk.files.get(name), logs.get(name.partition("/")[0])
         reused = owner is not None and (
             owner.generation != generation or owner.cleaning or any(segment.file == name for segment in owner.segments)
         )
         if file is None or file.cache is None or reused:
-            del duties.leftovers[name]
+            del pending.leftovers[name]
         elif host.mono > due + _grace(host):
             what = f"{host.name} still has {name}, {(host.mono - due) // MS} ms after its time"
             raise Violation("FilesRemoved", what)

@@ -21,7 +21,7 @@ from odradek.core.types import MS, Instant
 from odradek.sim.world import Violation
 
 SLACK_MS: Final = 30
-"""For a process that reads its events late."""
+"""The tolerance for a process that reads its events late."""
 
 
 class Leaders:
@@ -30,34 +30,37 @@ class Leaders:
     def __init__(self, name: str, since: Instant) -> None:
         self.name = name
         self.since = since
-        self.asked: dict[tuple[str, int], Instant] = {}
+        self.isr_requested_at: dict[tuple[str, int], Instant] = {}
         """By partition, when an ISR was last requested or refused."""
         self.caught_up: dict[Leader, None] = {}
         self.deleting: dict[Leader, Instant | None] = {}
-        """Leaders with a deletion that waits, and since when it could be answered."""
+        """The leaders at which a DeleteRecords request waits, each with the time since which it could have responded,
+        or None."""
         self.lagging: dict[tuple[Progress, Instant], Instant] = {}
-        """Since which look a member of the ISR lags, by the member and the time at which it last had everything."""
+        """When each lagging member of an ISR was first seen to lag. The key is the member, and the last time at which
+        it was caught up."""
         self.decided: list[object] = []
         """The leadership checks that were decided but still open at the last call of `look`."""
 
     def isr_noted(self, fields: Any, now: Instant) -> None:
         """An ISR was requested, or refused."""
         partition = (fields["topic"], fields["partition"])
-        self.asked[partition] = now
+        self.isr_requested_at[partition] = now
         if fields.get("wanted") == ():
             raise Violation("IsrRequestSound", f"{self.name} requests an empty ISR for {partition}")
 
-    def has_asked(self, leader: Leader, now: Instant) -> bool:
+    def has_requested_isr(self, leader: Leader, now: Instant) -> bool:
         """Whether a request for another ISR is open, or was made at this time."""
-        return bool(leader.followers and leader.followers.asked) or self._asked_at(leader) == now
+        return bool(leader.followers and leader.followers.proposed_isr) or self._last_isr_request(leader) == now
 
-    def _asked_at(self, leader: Leader) -> Instant:
-        return self.asked.get((leader.name, leader.partition.partition), self.since)
+    def _last_isr_request(self, leader: Leader) -> Instant:
+        return self.isr_requested_at.get((leader.name, leader.partition.partition), self.since)
 
     def disk_filled(self, node: Node, now: Instant) -> None:
-        """This step found the disk full."""
+        """Check, in the step that found the disk full, that each leader has requested another ISR if the other replicas
+        are enough to commit."""
         for replica in node.broker.replicas.by_log.values():
-            if type(replica) is Leader and replica.failure is None and not self.has_asked(replica, now):
+            if type(replica) is Leader and replica.failure is None and not self.has_requested_isr(replica, now):
                 others = len(replica.isr) - 1
                 if others >= max(1, min(replica.min_isr, len(replica.replicas))):
                     raise Violation(
@@ -66,23 +69,27 @@ class Leaders:
 
     def changed(self, leader: Leader) -> None:
         """A step changed a leader that has followers."""
-        if leader.for_low:
+        if leader.low_watermark_waits:
             self.deleting.setdefault(leader)
         if not leader.catching_up:
             self.caught_up[leader] = None
         elif leader in self.caught_up:
-            what = f"{self.name} catches up with {leader.begun_at} of {leader.log.name} again, from {leader.high}"
+            what = (
+                f"{self.name} catches up with {leader.epoch_start_offset} "
+                f"of {leader.log.name} again, from {leader.high_watermark}"
+            )
             raise Violation("CatchesUpOnce", what)
 
     def check_deleting(self, now: Instant) -> None:
-        """After every step while a deletion waits.  This step may have ended a wait that was too long."""
+        """Check that no DeleteRecords request has waited longer than it must. It runs after every step while one waits,
+        because this step may have ended a wait that was too long."""
         for leader, since in list(self.deleting.items()):
             if since is not None and now - since > SLACK_MS * MS:
                 what = f"{self.name} did not answer a deletion in {leader.log.name} for {(now - since) // MS} ms"
                 raise Violation("WaitsEnd", what)
-            if not leader.for_low or leader.log.tier is not None:
+            if not leader.low_watermark_waits or leader.log.tier is not None:
                 del self.deleting[leader]
-            elif min(wait.upto for wait in leader.for_low) > leader.low:
+            elif min(wait.upto for wait in leader.low_watermark_waits) > leader.low_watermark:
                 self.deleting[leader] = None
             elif since is None:
                 self.deleting[leader] = now
@@ -110,25 +117,30 @@ class Leaders:
             followers = leader.followers
             for progress in followers.by_node.values():
                 self._check(leader, followers, progress, now, lag)
-                if progress.node in leader.isr and progress.end < followers.end and progress.caught_up < now - lag:
-                    since = self.lagging[progress, progress.caught_up] = lagged.get((progress, progress.caught_up), now)
-                    if not followers.asked and now - max(since, self._asked_at(leader)) > lag // 2 + SLACK_MS * MS:
+                if progress.node in leader.isr and progress.end < followers.end and progress.caught_up_at < now - lag:
+                    since = self.lagging[progress, progress.caught_up_at] = lagged.get(
+                        (progress, progress.caught_up_at), now
+                    )
+                    if (
+                        not followers.proposed_isr
+                        and now - max(since, self._last_isr_request(leader)) > lag // 2 + SLACK_MS * MS
+                    ):
                         what = f"{self.name} keeps {progress.node} in the ISR of {leader.log.name}, and it lags"
                         raise Violation("ShrunkAtLast", what)
 
     def _check(self, leader: Leader, followers: Followers, progress: Progress, now: Instant, lag: Instant) -> None:
         if progress.node not in leader.isr:
-            lags = progress.caught_up < now - 2 * lag and now > self.since + SLACK_MS * MS
-            if lags and progress.node not in followers.asked and progress in followers.waited:
+            lags = progress.caught_up_at < now - 2 * lag and now > self.since + SLACK_MS * MS
+            if lags and progress.node not in followers.proposed_isr and progress in followers.awaited:
                 raise Violation("LaggardsIgnored", f"{self.name} waits for {progress.node} in {leader.log.name}")
-        elif not progress.takes:
-            if progress.heard > self._asked_at(leader) and not followers.asked:
+        elif not progress.accepts_records:
+            if progress.last_fetch_at > self._last_isr_request(leader) and not followers.proposed_isr:
                 what = f"{self.name} keeps {progress.node} in the ISR of {leader.log.name}, and its disk is full"
                 raise Violation("IsrRequestSound", what)
-        elif progress.copying and progress.end >= leader.high and _has_epoch(progress, leader, followers):
+        elif progress.copying and progress.end >= leader.high_watermark and _has_epoch(progress, leader, followers):
             raise Violation("CopyingEnds", f"{self.name} thinks that {progress.node} copies {leader.log.name}")
 
 
 def _has_epoch(progress: Progress, leader: Leader, followers: Followers) -> bool:
     """Whether a follower certainly has a record of the leader's epoch.  An empty tiered log starts before its end."""
-    return leader.log.tier is None and progress.end > max(progress.start, followers.begun)
+    return leader.log.tier is None and progress.end > max(progress.start, followers.epoch_start_offset)

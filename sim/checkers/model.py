@@ -56,14 +56,14 @@ class Known(NamedTuple):
     watermark."""
 
     offsets: frozenset[int]
-    high: int
+    high_watermark: int
 
 
 NOTHING: Final = Known(frozenset(), 0)
 
 
-class Reign(NamedTuple):
-    """A reign records that a node became the leader of a partition in an epoch, and what clients knew at that time."""
+class Leadership(NamedTuple):
+    """The fact that a node became the leader of a partition in an epoch, with what clients knew at that time."""
 
     epoch: int
     node: str
@@ -71,35 +71,37 @@ class Reign(NamedTuple):
 
 
 @attrs.define
-class Kept:
+class PartitionKnowledge:
     """This class holds what clients know of one partition."""
 
     judged: bool
-    """Whether nothing may be lost, so that its operations go into the history."""
+    """Whether the partition may lose no record, so that its operations go into the history."""
     survives_power: bool
     shrinks: bool
     acked: dict[int, str] = attrs.field(factory=dict)
     """The text of each record that was acknowledged with acks=all, by offset."""
     written: dict[int, str] = attrs.field(factory=dict)
-    """Acknowledged by the leader alone: it must survive a kill, but not a power cut."""
+    """The text of each record that only the leader acknowledged, by offset. It must survive a kill, but not a power
+    cut."""
     seen: dict[int, str] = attrs.field(factory=dict)
     """The text of each record that was read, by offset."""
     where: dict[str, int] = attrs.field(factory=dict)
     """The offset of each acknowledged record of an idempotent producer, by text."""
-    high: int = 0
+    high_watermark: int = 0
     """The largest high watermark that a client has received."""
-    start_asked: int = 0
+    start_requested: int = 0
     forgiven: int = 0
     """Times that a power cut may have taken acknowledged records away."""
     cuts: int = 0
-    """Power cuts: each may have taken what only the leader had written."""
-    reigns: list[Reign] = attrs.field(factory=list)
-    """In the order in which they began.  A node that learns late of its election comes after its successors."""
+    """The number of power cuts. Each may have lost what only the leader had written."""
+    leaderships: list[Leadership] = attrs.field(factory=list)
+    """The leaderships of the partition, in the order in which they began. A node that learns late of its election comes
+    after its successors."""
 
     @property
     def known(self) -> Known:
         """What all clients together know now."""
-        return Known(frozenset(self.acked) | frozenset(self.seen), self.high)
+        return Known(frozenset(self.acked) | frozenset(self.seen), self.high_watermark)
 
 
 class Moment(NamedTuple):
@@ -115,7 +117,7 @@ class Witness(Protocol):
     def sends(self, partition: NamedPartition, producer_id: int, epoch: int, sequence: int, count: int) -> None:
         """A batch goes out for the first time."""
 
-    def answered(self, partition: NamedPartition, producer_id: int, epoch: int, sequence: int, base: int) -> None:
+    def acknowledged(self, partition: NamedPartition, producer_id: int, epoch: int, sequence: int, base: int) -> None:
         """A client received the base offset of its batch."""
 
 
@@ -123,13 +125,14 @@ class Model:
     """The model holds the clients' knowledge of all partitions, and checks each new response against it."""
 
     def __init__(self, world: World, beyond: bool, alone: bool = True) -> None:
-        """`alone`: there is a single node, so no other leader can truncate what it wrote or served."""
+        """Create an empty model. `alone` means that there is a single node, so no other leader can truncate what it
+        wrote or served."""
         self.world = world
         self.beyond = beyond
         self.alone = alone
         self.sent: dict[str, tuple[NamedPartition, int]] = {}
-        """By text, where it was sent to, and its timestamp."""
-        self.places: dict[NamedPartition, Kept] = {}
+        """The partition and the timestamp of each record that was sent, by its text."""
+        self.partitions: dict[NamedPartition, PartitionKnowledge] = {}
         self.deletions: dict[NamedPartition, int] = {}
         """By partition, the offset below which clients requested deletion, whatever the response."""
         self.witness: Witness | None = None
@@ -140,33 +143,33 @@ class Model:
         its broker is not waited for, and may go on for a while with what it has (KIP-107)."""
 
     def expect(self, partition: NamedPartition, survives_power: bool, shrinks: bool, judged: bool) -> None:
-        """A partition that clients will use."""
-        self.places[partition] = Kept(judged, survives_power, shrinks)
+        """Register a partition that clients will use."""
+        self.partitions[partition] = PartitionKnowledge(judged, survives_power, shrinks)
 
     def send(self, partition: NamedPartition, times: dict[str, int]) -> None:
-        """These are about to be sent, each with its timestamp."""
+        """Record that records are about to be sent. `times` has the timestamp of each, by its text."""
         for text, time_ms in times.items():
             assert text not in self.sent, text
             self.sent[text] = (partition, time_ms)
 
     def led(self, partition: NamedPartition, node: str, epoch: int) -> None:
         """A node begins to lead a partition in a new epoch."""
-        if partition in self.places:
-            kept = self.places[partition]
-            kept.reigns.append(Reign(epoch, node, kept.known))
+        if partition in self.partitions:
+            kept = self.partitions[partition]
+            kept.leaderships.append(Leadership(epoch, node, kept.known))
             self.leads[partition, node] = epoch
 
     def demanded(self, partition: NamedPartition, node: str) -> Known:
         """Return what a node must know when it responds as leader: everything that any client knows. If it has a
         successor that it is unaware of, only what clients knew before that successor began to lead."""
-        kept = self.places[partition]
-        own = max((reign.epoch for reign in kept.reigns if reign.node == node), default=-1)
-        later = [reign for reign in kept.reigns if reign.epoch > own >= 0]
+        kept = self.partitions[partition]
+        own = max((leadership.epoch for leadership in kept.leaderships if leadership.node == node), default=-1)
+        later = [leadership for leadership in kept.leaderships if leadership.epoch > own >= 0]
         return later[0].known if later else kept.known
 
     def moment(self, partition: NamedPartition) -> Moment:
         """The state to remember when a request for a partition is sent."""
-        kept = self.places[partition]
+        kept = self.partitions[partition]
         return made(Moment, (kept.forgiven, kept.cuts))
 
     def ack(
@@ -179,7 +182,7 @@ class Model:
         """
         self.world.count("records acknowledged", len(texts))
         self.world.count("operations acknowledged")
-        kept = self.places[partition]
+        kept = self.partitions[partition]
         if kept.forgiven != since.forgiven or not (committed or self.alone):
             return
         for offset, text in enumerate(texts, base):
@@ -193,7 +196,7 @@ class Model:
 
     def read(self, partition: NamedPartition, offset: int, text: str, time_ms: int) -> None:
         """A consumer was given a record."""
-        kept = self.places[partition]
+        kept = self.partitions[partition]
         sent_to, sent_ms = self.sent.get(text, (None, 0))
         if sent_to != partition:
             raise Violation("Phantom", f"{text} was read from {partition} at {offset}, it was sent to {sent_to}")
@@ -205,7 +208,7 @@ class Model:
         kept.seen[offset] = text
         self.world.count("records read")
 
-    def _agree(self, kept: Kept, partition: NamedPartition, offset: int, text: str, how: str) -> None:
+    def _agree(self, kept: PartitionKnowledge, partition: NamedPartition, offset: int, text: str, how: str) -> None:
         if text == kept.acked.get(offset, text) == kept.seen.get(offset, text) == kept.written.get(offset, text):
             return
         for known in (kept.acked.get(offset), kept.seen.get(offset), kept.written.get(offset)):
@@ -213,36 +216,42 @@ class Model:
             if known is not None and known != text and not self.beyond:
                 raise Violation("LogEqualsModel", f"{partition} at {offset}: {known} was there, {text} was {how}")
 
-    def highs(self, partition: NamedPartition, high: int, asked_at: int, listed: bool) -> None:
-        """Check a high watermark that a client received. `asked_at` is the largest that any client had received when
-        the request was sent.
+    def check_high_watermark(
+        self, partition: NamedPartition, high_watermark: int, known_at_request: int, listed: bool
+    ) -> None:
+        """Check a high watermark that a client received. `known_at_request` is the largest that any client had received
+        when the request was sent.
 
         `listed` means that it came from ListOffsets, which does not go back even after an election (KIP-207); a fetch
         may.
         """
-        kept = self.places[partition]
-        if high < asked_at and not self.beyond and (listed or self.alone):
-            raise Violation("HwMonotone", f"high watermark of {partition} went from {asked_at} back to {high}")
-        kept.high = max(kept.high, high)
+        kept = self.partitions[partition]
+        if high_watermark < known_at_request and not self.beyond and (listed or self.alone):
+            raise Violation(
+                "HwMonotone", f"high watermark of {partition} went from {known_at_request} back to {high_watermark}"
+            )
+        kept.high_watermark = max(kept.high_watermark, high_watermark)
 
     def power_cut(self, elsewhere: bool) -> None:
         """A node lost its page cache.  Unsynced records may be lost if their durability allows it, unless all replicas
         were in sync and the others have them."""
-        for kept in self.places.values():
+        for kept in self.partitions.values():
             kept.cuts += 1
             kept.written.clear()
             if not kept.survives_power and not elsewhere:
                 kept.acked.clear()
                 kept.seen.clear()
                 kept.where.clear()
-                kept.high = kept.start_asked = 0
+                kept.high_watermark = kept.start_requested = 0
                 kept.forgiven += 1
-                kept.reigns = [reign._replace(known=NOTHING) for reign in kept.reigns]
+                kept.leaderships = [leadership._replace(known=NOTHING) for leadership in kept.leaderships]
 
     def first_since(self, partition: NamedPartition, time_ms: int, found: int, known: frozenset[int]) -> None:
-        """ListOffsets gave `found` (-1: none) for the first record of this time or later.  `known`: offsets of records
-        that the answering node must have known of when it was asked."""
-        kept = self.places[partition]
+        """Check the offset `found` (-1: none) that ListOffsets returned for the first record at or after `time_ms`.
+
+        `known` are the offsets of the records that the node must have known of when the request was sent.
+        """
+        kept = self.partitions[partition]
         if self.beyond or kept.shrinks:
             return
         records = kept.acked | kept.seen
@@ -255,9 +264,10 @@ class Model:
         if found in records and self.sent[records[found]][1] < time_ms:
             raise Violation("TimeLookup", f"{partition}: {found} for {time_ms}, {records[found]} there is older")
 
-    def whole(self, partition: NamedPartition, start: int, records: dict[int, str]) -> None:
-        """At the end a partition was read from its start to its high watermark: nothing acknowledged is missing."""
-        kept = self.places[partition]
+    def check_complete(self, partition: NamedPartition, start: int, records: dict[int, str]) -> None:
+        """Check that no acknowledged record is missing in `records`, which were read at the end of the run from the
+        partition's start to its high watermark."""
+        kept = self.partitions[partition]
         if self.beyond:
             return
         if start > 0 and not kept.shrinks:

@@ -38,8 +38,9 @@ class Owners:
         self.unsure: dict[tuple[str, NamedPartition], dict[int, None]] = {}
         """The offsets of commits that never got a response."""
         self.holders: dict[tuple[str, str, str], tuple[str | None, int]] = {}
-        """By group, static instance and coordinator: the member that joined last under it (None: unknown), and when
-        the last join was answered.  A coordinator that was replaced answers without its successor's knowledge."""
+        """The member that joined last under each static instance id (None: unknown), and when that join got its
+        response. The key is group, instance id and coordinator, because a coordinator that was replaced responds
+        without its successor's knowledge."""
         self.crashed_at = -1
         self.witness: Witness | None = None
 
@@ -51,12 +52,13 @@ class Owners:
         _, since = self.holders.get((group, instance, node), (None, self.crashed_at))
         self.holders[group, instance, node] = (member if asked_at > since else None, self.world.now)
 
-    def confirmed(self, group: str, instance: str | None, member: str, asked_at: int, node: str = "") -> None:
-        """A static member's request, sent at this time, was accepted."""
+    def confirmed(self, group: str, instance: str | None, member: str, sent_at: int, node: str = "") -> None:
+        """Check that a static member whose request, sent at `sent_at`, was accepted, is still the holder of its
+        instance id."""
         if instance is None:
             return
-        holder, since = self.holders.get((group, instance, node), (member, asked_at))
-        if holder not in (None, member) and asked_at > since:
+        holder, since = self.holders.get((group, instance, node), (member, sent_at))
+        if holder not in (None, member) and sent_at > since:
             raise Violation("StaticIdUnique", f"{instance} of {group} is {holder}, {member} was accepted as it too")
 
     def crashed(self) -> None:
@@ -83,16 +85,14 @@ class Owners:
         newest = self.generations.get((group, incarnation), -1)
         self.generations[group, incarnation] = max(newest, generation)
 
-    def commit_asked(
-        self, group: str, generation: int, offsets: dict[NamedPartition, int], incarnation: int = 0
-    ) -> int:
+    def commit_sent(self, group: str, generation: int, offsets: dict[NamedPartition, int], incarnation: int = 0) -> int:
         """A commit is about to be sent.  Returns the newest known generation."""
         for partition, offset in offsets.items():
             self.floating.setdefault((group, partition), {})[offset] = None
         return self.generations.get((group, incarnation), -1)
 
     def commit_acked(self, group: str, generation: int, offsets: dict[NamedPartition, int], newest: int) -> None:
-        """A commit was acknowledged. `newest` is what `commit_asked` returned."""
+        """Check and record an acknowledged commit. `newest` is what `commit_sent` returned."""
         if generation < newest:
             raise Violation(
                 "CommitFencedByGen",

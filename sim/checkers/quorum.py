@@ -21,8 +21,9 @@ from odradek.sim.checkers.refinement.sent_states import vote_of
 from odradek.sim.world import Violation, World
 from odradek.sim.world.host import AMONG_NODES, Host
 
-PATIENCE: Final = 3
-"""Fetch timeouts after which a leader without followers must have noticed that; it may need one and a half."""
+RESIGN_WITHIN_TIMEOUTS: Final = 3
+"""The number of fetch timeouts after which a leader without followers must have resigned. It may need one and a
+half."""
 
 CAMPAIGNING: Final = (Prospective, Candidate)
 
@@ -31,7 +32,7 @@ VOTE: Final = (52).to_bytes(2, "big")
 
 
 class Elected(NamedTuple):
-    """The winner of an election, which of its processes, and the time."""
+    """The winner of an election: its node, the number of that node's process, and the time."""
 
     node: str
     life: int
@@ -42,7 +43,7 @@ class Seen(NamedTuple):
     """A voter after its last step."""
 
     epoch: int = 0
-    high: int = 0
+    high_watermark: int = 0
     durable_vote: bool = True
     voters: VoterSet = VoterSet()
 
@@ -55,7 +56,7 @@ class Quorum:
         self.elected: dict[int, Elected] = {}
         self.newest = 0
         """The newest epoch that has a leader."""
-        self.high = 0
+        self.high_watermark = 0
         """The largest high watermark that any leader reached."""
         self.durable: dict[str, int] = {}
         """By node, how far its metadata log survives a power cut."""
@@ -82,25 +83,28 @@ class Quorum:
         metadata, ballot = node.broker.metadata, raft.ballot
         # All that the rules read, except those for votes that are not durable, for candidates and for stale leaders.
         view = (
-            raft.role, ballot.election, ballot.saved, ballot.number, raft.high, raft.history.entries[-1], raft.key,
+            raft.role, ballot.election, ballot.saved, ballot.number, raft.high_watermark,
+            raft.history.entries[-1], raft.key,
             metadata.log.durable, metadata.log.end, metadata.applied, metadata.controller, self.newest,
         )  # fmt: skip
         if view == self.passed.get(host.name):
             return
         steady = is_durable(ballot) and raft.epoch >= self.newest and not isinstance(raft.role, CAMPAIGNING)
-        self.passed[host.name] = view if steady and host.name in self.seen and raft.high <= metadata.log.end else None
+        self.passed[host.name] = (
+            view if steady and host.name in self.seen and raft.high_watermark <= metadata.log.end else None
+        )
         self._check(host, node, raft, event, effects)
 
     def _check(self, host: Host, node: Node, raft: Raft, event: ev.Event, effects: list[ef.Effect]) -> None:
         name, before = host.name, self.seen.get(host.name)
         self.durable[name], self.keys[name] = node.broker.metadata.log.durable, raft.key
-        after = self.seen[name] = made(Seen, (raft.epoch, raft.high, is_durable(raft.ballot), raft.voters))
+        after = self.seen[name] = made(Seen, (raft.epoch, raft.high_watermark, is_durable(raft.ballot), raft.voters))
         if before is None:
             return
         if not (before.durable_vote and after.durable_vote) and isinstance(event, ev.Received):
             self._voted(host, event, effects)
-        if node.broker.metadata.log.end < before.high:
-            raise Violation("NoTruncateBelowHw", f"{name} cut what is committed below {before.high}")
+        if node.broker.metadata.log.end < before.high_watermark:
+            raise Violation("NoTruncateBelowHw", f"{name} cut what is committed below {before.high_watermark}")
         # A voter that learns of a new epoch from its leader's resignation may become a candidate at once.
         if isinstance(raft.role, Prospective) and after.epoch > before.epoch and after.epoch not in self.elected:
             raise Violation("PreVoteChangesNothing", f"{name} asks for pre-votes in the new epoch {after.epoch}")
@@ -108,11 +112,12 @@ class Quorum:
             raise Violation("OnlyVotersElectOrCount", f"{name} is a candidate, but the voters are {raft.voters.ids}")
         if isinstance(raft.role, RaftLeader):
             self._leads(host, node, raft, raft.role)
-            if after.high > before.high:
+            if after.high_watermark > before.high_watermark:
                 self._commits(name, node, raft, before.voters)
 
     def _voted(self, host: Host, event: ev.Received, effects: list[ef.Effect]) -> None:
-        """A vote is sent only after it is durable.  A state that the node enters after its answer need not be."""
+        """Check that the response to a Vote request is sent only after the vote is durable. A state that the node
+        enters after its response need not be durable."""
         if event.conn < 0 or bytes(event.frame[:2]) != VOTE:
             return
         key, version, correlation = peek(event.frame)
@@ -120,8 +125,8 @@ class Quorum:
             if isinstance(effect, ef.Send) and effect.conn == event.conn:
                 if int.from_bytes(payload(effect.chunks[:1])[:4], "big", signed=True) != correlation:
                     continue
-                _, answer = decode_response(key, version, memoryview(payload(effect.chunks)))
-                if not is_kept(decode_request(event.frame).body, answer, vote_of(host)):
+                _, response = decode_response(key, version, memoryview(payload(effect.chunks)))
+                if not is_kept(decode_request(event.frame).body, response, vote_of(host)):
                     raise Violation("VotePersistedBeforeReply", f"{host.name} answered before its vote was durable")
 
     def _leads(self, host: Host, node: Node, raft: Raft, role: RaftLeader) -> None:
@@ -129,8 +134,10 @@ class Quorum:
         if known is None:
             end = node.broker.metadata.log.end
             # A candidate that receives its votes late leads an epoch that is over.
-            if end < self.high and raft.epoch > self.newest:
-                raise Violation("LeaderCompleteness", f"{host.name} leads with {end} records, {self.high} committed")
+            if end < self.high_watermark and raft.epoch > self.newest:
+                raise Violation(
+                    "LeaderCompleteness", f"{host.name} leads with {end} records, {self.high_watermark} committed"
+                )
             self.elected[raft.epoch] = Elected(host.name, host.lives, self.world.now)
             self.newest = max(self.newest, raft.epoch)
         elif known.node != host.name:
@@ -140,34 +147,46 @@ class Quorum:
         if node.broker.metadata.controller is not None and node.broker.metadata.applied <= role.start:
             raise Violation("ActiveOnlyAtLeo", f"{host.name} decides, and has not applied its own first record")
         if raft.epoch < self.newest:
-            patience = PATIENCE * raft.config.fetch_timeout_ms * MS + host.stood
+            allowed = RESIGN_WITHIN_TIMEOUTS * raft.config.fetch_timeout_ms * MS + host.longest_pause
             since = self.elected[self.newest].time
-            if self.world.now - since > patience:
+            if self.world.now - since > allowed:
                 raise Violation("StaleLeaderResigns", f"{host.name} leads epoch {raft.epoch}, {self.newest} has begun")
 
     def _commits(self, name: str, node: Node, raft: Raft, earlier: VoterSet) -> None:
-        """The high watermark of a leader moved.  `earlier`: its voters before this step, which it may have changed
-        after the commit."""
-        high, log = raft.high, node.broker.metadata.log
-        self.high = max(self.high, high)
-        if log.epochs.at(high - 1) != raft.epoch:
-            raise Violation("NeverCommitOldEpochDirectly", f"{name} committed {high} records, the last of an old epoch")
+        """Check an advance of a leader's high watermark. `earlier` are its voters before this step, which it may have
+        changed after the commit."""
+        high_watermark, log = raft.high_watermark, node.broker.metadata.log
+        self.high_watermark = max(self.high_watermark, high_watermark)
+        if log.epochs.at(high_watermark - 1) != raft.epoch:
+            raise Violation(
+                "NeverCommitOldEpochDirectly", f"{name} committed {high_watermark} records, the last of an old epoch"
+            )
         for voter_set in (earlier, raft.voters):
             voters = [voter.key for voter in voter_set.voters]
-            holding = [who for who, end in self.durable.items() if end >= high and votes(self.keys[who], voters)]
+            holding = [
+                holder
+                for holder, end in self.durable.items()
+                if end >= high_watermark and votes(self.keys[holder], voters)
+            ]
             if 2 * len(holding) > len(voters):
                 return
-        raise Violation("HwMajority", f"{name} committed {high} records, durable with {holding} of {self.durable}")
+        raise Violation(
+            "HwMajority", f"{name} committed {high_watermark} records, durable with {holding} of {self.durable}"
+        )
 
 
-def is_kept(request: VoteRequest, answer: VoteResponse, stored: VoteState) -> bool:
-    """Whether the epoch and the vote in an answer are on the disk.  A pre-vote binds the voter to no candidate."""
-    if not answer.topics:
+def is_kept(request: VoteRequest, response: VoteResponse, stored: VoteState) -> bool:
+    """Whether the epoch and the vote in a Vote response are on the disk. A pre-vote binds the voter to no candidate."""
+    if not response.topics:
         return True
-    asked, told = request.topics[0].partitions[0], answer.topics[0].partitions[0]
-    if told.leader_epoch != stored.epoch:
-        return told.leader_epoch < stored.epoch
-    return asked.pre_vote or not told.vote_granted or stored.voted == (asked.replica_id, asked.replica_directory_id)
+    requested, result = request.topics[0].partitions[0], response.topics[0].partitions[0]
+    if result.leader_epoch != stored.epoch:
+        return result.leader_epoch < stored.epoch
+    return (
+        requested.pre_vote
+        or not result.vote_granted
+        or stored.voted == (requested.replica_id, requested.replica_directory_id)
+    )
 
 
 def may_vote(raft: Raft) -> bool:
@@ -175,7 +194,7 @@ def may_vote(raft: Raft) -> bool:
     lost: that is possible until the replica knows that it is committed."""
     *before, (at, newest) = raft.history.entries
     known = [voter.key for voter in newest.voters]
-    if before and at >= raft.high:
+    if before and at >= raft.high_watermark:
         known += [voter.key for voter in before[-1][1].voters]
     return votes(raft.key, known)
 

@@ -20,9 +20,9 @@ ANYWHERE: Final = (
 )
 
 ALONE: Final = ("groups without members outlived",)
-"""In a run of one node."""
+"""The situations that only runs with a single node must reach."""
 
 
 def unreached(tallies: Mapping[str, int], nodes: int = 1) -> list[str]:
-    """What never happened; `tallies` may be the sum over many runs of so many nodes."""
+    """Return the situations that never happened. `tallies` may be the sum over many runs with `nodes` nodes each."""
     return [what for what in (*ANYWHERE, *(ALONE if nodes == 1 else ())) if not tallies.get(what)]

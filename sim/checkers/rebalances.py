@@ -16,14 +16,14 @@ SLACK_MS = 15_000
 SYNC_SLACK_MS = 7_000
 """Time for syncing beyond the rebalance timeout: a pause of the node, at most six seconds."""
 
-Standing = tuple[GroupState, int, tuple[str, ...]]
+RebalanceState = tuple[GroupState, int, tuple[str, ...]]
 
 
 class Rebalances:
     """This class tracks, by node and group, how long a rebalance has had the same state, generation and members."""
 
     def __init__(self) -> None:
-        self.since: dict[tuple[str, str], tuple[Standing, Instant]] = {}
+        self.since: dict[tuple[str, str], tuple[RebalanceState, Instant]] = {}
 
     def forget(self, node_name: str) -> None:
         """Reset the state for a new process."""
@@ -31,30 +31,32 @@ class Rebalances:
             del self.since[key]
 
     def check(self, node_name: str, node: Node, now: Instant) -> None:
-        """Every group that the node coordinates."""
+        """Check that no classic group of this node has been rebalancing for longer than its timeouts allow."""
         for host in GROUPS.of(node.broker).hosts.values():
             if host.loading:
                 continue
             for name, group in host.shard.groups.items():
                 if isinstance(group, Group):
-                    self._one(node_name, name, group, now)
+                    self._check_group(node_name, name, group, now)
 
-    def _one(self, node_name: str, name: str, group: Group, now: Instant) -> None:
+    def _check_group(self, node_name: str, name: str, group: Group, now: Instant) -> None:
         key = (node_name, name)
         # Only new members restart the timeout.
-        standing = (group.state, group.generation, tuple(group.members))
+        rebalance_state = (group.state, group.generation, tuple(group.members))
         unsynced = group.state is GroupState.STABLE and bool(group.unsynced)
         if group.state not in (GroupState.PREPARING, GroupState.COMPLETING) and not unsynced:
             self.since.pop(key, None)
             return
         before = self.since.get(key)
-        if before is None or before[0] != standing:
-            self.since[key] = (standing, now)
+        if before is None or before[0] != rebalance_state:
+            self.since[key] = (rebalance_state, now)
             return
-        patience = group.rebalance_timeout_ms + SYNC_SLACK_MS
+        allowed_ms = group.rebalance_timeout_ms + SYNC_SLACK_MS
         if group.state is GroupState.PREPARING:
             sessions = max((member.session_timeout_ms for member in group.members.values()), default=0)
-            patience = group.rebalance_timeout_ms + sessions + SLACK_MS
-        if now - before[1] > patience * MS:
+            allowed_ms = group.rebalance_timeout_ms + sessions + SLACK_MS
+        if now - before[1] > allowed_ms * MS:
             waited = (now - before[1]) // MS
-            raise Violation("RebalanceCompletes", f"{name} has been {group.state.name} for {waited} ms: {standing}")
+            raise Violation(
+                "RebalanceCompletes", f"{name} has been {group.state.name} for {waited} ms: {rebalance_state}"
+            )

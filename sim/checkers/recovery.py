@@ -18,11 +18,11 @@ from odradek.sim.world import Violation
 from odradek.sim.world.disk import Disk
 
 
-class Stood(NamedTuple):
+class LogAtDeath(NamedTuple):
     """This is the state of a log at the death of its process."""
 
     start: int
-    must: int
+    must_survive: int
     """The end offset that must survive a kill."""
     durable: int
     """The end offset that must survive a power cut."""
@@ -38,7 +38,7 @@ class Recovery:
         self.beyond = beyond
         self.alone = alone
         """Whether this is a single node, so that no other node can lead these logs."""
-        self.stood: dict[str, Stood] = {}
+        self.at_death: dict[str, LogAtDeath] = {}
         self.served = False
         """Whether the current process became ready.  One that halts or stops is no longer ready when it dies."""
 
@@ -49,39 +49,46 @@ class Recovery:
             return
         if node is None or not (served or node.broker.ready):
             if power:
-                self.stood = {
-                    name: state._replace(must=min(state.must, state.durable)) for name, state in self.stood.items()
+                self.at_death = {
+                    name: state._replace(must_survive=min(state.must_survive, state.durable))
+                    for name, state in self.at_death.items()
                 }
             return
-        self.stood.clear()
+        self.at_death.clear()
         for leader in node.broker.replicas.by_log.values():
             log = leader.log
             if not log.quarantined:
-                must = log.durable if power else log.written
+                must_survive = log.durable if power else log.written
                 if not self.alone:
-                    must = min(must, leader.high)  # Another leader may have truncated the records beyond this.
+                    must_survive = min(
+                        must_survive, leader.high_watermark
+                    )  # Another leader may have truncated the records beyond this.
                 if log.start == log.end and not log.steady:
-                    must = 0  # The log is being reset: the old one may reappear, and no fetch has promised more.
+                    must_survive = (
+                        0  # The log is being reset: the old one may reappear, and no fetch has promised more.
+                    )
                 loose = log.config.durability is not Durability.SYNC
                 plain = [
                     header for header in headers(log, disk, log.end) if header.base_offset >= log.cleaned.thinned_end
                 ]
-                self.stood[log.name] = Stood(log.start, must, log.durable, loose, plain)
+                self.at_death[log.name] = LogAtDeath(log.start, must_survive, log.durable, loose, plain)
 
     def lost(self) -> None:
-        """A node lost committed records; if it leads, the others lose them too."""
-        self.stood = {name: state for name, state in self.stood.items() if not state.loose}
+        """Stop checking the logs that may lose records, after a node has lost committed ones: if that node leads, the
+        others lose them too."""
+        self.at_death = {name: state for name, state in self.at_death.items() if not state.loose}
 
     def wiped(self) -> None:
-        """The disk of its machine was replaced."""
-        self.stood.clear()
+        """Forget all logs, because the machine's disk was replaced."""
+        self.at_death.clear()
 
     def left(self, log: str) -> None:
         """The replica was given to another node.  It may come back, empty."""
-        self.stood.pop(log, None)
+        self.at_death.pop(log, None)
 
     def serves(self, node: Node, disk: Disk) -> None:
-        """A process has just become ready: compare."""
+        """Compare the logs of a process that has just become ready with their state at the death of the previous
+        process."""
         self.served = True
         for leader in node.broker.replicas.by_log.values():
             if not leader.log.quarantined:
@@ -96,13 +103,13 @@ class Recovery:
         end = found[-1].next_offset if found else log.start
         if log.end not in (end, log.start):
             raise Violation("RecoveredIsPrefix", f"{topic}: the log ends at {log.end}, its whole batches at {end}")
-        stood = self.stood.get(log.name)
-        if stood is not None:
-            if log.end < stood.must:
+        at_death = self.at_death.get(log.name)
+        if at_death is not None:
+            if log.end < at_death.must_survive:
                 raise Violation(
-                    "FlushedPrefixSurvives", f"{topic} {log.name}: ends at {log.end}, {stood.must} was kept"
+                    "FlushedPrefixSurvives", f"{topic} {log.name}: ends at {log.end}, {at_death.must_survive} was kept"
                 )
-            known = {header.base_offset: header for header in stood.before}
+            known = {header.base_offset: header for header in at_death.before}
             for header in found:
                 old = known.get(header.base_offset, header)
                 if old is header or header.has_delete_horizon:
@@ -110,14 +117,14 @@ class Recovery:
                 before, batch = (
                     Batch(version.base_offset, version.next_offset, version.crc) for version in (old, header)
                 )
-                if before != batch and log.cleaned.thinned_end <= batch.base < stood.must:
+                if before != batch and log.cleaned.thinned_end <= batch.base < at_death.must_survive:
                     raise Violation("RecoveredIsPrefix", f"{topic}: {before} became {batch}")
         check_derived(topic, log, disk)
 
 
 def check_derived(topic: str, log: Log, disk: Disk) -> None:
-    """Epochs and producers equal what replaying the log's own batches gives; a log that was cut at its start, or of
-    which producers expired, may know more or less."""
+    """Check that the epochs and producers of a log equal what replaying its batches gives. A log that was cut at its
+    start, or of which producers expired, may know more or less."""
     if log.written != log.end or log.rebuild is not None or log.start != 0:
         return
     found = headers(log, disk, log.end)

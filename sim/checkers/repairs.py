@@ -22,22 +22,24 @@ class Repairs:
         self.name = name
         self.intact: dict[Leader, None] = {}
         self.suspects: list[tuple[Follower, int]] = []
-        """The followers that were wrong at the last look, with their partition epochs."""
+        """The followers that broke the rule at the last call of `look`, with their partition epochs."""
         self.due_since: dict[Follower, Instant] = {}
         """Since when each damaged follower waits only for its bucket, by the monotonic clock of the process."""
 
-    def changed(self, leader: Leader, has_asked: bool) -> None:
-        """A step changed a leader that has followers.  `has_asked`: for another ISR, in this step or still."""
+    def changed(self, leader: Leader, has_requested_isr: bool) -> None:
+        """Check a leader with followers after a step has changed it. `has_requested_isr` says whether it requested
+        another ISR in this step, or still waits for one."""
         if not leader.log.quarantined:
             if leader.failure is None:
                 self.intact[leader] = None
         elif leader in self.intact:
             del self.intact[leader]
-            if len(leader.isr) > 1 and not has_asked:
+            if len(leader.isr) > 1 and not has_requested_isr:
                 raise Violation("DamagedHandsOver", f"{self.name} stays in the ISR of the damaged {leader.log.name}")
 
     def look(self, host: Host, node: Node) -> None:
-        """Once in a second.  The node may apply metadata in several steps, so only the second look counts."""
+        """Check the followers of the node; this is called once a second. The node may apply metadata in several steps,
+        so a follower must break the rule in two calls in a row."""
         self.intact = {leader: None for leader in self.intact if leader.failure is None}
         before, self.suspects = self.suspects, []
         was_due, self.due_since = self.due_since, {}
@@ -47,8 +49,8 @@ class Repairs:
             if type(replica) is not Follower or (topic := topics.get(replica.partition.topic_id)) is None:
                 continue
             state = topic.partitions[replica.partition.partition]
-            electable = replica.member.id in state.isr or replica.member.id in state.elr
-            is_late = replica.may_mend and not replica.waits_for_tier
+            electable = replica.context.id in state.isr or replica.context.id in state.elr
+            is_late = replica.may_recopy and not replica.waits_for_tier
             if is_late:
                 since = self.due_since[replica] = was_due.get(replica, host.mono)
                 is_late = not is_explained(host, replica.log, replica.log.extent[1], host.mono - since, retry)

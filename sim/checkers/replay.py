@@ -12,7 +12,7 @@ from odradek.core.coordinator.checkpoint import HEADER_NAME, checkpoint_in
 from odradek.core.coordinator.host import ShardHost
 from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.ledger import GroupLedger
-from odradek.core.features.groups.memory_budget import Room
+from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.features.transactions.schema import entry_record
 from odradek.core.log.log import Log
 from odradek.core.metadata import snapshots
@@ -23,13 +23,13 @@ from odradek.core.quorum.records import decode
 from odradek.core.records.batch import Header, scan
 from odradek.core.records.build import Record
 from odradek.sim.checkers.files import parsed
-from odradek.sim.clients.txn_words import ABORT_KEY
+from odradek.sim.clients.txn_messages import ABORT_KEY
 from odradek.sim.clients.unpacked import unpacked
 from odradek.sim.world import Violation
 from odradek.sim.world.disk import Disk
 
 decoded = lru_cache(maxsize=4096)(decode)
-"""Each node has the same metadata records."""
+"""A cached `decode` of metadata records, because each node has the same ones."""
 
 
 class Replays:
@@ -41,7 +41,7 @@ class Replays:
         self.base = (0, b"")
         """The end and the bytes of the snapshot with which `image` began."""
         self.ledgers: dict[tuple[str, int], tuple[GroupLedger, bytes]] = {}
-        """By log, and the limit with which it was replayed."""
+        """The replayed group state and the bytes that gave it, by the log's name and the limit on foreign records."""
 
     def check(self, node: Node, disk: Disk) -> int:
         """Compare the machines that can be compared now; returns how many."""
@@ -58,8 +58,11 @@ class Replays:
             foreign_max, live = node.limits.foreign_records_per_shard, _content(host.shard.ledger)
             if log.start == 0 and _content(self._ledger(log.name, foreign_max, data)) != live:
                 raise Violation("StateEqualsReplay", f"shard {host.shard.partition} differs from a replay of its log")
-            short = since_checkpoint(data, host.kind.checkpoint_key)
-            if short is not None and _content(self._ledger(f"{log.name} short", foreign_max, short)) != live:
+            from_checkpoint = since_checkpoint(data, host.kind.checkpoint_key)
+            if (
+                from_checkpoint is not None
+                and _content(self._ledger(f"{log.name} short", foreign_max, from_checkpoint)) != live
+            ):
                 raise Violation("CheckpointSuffices", f"{host.name} differs from a replay from its checkpoint")
             compared += 1
         transactions = node.broker.coordinators.get(TRANSACTIONS_TOPIC)
@@ -69,7 +72,7 @@ class Replays:
         return compared
 
     def _image(self, node: Node, disk: Disk, data: bytes) -> Image:
-        """What the newest snapshot, if there is one, and the later records say."""
+        """Return the metadata image that results from the newest snapshot, if there is one, and the later records."""
         latest = node.broker.metadata.snapshots.latest
         begins, snapshot = 0, b""
         if latest is not None:
@@ -87,7 +90,7 @@ class Replays:
     def _ledger(self, name: str, foreign_max: int, data: bytes) -> GroupLedger:
         ledger, read = self.ledgers.get((name, foreign_max), (None, b""))
         if ledger is None or not data.startswith(read):
-            ledger, read = GroupLedger(foreign_max, Room(1 << 60)), b""
+            ledger, read = GroupLedger(foreign_max, CoordinatorMemory(1 << 60)), b""
         for header, record in records_in(data[len(read) :]):
             assert record.key is not None
             if header.is_control:
@@ -99,7 +102,7 @@ class Replays:
 
 
 def _content(ledger: GroupLedger) -> tuple[object, ...]:
-    return ledger.metadata, ledger.rows, ledger.offsets, ledger.pending, ledger.by_topic
+    return ledger.metadata, ledger.records, ledger.offsets, ledger.pending, ledger.by_topic
 
 
 def _check_ids(host: ShardHost[Any], data: bytes) -> None:

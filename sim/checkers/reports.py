@@ -28,7 +28,7 @@ class Reports:
         """The last warnings about logins."""
 
     def noted(self, note: Note, now: Instant) -> None:
-        """One of `REPORTED`, at a time of the node's clock."""
+        """Check a note whose text is in `REPORTED`. `now` is the time of the node's clock."""
         about = dict(note.fields)
         level, counted = about.pop("level"), about.pop("not_shown", 0)
         if level == "warning":

@@ -29,7 +29,7 @@ def unsettled(hosts: Iterable[Host], dead: Container[str]) -> str:
 
 
 def lagging(hosts: Iterable[Host]) -> dict[tuple[str, str], Offset]:
-    """Where the logs end that are not in their ISR, by node and log."""
+    """Return the end offset of each replica that is not in its ISR, by node and log."""
     found = {}
     for host in hosts:
         if host.node is not None and host.ready:
@@ -48,8 +48,12 @@ def level(hosts: Iterable[Host]) -> bool:
     if unsettled(everyone, ()):
         return False
     logs = [host.node.broker.metadata for host in everyone if host.node is not None]
-    stands = {(one.raft.epoch, one.raft.leader, one.log.end, one.log.durable) for one in logs if one.raft is not None}
-    return len(stands) == 1 and all(one.log.durable == one.log.end for one in logs)
+    positions = {
+        (metadata.raft.epoch, metadata.raft.leader, metadata.log.end, metadata.log.durable)
+        for metadata in logs
+        if metadata.raft is not None
+    }
+    return len(positions) == 1 and all(metadata.log.durable == metadata.log.end for metadata in logs)
 
 
 def spare(lost: Host, hosts: Iterable[Host]) -> bool:
@@ -67,7 +71,8 @@ def spare(lost: Host, hosts: Iterable[Host]) -> bool:
 
 
 def missing(image: Image, living: list[int]) -> str:
-    """A partition that lacks its leader, or a living replica that is not in sync."""
+    """Describe the first partition that has no living leader, or a living replica out of sync; empty if there is
+    none."""
     for topic in image.topics.values():
         for index, partition in enumerate(topic.partitions):
             if partition.leader not in living:

@@ -30,7 +30,8 @@ class Standstill:
 
     def __init__(self) -> None:
         self.left: dict[tuple[str, str], Left] = {}
-        """By node and log, what the last cut left: where it ends, its last epoch, and the epoch it was followed in."""
+        """The result of the last truncation, by node and log: the log's end, its last epoch, and the leader epoch that
+        the follower was in."""
         self.rounds: dict[tuple[str, str], int] = {}
         """How many cuts in a row had the same result."""
         self.applied = -1
@@ -52,7 +53,7 @@ class Standstill:
             if isinstance(replica, Follower):
                 if replica.fenced:
                     self._fenced(name, replica)
-            elif replica.high < replica.log.end and replica.followers is not None and replica.failure is None:
+            elif replica.high_watermark < replica.log.end and replica.followers is not None and replica.failure is None:
                 check_resolved(node, replica)
 
     def _cut(self, name: str, node: Node, log_name: str, end: int) -> None:
@@ -81,17 +82,17 @@ class Standstill:
 
 
 def check_resolved(node: Node, leader: Leader) -> None:
-    """Records that all required replicas have are committed."""
+    """Check that a leader has committed the records that all required replicas have."""
     followers = leader.followers
     assert followers is not None, "it has had others"
     due = leader.log.acked_end
-    if leader.high >= due:
+    if leader.high_watermark >= due:
         return
-    maximal = (*leader.isr, *followers.asked)
+    maximal = (*leader.isr, *followers.proposed_isr)
     for progress in followers.by_node.values():
         if progress.end < due and progress.node in maximal:
             due = progress.end
-    if leader.high >= due or len(leader.isr) < min(leader.min_isr, len(leader.replicas)):
+    if leader.high_watermark >= due or len(leader.isr) < min(leader.min_isr, len(leader.replicas)):
         return
     brokers = node.broker.metadata.image.brokers
     for progress in followers.by_node.values():
@@ -100,5 +101,5 @@ def check_resolved(node: Node, leader: Leader) -> None:
             continue
         if not known.fenced and not known.in_controlled_shutdown:
             return
-    what = f"{leader.name} {leader.log.name}: {leader.high} is committed, {sorted(set(maximal))} have {due}"
+    what = f"{leader.name} {leader.log.name}: {leader.high_watermark} is committed, {sorted(set(maximal))} have {due}"
     raise Violation("WriteResolved", what)

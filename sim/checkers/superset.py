@@ -31,17 +31,17 @@ class Superset:
         """By node, what was observed of its current process."""
         self.names: dict[int, str] = {}
         self.logs: dict[str, dict[str, Log]] = {}
-        """By node.  Until a process is ready, its logs are as the previous one left them."""
+        """The logs of each node. Until a process is ready, they are as the previous process left them."""
         self.image: Image | None = None
         self.applied = 0
-        self.highs: dict[str, int] = {}
+        self.high_watermarks: dict[str, int] = {}
 
     def wiped(self, host: Host) -> None:
         """A node lost its disk.  It stays in the ISR without records until the controller learns of that."""
         self.logs.pop(host.name, None)
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        """A node took a step: look at partitions whose high watermark moved, and at all when the metadata did."""
+        """Check the partitions whose high watermark moved in this step, or all partitions if the metadata changed."""
         node = host.node
         if node is None or node.life.stage not in AMONG_NODES:
             return
@@ -50,7 +50,7 @@ class Superset:
         metadata = node.broker.metadata
         if metadata.applied > self.applied:
             self.applied, self.image = metadata.applied, metadata.image
-            moved = list(self.highs)
+            moved = list(self.high_watermarks)
         for name in moved:
             self._check(name)
         for effect in effects:
@@ -63,7 +63,7 @@ class Superset:
         if topic is None or node.broker.config.node_id not in topic.partitions[index].elr:
             return
         log = node.store.logs[log_name(TopicPartition(topic.topic_id, index))]
-        if log.config.durability is SYNC and log.end < self.highs.get(log.name, 0):
+        if log.config.durability is SYNC and log.end < self.high_watermarks.get(log.name, 0):
             raise Violation(
                 "CandidateCompleteness", f"{name}-{index}: {node.broker.config.node_id} emptied its log in the ELR"
             )
@@ -78,7 +78,7 @@ class Superset:
         moved = [name for name in marks.moved if isinstance(node.broker.replicas.by_log.get(name), Leader)]
         marks.moved.clear()
         for name in moved:
-            self.highs[name] = max(marks.highs[name], self.highs.get(name, 0))
+            self.high_watermarks[name] = max(marks.high_watermarks[name], self.high_watermarks.get(name, 0))
         return moved
 
     def _check(self, name: str) -> None:
@@ -86,14 +86,14 @@ class Superset:
         topic = None if self.image is None else self.image.topics_by_id.get(bytes.fromhex(topic_id))
         if topic is None or int(index) >= len(topic.partitions):
             return
-        state, high = topic.partitions[int(index)], self.highs[name]
+        state, high_watermark = topic.partitions[int(index)], self.high_watermarks[name]
         for member in (*state.isr, *state.elr) if state.elr and self._has_own_minimum(topic.name) else state.isr:
             log = self.logs.get(self.names.get(member, ""), {}).get(name)
             if log is None or log.quarantined or log.config.durability is not SYNC:
                 continue
-            if log.durable < high:
+            if log.durable < high_watermark:
                 among = f"ISR {state.isr}" if member in state.isr else f"ELR {state.elr}"
-                what = f"{topic.name}-{index}: {high} committed, {member} in the {among} holds {log.durable}"
+                what = f"{topic.name}-{index}: {high_watermark} committed, {member} in the {among} holds {log.durable}"
                 raise Violation("QuorumSuperset", what)
 
     def _has_own_minimum(self, topic: str) -> bool:

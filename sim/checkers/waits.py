@@ -18,17 +18,19 @@ LONGEST = "ms from a death to the next ack at most"
 class Waits:
     """This watcher measures the time from the death of a node to the next acknowledgement in each partition."""
 
-    def __init__(self, world: World, places: list[NamedPartition], most_ms: int, rests: Callable[[], bool]) -> None:
+    def __init__(
+        self, world: World, partitions: list[NamedPartition], most_ms: int, is_settled: Callable[[], bool]
+    ) -> None:
         self.world = world
-        self.places = places
+        self.partitions = partitions
         self.most_ms = most_ms
         """The longest time for which a partition may be unavailable."""
-        self.rests = rests
+        self.is_settled = is_settled
         """Returns whether the cluster has settled."""
         self.since: Instant = 0
-        """The last death."""
-        self.standing: dict[NamedPartition, None] = {}
-        """Partitions without an acknowledgement since then."""
+        """The time at which a node last died."""
+        self.unacknowledged: dict[NamedPartition, None] = {}
+        """The partitions without an acknowledgement since a node last died."""
 
     def began(self, host: Host) -> None:
         """A restart needs no check."""
@@ -39,13 +41,13 @@ class Waits:
     def dies(self, host: Host, power: bool) -> None:
         """Start measuring."""
         self.since = self.world.now
-        self.standing = dict.fromkeys(self.places if self.rests() else ())
+        self.unacknowledged = dict.fromkeys(self.partitions if self.is_settled() else ())
 
     def acked(self, partition: NamedPartition, sent: Instant) -> None:
         """A record was acknowledged."""
-        if partition not in self.standing or sent < self.since:
+        if partition not in self.unacknowledged or sent < self.since:
             return
-        del self.standing[partition]
+        del self.unacknowledged[partition]
         waited_ms = (self.world.now - self.since) // MS
         tallies = self.world.tallies
         tallies[LONGEST] = max(waited_ms, tallies.get(LONGEST, 0))

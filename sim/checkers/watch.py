@@ -50,7 +50,7 @@ class Watch:
         self.reports: dict[str, Reports] = {}
         self.rebalances = Rebalances()
         self.lossy = False
-        """See `check_step`."""
+        """Whether all in-sync replicas may have lost a record in power cuts (see `check_step`)."""
         self.others: list[Watcher] = []
         self.on_death: list[Callable[[], None]] = []
         self.on_groups_loaded: list[Callable[[], None]] = []
@@ -70,11 +70,11 @@ class Watch:
         if node is None:
             return
         marks = self.marks[host.name]
-        marks.whole += 1
+        marks.steps += 1
         appended = []
         for effect in effects:
             if type(effect) is ef.Note:
-                marks.noted = marks.whole
+                marks.last_note_step = marks.steps
                 self._noted(host, effect)
             elif type(effect) is ef.Append and type(effect.then) is Appended:
                 appended.append(effect.then.name)
@@ -88,32 +88,33 @@ class Watch:
             check_step(node, marks, effects, self.beyond, self.lossy)
             self._loads(node, marks)
             marks.lags.stepped(host, node.store, marks.changes)
-            if marks.whole % REPLAY_EVERY == 0 and not self.beyond:
+            if marks.steps % REPLAY_EVERY == 0 and not self.beyond:
                 self.world.count("machines replayed", self.replays[host.name].check(node, host.disk))
                 for leader in node.broker.replicas.by_log.values():
                     if not leader.log.quarantined:
                         check_derived(leader.name, leader.log, host.disk)
-        if type(event) is ev.Failed and host.timed_disk.dead:
+        if type(event) is ev.Failed and host.timed_disk.fatal_error:
             marks.dead = True
-        if marks.whole % BURST_STEPS == 0:
+        if marks.steps % BURST_STEPS == 0:
             self._paced(host, marks)
-        if marks.whole % GROUPS_EVERY == 0:
+        if marks.steps % GROUPS_EVERY == 0:
             self.rebalances.check(host.name, node, host.mono)
         for other in self.others:
             other.stepped(host, event, effects)
 
     def _loads(self, node: Node, marks: Marks) -> None:
-        """A shard of groups is loaded after an election, and after a full disk undid its records."""
+        """Call `on_groups_loaded` when the node has loaded a shard of groups, which it does after an election, and
+        after a full disk undid its records."""
         coordinator = node.broker.coordinators.get(OFFSETS_TOPIC)
         for index, shard_host in coordinator.hosts.items() if coordinator is not None else ():
             if marks.shards.get(index) is not shard_host.shard:
                 marks.shards[index] = shard_host.shard
-                for tell in self.on_groups_loaded:
-                    tell()
+                for callback in self.on_groups_loaded:
+                    callback()
 
     def _paced(self, host: Host, marks: Marks) -> None:
-        passed, marks.paced = self.world.now - marks.paced, self.world.now
-        if passed < BURST_MS * MS and marks.whole > BURST_STEPS:
+        passed, marks.rate_checked_at = self.world.now - marks.rate_checked_at, self.world.now
+        if passed < BURST_MS * MS and marks.steps > BURST_STEPS:
             raise Violation("LoopsProgress", f"{host.name} took {BURST_STEPS} steps in {passed // MS} ms")
 
     def _noted(self, host: Host, note: ef.Note) -> None:
@@ -122,7 +123,7 @@ class Watch:
         elif note.text == REPLICA_MISSED_TOMBSTONES:
             self.marks[host.name].logs.pop(note.fields["log"], None)
         elif note.text == FRAME_REFUSED:
-            self.marks[host.name].paced = 0  # It tries again after `certificate_ms`, which may be 1.
+            self.marks[host.name].rate_checked_at = 0  # It tries again after `certificate_ms`, which may be 1.
         elif note.text == JOURNAL_DAMAGED and not self.beyond:
             raise Violation(
                 "DamageIsReal", f"{host.name} takes {note.fields['file']} for damaged, but only crashes struck"
@@ -130,11 +131,11 @@ class Watch:
         elif note.text in REPORTED:
             self.reports[host.name].noted(note, host.mono)
         elif note.text == GROUP_REMOVED:
-            for tell in self.on_group_removed:
-                tell(note.fields["group"])
+            for callback in self.on_group_removed:
+                callback(note.fields["group"])
 
     def power_cut(self, elsewhere: bool) -> None:
-        """A node lost its page cache; `elsewhere`: the others have all that was committed."""
+        """Record that a node lost its page cache. With `elsewhere`, the other nodes have all that was committed."""
         if not elsewhere and not self.alone:
             self.lossy = True
             for recovery in self.recoveries.values():
@@ -151,11 +152,11 @@ class Watch:
         self.recoveries[host.name].wiped()
 
     def dies(self, host: Host, power: bool) -> None:
-        for tell in self.on_death:
-            tell()
+        for callback in self.on_death:
+            callback()
         if host.name in self.recoveries:
             self.recoveries[host.name].died(host.node, host.disk, power)
-            if host.node is not None and host.halted and not self.beyond and not host.timed_disk.excuse:
+            if host.node is not None and host.halted and not self.beyond and not host.timed_disk.halt_reason:
                 raise Violation("HaltsForAReason", f"{host.name} halted by itself: {host.halted}")
         for other in self.others:
             other.dies(host, power)

@@ -29,15 +29,15 @@ from odradek.core.wire.topics import (
     DeleteTopicState,
 )
 from odradek.sim.checkers.model import Model
-from odradek.sim.clients import words
-from odradek.sim.clients.client import RETRIABLE, Client, Program, Sleep, Wish
+from odradek.sim.clients import messages
+from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program, Sleep
 from odradek.sim.clients.consumers import offset_of
 from odradek.sim.plans.plan import REPLICAS_MAX, TopicPlan
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import between, chosen
 from odradek.sim.world.host import EPOCH_WALL_MS
+from odradek.sim.world.randomness import between, chosen
 
-Act = Generator[Wish, Any, None]
+Operation = Generator[ClientOperation, Any, None]
 
 
 def creation(client: Client, topic: TopicPlan) -> CreateTopicsRequest:
@@ -50,7 +50,7 @@ def creation(client: Client, topic: TopicPlan) -> CreateTopicsRequest:
     return CreateTopicsRequest(topics=(creatable,), timeout_ms=5000)
 
 
-class Own:
+class OwnTopic:
     """This is what the admin client knows about one of its own topics."""
 
     def __init__(self) -> None:
@@ -63,7 +63,7 @@ class Own:
 
 
 class Admin:
-    """This is an admin client with three topics of its own. Each method in `acts` is one of its operations.
+    """This is an admin client with three topics of its own. Each method in `operations` performs one kind of request.
 
     A broker forwards changes to the controller, and retries if no response comes. So, as in Kafka, a creation may
     report that the topic exists, and a deletion that the topic is unknown.
@@ -72,8 +72,8 @@ class Admin:
     def __init__(self, client: Client, model: Model) -> None:
         self.client = client
         self.model = model
-        self.own = {f"{client.name}-{n}": Own() for n in range(3)}
-        self.acts: list[Callable[[], Act]] = [
+        self.own = {f"{client.name}-{n}": OwnTopic() for n in range(3)}
+        self.operations: list[Callable[[], Operation]] = [
             self.create,
             self.delete,
             self.look,
@@ -86,11 +86,13 @@ class Admin:
             self.first_since,
         ]
 
-    def create(self) -> Act:
+    def create(self) -> Operation:
         name, own = chosen(self.client.rng, list(self.own.items()))
         known, own.exists = own.exists, None
         count = between(self.client.rng, 1, 3)
-        response = yield from self.client.one(creation(self.client, TopicPlan(name=name, partitions=count, config={})))
+        response = yield from self.client.request(
+            creation(self.client, TopicPlan(name=name, partitions=count, config={}))
+        )
         code = None if response is None else response.topics[0].error_code
         if code == 0:
             if known:
@@ -104,10 +106,10 @@ class Admin:
                 own.partitions = 0
                 own.retention = None
 
-    def delete(self) -> Act:
+    def delete(self) -> Operation:
         name, own = chosen(self.client.rng, list(self.own.items()))
         known, own.exists = own.exists, None
-        response = yield from self.client.one(
+        response = yield from self.client.request(
             DeleteTopicsRequest(topics=(DeleteTopicState(name=name),), timeout_ms=5000)
         )
         code = None if response is None else response.responses[0].error_code
@@ -118,11 +120,11 @@ class Admin:
                 raise Violation("AckedTopicSurvives", f"{name} was created, but is unknown")
             own.exists = False
 
-    def look(self) -> Act:
+    def look(self) -> Operation:
         """List the client's topics. The result is checked only on a single node, because in a cluster other brokers may
         learn of a change later than the broker that acknowledged it."""
         topics = tuple(MetadataRequestTopic(name=name) for name in self.own)
-        response = yield from self.client.one(MetadataRequest(topics=topics, allow_auto_topic_creation=False))
+        response = yield from self.client.request(MetadataRequest(topics=topics, allow_auto_topic_creation=False))
         for topic in response.topics if response is not None and self.model.alone else ():
             own = self.own[topic.name]
             missing = topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
@@ -135,7 +137,7 @@ class Admin:
                     "AckedTopicSurvives", f"{topic.name}: {len(topic.partitions)} partitions, {own.partitions} acked"
                 )
 
-    def grow(self) -> Act:
+    def grow(self) -> Operation:
         name, own = chosen(self.client.rng, list(self.own.items()))
         count = own.partitions + 1
         if not own.exists or not own.partitions or count > 5:
@@ -143,11 +145,11 @@ class Admin:
         request = CreatePartitionsRequest(
             topics=(CreatePartitionsTopic(name=name, count=count, assignments=None),), timeout_ms=5000
         )
-        response = yield from self.client.one(request)
+        response = yield from self.client.request(request)
         if response is not None and response.results[0].error_code == 0:
             own.partitions = count
 
-    def alter(self) -> Act:
+    def alter(self) -> Operation:
         name, own = chosen(self.client.rng, list(self.own.items()))
         value = str(between(self.client.rng, 1, 9) * 3_600_000)
         setting = IncrementalAlterConfigsRequestAlterableConfig(name="retention.ms", config_operation=0, value=value)
@@ -155,14 +157,14 @@ class Admin:
             resource_type=2, resource_name=name, configs=(setting,)
         )
         own.retention = None
-        response = yield from self.client.one(IncrementalAlterConfigsRequest(resources=(resource,)))
+        response = yield from self.client.request(IncrementalAlterConfigsRequest(resources=(resource,)))
         if response is not None and response.responses[0].error_code == 0:
             own.retention = value
 
-    def read_setting(self) -> Act:
+    def read_setting(self) -> Operation:
         name, own = chosen(self.client.rng, list(self.own.items()))
         resource = DescribeConfigsResource(resource_type=2, resource_name=name, configuration_keys=("retention.ms",))
-        response = yield from self.client.one(DescribeConfigsRequest(resources=(resource,)))
+        response = yield from self.client.request(DescribeConfigsRequest(resources=(resource,)))
         if response is None or response.results[0].error_code != 0 or own.retention is None or not own.exists:
             return
         reported = response.results[0].configs[0].value
@@ -171,76 +173,78 @@ class Admin:
                 "AckedConfigSurvives", f"retention.ms of {name} is {reported}, {own.retention} was acknowledged"
             )
 
-    def end_offsets(self) -> Act:
+    def end_offsets(self) -> Operation:
         """Request the end of a partition.  A leader that does not know of its successor may report a stale one."""
         client = self.client
-        place = chosen(client.rng, sorted(self.model.places))
-        kept = self.model.places[place]
-        node = yield from client.leader(place)
-        forgiven, known = kept.forgiven, self.model.demanded(place, node)
-        newest = known == kept.known
+        partition = chosen(client.rng, sorted(self.model.partitions))
+        expected = self.model.partitions[partition]
+        node = yield from client.leader(partition)
+        forgiven, known = expected.forgiven, self.model.demanded(partition, node)
+        newest = known == expected.known
         process = client.history.process()
-        if kept.judged:
-            client.history.add("invoke", process, "end-offsets", {str(client.history.key(*place)): 0})
-        code, offset = yield from offset_of(client, place, words.LATEST)
+        if expected.judged:
+            client.history.add("invoke", process, "end-offsets", {str(client.history.key(*partition)): 0})
+        code, offset = yield from offset_of(client, partition, messages.LATEST)
         end = offset if code == 0 else None
-        if kept.judged:
-            value = {str(client.history.key(*place)): end} if end is not None and newest else None
+        if expected.judged:
+            value = {str(client.history.key(*partition)): end} if end is not None and newest else None
             client.history.add("info" if value is None else "ok", process, "end-offsets", value)
-        if end is not None and forgiven == kept.forgiven:
-            self.model.highs(place, end, known.high, listed=True)
+        if end is not None and forgiven == expected.forgiven:
+            self.model.check_high_watermark(partition, end, known.high_watermark, listed=True)
             if end <= max(known.offsets, default=-1) and not self.model.beyond:
-                raise Violation("LsoReachesHw", f"{place} ends at {end}, {max(known.offsets)} was already seen")
+                raise Violation("LsoReachesHw", f"{partition} ends at {end}, {max(known.offsets)} was already seen")
 
-    def delete_records(self) -> Act:
+    def delete_records(self) -> Operation:
         """Send DeleteRecords for a random partition among those whose records may be deleted."""
-        places = [place for place, kept in sorted(self.model.places.items()) if kept.shrinks]
-        if not places:
+        partitions = [partition for partition, expected in sorted(self.model.partitions.items()) if expected.shrinks]
+        if not partitions:
             return
-        place = chosen(self.client.rng, places)
-        kept = self.model.places[place]
+        place = chosen(self.client.rng, partitions)
+        kept = self.model.partitions[place]
         offset = between(self.client.rng, 0, max([0, *kept.seen]))
         part = DeleteRecordsPartition(partition_index=place[1], offset=offset)
         request = DeleteRecordsRequest(topics=(DeleteRecordsTopic(name=place[0], partitions=(part,)),), timeout_ms=5000)
         forgiven = kept.forgiven
         self.model.deletions[place] = max(offset, self.model.deletions.get(place, 0))
         node = yield from self.client.leader(place)
-        response = yield from self.client.one(request, at=node)
+        response = yield from self.client.request(request, at=node)
         if response is None:
             return
         result = response.topics[0].partitions[0]
         if result.error_code == 0 and forgiven == kept.forgiven:
             self.client.world.count("records deleted by an admin")
             # Retention deleted the records between `offset` and the low watermark; each replica applies it by itself.
-            kept.start_asked = max(kept.start_asked, offset)
+            kept.start_requested = max(kept.start_requested, offset)
 
-    def first_since(self) -> Act:
+    def first_since(self) -> Operation:
         """Look up the first offset at or after a random timestamp, and let the model check it."""
         client, model = self.client, self.model
-        place = chosen(client.rng, sorted(model.places))
+        partition = chosen(client.rng, sorted(model.partitions))
         time_ms = EPOCH_WALL_MS + between(client.rng, 0, client.world.now // MS)
-        node = yield from client.leader(place)
-        since, known = model.moment(place), model.demanded(place, node).offsets
-        code, offset = yield from offset_of(client, place, time_ms)
-        if code == 0 and model.moment(place).forgiven == since.forgiven:
-            model.first_since(place, time_ms, offset, known)
+        node = yield from client.leader(partition)
+        since, known = model.moment(partition), model.demanded(partition, node).offsets
+        code, offset = yield from offset_of(client, partition, time_ms)
+        if code == 0 and model.moment(partition).forgiven == since.forgiven:
+            model.first_since(partition, time_ms, offset, known)
 
-    def list_groups(self) -> Act:
+    def list_groups(self) -> Operation:
         node = yield from self.client.connected()
-        response = yield from self.client.one(ListGroupsRequest(), at=node)
+        response = yield from self.client.request(ListGroupsRequest(), at=node)
         groups = () if response is None else tuple(group.group_id for group in response.groups)
         if groups:
-            yield from self.client.one(DescribeGroupsRequest(groups=groups), at=node)
+            yield from self.client.request(DescribeGroupsRequest(groups=groups), at=node)
 
 
 def admin(client: Client, model: Model) -> Program:
-    """Perform `ops` random operations; only those that the option `acts` names, if it is given."""
+    """Perform `ops` random operations; only those that the option `operations` names, if it is given."""
     administrator = Admin(client, model)
-    acts = [getattr(administrator, name) for name in client.plan.options.get("acts", ())] or administrator.acts
+    operations = [
+        getattr(administrator, name) for name in client.plan.options.get("acts", ())
+    ] or administrator.operations
     while client.more():
-        act = chosen(client.rng, acts)
-        client.doing = f"{client.left} left of {client.plan.ops}: {act.__name__}"
-        yield from act()
+        operation = chosen(client.rng, operations)
+        client.activity = f"{client.left} left of {client.plan.ops}: {operation.__name__}"
+        yield from operation()
         client.world.count("client operations")
         yield client.gap()
 
@@ -249,7 +253,7 @@ def setup(client: Client, topics: tuple[TopicPlan, ...]) -> Program:
     """Create the topics of the plan before other clients start.  At first there are fewer brokers than replicas."""
     for topic in topics:
         while True:
-            response = yield from client.one(creation(client, topic))
+            response = yield from client.request(creation(client, topic))
             code = None if response is None else response.topics[0].error_code
             if code in (0, ErrorCode.TOPIC_ALREADY_EXISTS):
                 break

@@ -19,17 +19,17 @@ RARELY_EQUAL: Final = (NAMES["Produce"].key, NAMES["Fetch"].key)
 """The APIs whose responses are decoded without the cache. Responses of other APIs mostly repeat an earlier one."""
 
 
-class Question(NamedTuple):
+class PendingRequest(NamedTuple):
     """This is a request that waits for its response."""
 
     key: int
     version: int
     correlation: int
-    place: int
+    number: int
     """The number by which the client identifies the request. It is passed back with the response."""
 
 
-class Asker(Protocol):
+class ChannelOwner(Protocol):
     """This is the interface through which a channel reports to the client that owns it."""
 
     @property
@@ -38,42 +38,42 @@ class Asker(Protocol):
     @property
     def client_id(self) -> str: ...
 
-    def answered(self, place: int, body: Any) -> None:
-        """A response arrived."""
+    def on_response(self, number: int, body: Any) -> None:
+        """Handle the response to the request with this number."""
 
     def broke(self, channel: "Channel") -> None:
-        """The connection has ended; `questions` are those that will never be answered."""
+        """Handle the end of the connection. The requests in `channel.pending` will never get a response."""
 
 
 class Channel:
     """This is the client's end of a connection to one node."""
 
-    __slots__ = ("asker", "buffer", "conn", "correlation", "deaf", "questions", "to")
+    __slots__ = ("buffer", "conn", "correlation", "ignores_responses", "owner", "pending", "to")
 
-    def __init__(self, asker: Asker, to: str, deaf: bool) -> None:
-        self.asker = asker
+    def __init__(self, owner: ChannelOwner, to: str, ignores_responses: bool) -> None:
+        self.owner = owner
         self.to = to
         """The name of the node at the other end."""
-        self.deaf = deaf
+        self.ignores_responses = ignores_responses
         """Whether responses are ignored."""
         self.conn: Conn | None = None
         self.buffer = bytearray()
         self.correlation = 0
-        self.questions: deque[Question] = deque()
+        self.pending: deque[PendingRequest] = deque()
         """The requests that wait for a response, oldest first."""
 
-    def ask(self, place: int, body: Any, version: int | None, answered: bool) -> None:
+    def send_request(self, number: int, body: Any, version: int | None, answered: bool) -> None:
         """Send a request, in its highest version unless another is named."""
         assert self.conn is not None
         key, highest = _api_of(type(body).__name__)
         version = highest if version is None else version
         self.correlation += 1
         if answered:
-            self.questions.append(made(Question, (key, version, self.correlation, place)))
-        chunks = encode_request(key, version, self.correlation, self.asker.client_id, body)
+            self.pending.append(made(PendingRequest, (key, version, self.correlation, number)))
+        chunks = encode_request(key, version, self.correlation, self.owner.client_id, body)
         self.conn.send(True, b"".join(chunks))  # type: ignore[arg-type]
 
-    def throw(self, data: bytes) -> None:
+    def send_raw(self, data: bytes) -> None:
         """Send bytes as they are."""
         assert self.conn is not None
         self.conn.send(True, data)
@@ -87,26 +87,26 @@ class Channel:
     def arrived(self, conn: Conn, data: bytes) -> None:
         buffer = self.buffer
         if not buffer and len(data) >= 8 and frame_size(data)[0] == len(data) - 4 and conn is self.conn:
-            if not self.deaf:
-                self._answered(data[4:])
+            if not self.ignores_responses:
+                self._on_frame(data[4:])
             return
         buffer += data
         while len(buffer) >= 4 and conn is self.conn:
             (size,) = frame_size(buffer)
             if size < 4:
-                raise Violation("FrameWhole", f"{self.asker.name} was sent a frame of {size} bytes")
+                raise Violation("FrameWhole", f"{self.owner.name} was sent a frame of {size} bytes")
             if len(buffer) < 4 + size:
                 return
             frame = bytes(buffer[4 : 4 + size])
             del buffer[: 4 + size]
-            if not self.deaf:
-                self._answered(frame)
+            if not self.ignores_responses:
+                self._on_frame(frame)
 
-    def _answered(self, frame: bytes) -> None:
-        name = self.asker.name
-        if not self.questions:
+    def _on_frame(self, frame: bytes) -> None:
+        name = self.owner.name
+        if not self.pending:
             raise Violation("AnswersInOrder", f"{name} was sent a response without a request: {frame[:16].hex()}")
-        request = self.questions.popleft()
+        request = self.pending.popleft()
         try:
             if request.key in RARELY_EQUAL:
                 correlation, body = decode_response(request.key, request.version, memoryview(frame))
@@ -116,17 +116,17 @@ class Channel:
             raise Violation("AnswerDecodes", f"{name}, api {request.key} v{request.version}: {error}") from None
         if correlation != request.correlation:
             raise Violation("AnswersInOrder", f"{name} got {correlation} where {request.correlation} was due")
-        self.asker.answered(request.place, body)
+        self.owner.on_response(request.number, body)
 
     def broke(self, conn: Conn) -> None:
         if conn is self.conn:
             self.conn = None
-            self.asker.broke(self)
+            self.owner.broke(self)
 
 
 @cache
 def _api_of(request: str) -> tuple[int, int]:
-    """The key and the highest version, by the name of a request's class."""
+    """Return the API key and the highest version for the name of a request class."""
     api = NAMES[request.removesuffix("Request")]
     return api.key, api.highest
 

@@ -1,8 +1,9 @@
 """This module runs the program of a simulated client.
 
-A program is a generator. It yields operations (`Sleep`, `Connect`, `Ask`, `Throw`), and `Client` performs each on the
-simulated network and resumes the program with the result. `Client` handles connections and timeouts, and finds leaders
-and coordinators. It reaches nodes only through the network, and leaves the meaning of requests to the program.
+A program is a generator. It yields operations (`Sleep`, `Connect`, `SendRequests`, `SendRaw`), and `Client` performs
+each on the simulated network and resumes the program with the result. `Client` handles connections and timeouts, and
+finds leaders and coordinators. It reaches nodes only through the network, and leaves the meaning of requests to the
+program.
 
 Invariant: each operation completes once. A request that timed out or lost its connection returns None: its outcome is
 unknown.
@@ -18,15 +19,15 @@ from odradek.core.wire.membership import FindCoordinatorRequest
 from odradek.core.wire.registry import APIS
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.channel import Channel
-from odradek.sim.clients.guide import Guide
 from odradek.sim.clients.history import History
+from odradek.sim.clients.metadata_cache import MetadataCache
 from odradek.sim.plans.plan import PORT, QUORUM_PORT, ClientPlan
 from odradek.sim.world import Violation, World
-from odradek.sim.world.chance import between
 from odradek.sim.world.net import Conn, Net
+from odradek.sim.world.randomness import between
 
 FINAL_OPS: Final = 15
-CALM_MS: Final = 30_000
+SETTLED_TIMEOUT_MS: Final = 30_000
 """A cluster that has settled answers every request in this time: the default of `request.timeout.ms`."""
 QUICK_RETRIES: Final = 20
 BACKOFF_MAX: Final = 32
@@ -46,18 +47,18 @@ class Connect(NamedTuple):
     to: str
 
 
-class Ask(NamedTuple):
+class SendRequests(NamedTuple):
     """This operation sends requests, all at once, and returns their responses, with None for each that never came."""
 
     bodies: tuple[tuple[str, Any], ...]
     """The requests, each with the name of the node that it goes to."""
     timeout_ms: int
     version: int | None = None
-    answered: bool = True
+    expects_responses: bool = True
     """Whether responses are expected. A Produce request with acks=0 gets none."""
 
 
-class Throw(NamedTuple):
+class SendRaw(NamedTuple):
     """This operation sends raw bytes to a node, and returns whether the connection is still open after `ms`."""
 
     to: str
@@ -65,10 +66,10 @@ class Throw(NamedTuple):
     ms: int
 
 
-Wish = Sleep | Connect | Ask | Throw
-Program = Generator[Wish, Any, None]
-Login = Callable[["Client", str], Generator[Wish, Any, bool]]
-"""Logs in to a connected node, if that is due; returns whether the connection can be used."""
+ClientOperation = Sleep | Connect | SendRequests | SendRaw
+Program = Generator[ClientOperation, Any, None]
+Login = Callable[["Client", str], Generator[ClientOperation, Any, bool]]
+"""A function that logs in to a connected node if a login is due, and returns whether the connection can be used."""
 
 
 class Client:
@@ -85,28 +86,29 @@ class Client:
         self.channels: dict[str, Channel] = {}
         """The open connections, by node."""
         self.login: Login | None = None
-        self.guide = Guide(bool(plan.options.get("trusting")))
+        self.metadata = MetadataCache(bool(plan.options.get("trusting")))
         """The metadata cache of the client."""
         self.coordinators: dict[str, str] = {}
         """The node that FindCoordinator reported for each group id or transactional id."""
-        self.answers: list[Any] = []
+        self.responses: list[Any] = []
         self.missing = 0
-        self.turn = 0
-        """Increases with each operation; events of an older one are stale."""
-        self._asked_in = -1
-        """The value of `turn` for the last operation that waited for responses."""
+        self.operation_number = 0
+        """The number of the current operation. Events of an operation with a lower number are stale."""
+        self._waiting_operation = -1
+        """The value of `operation_number` for the last operation that waited for responses."""
         self._expires: Instant = 0
-        """When that operation times out."""
+        """The time at which the operation `_waiting_operation` times out."""
         self._armed: Instant = 0
         self.done = False
-        self.doing = "waiting to begin"
+        self.activity = "waiting to begin"
         self.program: Program | None = None
         self.left = plan.ops
         """The number of remaining operations."""
         self.final = False
-        """The liveness phase has begun: a few more operations follow, without faults."""
-        self.calm = False
-        """The cluster has settled: a retry must not hide that a node has lost a request."""
+        """Whether the liveness phase has begun, in which a few more operations follow without faults."""
+        self.settled = False
+        """Whether the cluster has settled. A timeout is then a violation, so that a retry cannot hide that a node has
+        lost a request."""
         self.backs_off = False
         self.retries = 0
         self.furthest: dict[object, int] = {}
@@ -118,73 +120,77 @@ class Client:
     def begin(self, program: Program) -> None:
         """Run a program from its start."""
         self.program = program
-        self.world.at(self.plan.start_ms * MS, self.name, lambda: self._go_on(None))
+        self.world.at(self.plan.start_ms * MS, self.name, lambda: self._resume(None))
 
-    def _go_on(self, value: Any) -> None:
+    def _resume(self, value: Any) -> None:
         assert self.program is not None
-        self.turn += 1
+        self.operation_number += 1
         try:
-            wish = self.program.send(value)
+            operation = self.program.send(value)
         except StopIteration:
             self.done = True
             self.world.interrupt()
-            self.doing = "finished"
-            self.hang_up()
+            self.activity = "finished"
+            self.disconnect_all()
             return
-        if isinstance(wish, Ask):
-            self._ask(wish)
-        elif isinstance(wish, Sleep):
-            self._later(wish.ms, lambda: None)
-        elif isinstance(wish, Connect):
-            self._connect(wish.to)
+        if isinstance(operation, SendRequests):
+            self._send_requests(operation)
+        elif isinstance(operation, Sleep):
+            self._later(operation.ms, lambda: None)
+        elif isinstance(operation, Connect):
+            self._connect(operation.to)
         else:
-            self.channels[wish.to].throw(wish.data)
-            self._later(wish.ms, partial(self.channels.__contains__, wish.to))
+            self.channels[operation.to].send_raw(operation.data)
+            self._later(operation.ms, partial(self.channels.__contains__, operation.to))
 
     def _later(self, ms: int, value: Callable[[], Any]) -> None:
-        turn = self.turn
-        self.world.at(self.world.now + ms * MS, self.name, lambda: self._go_on(value()) if turn == self.turn else None)
+        operation_number = self.operation_number
+        self.world.at(
+            self.world.now + ms * MS,
+            self.name,
+            lambda: self._resume(value()) if operation_number == self.operation_number else None,
+        )
 
     # Connections -------------------------------------------------------------------------------------------------
 
     def _connect(self, to: str) -> None:
-        self._hang_up(to)
-        turn = self.turn
-        channel = Channel(self, to, deaf=self.plan.kind == "hostile")
+        self._disconnect(to)
+        operation_number = self.operation_number
+        channel = Channel(self, to, ignores_responses=self.plan.kind == "hostile")
 
         def dialled(conn: Conn | None) -> None:
-            assert turn == self.turn, "nothing else is done while connecting"
+            assert operation_number == self.operation_number, "nothing else is done while connecting"
             if conn is not None:
                 channel.conn = conn
                 self.channels[to] = channel
-            self._go_on(conn is not None)
+            self._resume(conn is not None)
 
         port = QUORUM_PORT if self.plan.options.get("direct") else PORT
         self.net.dial(self.name, to, port, channel, dialled)
 
-    def hang_up(self) -> None:
+    def disconnect_all(self) -> None:
         """Close all connections."""
         for to in list(self.channels):
-            self._hang_up(to)
+            self._disconnect(to)
 
-    def _hang_up(self, to: str) -> None:
+    def _disconnect(self, to: str) -> None:
         channel = self.channels.pop(to, None)
         if channel is not None:
             channel.close()
 
-    def _ask(self, wish: Ask) -> None:
-        self.answers = [None] * len(wish.bodies)
+    def _send_requests(self, operation: SendRequests) -> None:
+        self.responses = [None] * len(operation.bodies)
         self.missing = 0
-        for index, (to, body) in enumerate(wish.bodies):
+        for index, (to, body) in enumerate(operation.bodies):
             channel = self.channels.get(to)
             if channel is not None:
-                channel.ask(index, body, wish.version, wish.answered)
-                self.missing += wish.answered
+                channel.send_request(index, body, operation.version, operation.expects_responses)
+                self.missing += operation.expects_responses
         if not self.missing:
-            self._later(1, lambda: self.answers)
+            self._later(1, lambda: self.responses)
             return
-        patience_ms = max(wish.timeout_ms, CALM_MS) if self.calm else wish.timeout_ms
-        self._asked_in, self._expires = self.turn, self.world.now + patience_ms * MS
+        timeout_ms = max(operation.timeout_ms, SETTLED_TIMEOUT_MS) if self.settled else operation.timeout_ms
+        self._waiting_operation, self._expires = self.operation_number, self.world.now + timeout_ms * MS
         self._arm()
 
     def _arm(self) -> None:
@@ -192,46 +198,46 @@ class Client:
         requests."""
         if not self.world.now < self._armed <= self._expires:
             self._armed = self._expires
-            self.world.at(self._expires, self.name, self._ring)
+            self.world.at(self._expires, self.name, self._on_timer)
 
-    def _ring(self) -> None:
-        if self._asked_in != self.turn:
+    def _on_timer(self) -> None:
+        if self._waiting_operation != self.operation_number:
             return
         if self.world.now < self._expires:
             self._arm()
             return
         self.world.count("question timed out")
-        for to in [to for to, channel in self.channels.items() if channel.questions]:
-            if self.calm:
-                api = APIS[self.channels[to].questions[0].key].name
+        for to in [to for to, channel in self.channels.items() if channel.pending]:
+            if self.settled:
+                api = APIS[self.channels[to].pending[0].key].name
                 raise Violation("RequestAnswered", f"{to} has not answered {api} of {self.name}, without any fault")
-            self._hang_up(to)
-        self._go_on(self.answers)
+            self._disconnect(to)
+        self._resume(self.responses)
 
-    def answered(self, place: int, body: Any) -> None:
-        self.answers[place] = body
+    def on_response(self, place: int, body: Any) -> None:
+        self.responses[place] = body
         self.missing -= 1
         if self.missing == 0:
-            self._go_on(self.answers)
+            self._resume(self.responses)
 
     def broke(self, channel: Channel) -> None:
         if self.channels.get(channel.to) is channel:
             del self.channels[channel.to]
-        if channel.questions:
-            self.missing -= len(channel.questions)
+        if channel.pending:
+            self.missing -= len(channel.pending)
             if self.missing == 0:
-                self._go_on(self.answers)
+                self._resume(self.responses)
 
     # How much it does --------------------------------------------------------------------------------------------
 
     def more(self) -> bool:
-        """Whether an operation remains; it is counted as begun."""
+        """Count the next operation as begun, and return False if none was left."""
         self.left -= 1
         self.retries = 0
         return self.left >= 0
 
     def finish(self) -> None:
-        """The faults have ended: only a few operations remain, and each must succeed."""
+        """Begin the liveness phase after the faults: only a few operations remain, and each must succeed."""
         self.final = True
         self.left = min(self.left, FINAL_OPS)
 
@@ -252,52 +258,52 @@ class Client:
     def _is_ready(self, node: str) -> bool:
         return node in self.channels and self.login is None
 
-    def reached(self, node: str) -> Generator[Wish, Any, bool]:
+    def reached(self, node: str) -> Generator[ClientOperation, Any, bool]:
         """Whether the client is connected to a node; tries once to connect if it is not."""
         if node not in self.channels:
-            self.doing = f"connecting to {node}"
+            self.activity = f"connecting to {node}"
             if not (yield Connect(node)):
                 return False
         if self.login is not None and not (yield from self.login(self, node)):
-            self._hang_up(node)
+            self._disconnect(node)
         return node in self.channels
 
-    def connected(self) -> Generator[Wish, Any, str]:
+    def connected(self) -> Generator[ClientOperation, Any, str]:
         """Wait until connected to any node; returns it."""
         while True:
-            standing = next(iter(self.channels), "")
-            node = standing or self.nodes[between(self.rng, 0, len(self.nodes) - 1)]
+            connected = next(iter(self.channels), "")
+            node = connected or self.nodes[between(self.rng, 0, len(self.nodes) - 1)]
             if (yield from self.reached(node)):
                 return node
             yield self.pause()
 
     def pause(self, ms_max: int = 200) -> Sleep:
-        """The delay before a retry."""
+        """Return the operation that sleeps before a retry."""
         self.retries += self.backs_off
         factor = min(1 << max(0, self.retries - QUICK_RETRIES), BACKOFF_MAX)
         return made(Sleep, (between(self.rng, 20, ms_max) * factor,))
 
-    def leader(self, place: NamedPartition) -> Generator[Wish, Any, str]:
+    def leader(self, place: NamedPartition) -> Generator[ClientOperation, Any, str]:
         """Wait until connected to the leader of a partition; returns it."""
         while True:
-            lead = self.guide.leads.get(place)
+            lead = self.metadata.leaders.get(place)
             if lead is not None and (self._is_ready(lead.node) or (yield from self.reached(lead.node))):
                 return lead.node
             if lead is not None and len(self.nodes) > 1:
-                self.guide.forget(place)
+                self.metadata.forget(place)
             if lead is not None:
                 yield self.pause()
                 continue
-            self.guide.care([place])
-            self.doing = f"looking for the leader of {place}"
+            self.metadata.track([place])
+            self.activity = f"looking for the leader of {place}"
             node = yield from self.connected()
-            response = yield from self.one(self.guide.question(), at=node)
+            response = yield from self.request(self.metadata.request(), at=node)
             if response is not None:
-                self.guide.learn(response, node)
-            if place not in self.guide.leads:
+                self.metadata.update(response, node)
+            if place not in self.metadata.leaders:
                 yield self.pause()
 
-    def coordinator(self, group: str, key_type: int = 0) -> Generator[Wish, Any, str]:
+    def coordinator(self, group: str, key_type: int = 0) -> Generator[ClientOperation, Any, str]:
         """Wait until connected to the coordinator of a group, or (`key_type` 1) of a transactional id; returns it."""
         while True:
             node = self.coordinators.pop(group, None)
@@ -306,20 +312,20 @@ class Client:
                 return node
             if node is not None:
                 yield self.pause()
-            self.doing = f"looking for the coordinator of {group}"
-            response = yield from self.one(FindCoordinatorRequest(key_type=key_type, coordinator_keys=(group,)))
+            self.activity = f"looking for the coordinator of {group}"
+            response = yield from self.request(FindCoordinatorRequest(key_type=key_type, coordinator_keys=(group,)))
             if response is not None and response.coordinators[0].error_code == 0:
                 self.coordinators[group] = response.coordinators[0].host
             else:
                 yield self.pause()
 
-    def one(
+    def request(
         self, body: Any, timeout_ms: int = 10_000, version: int | None = None, at: str = ""
-    ) -> Generator[Wish, Any, Any]:
+    ) -> Generator[ClientOperation, Any, Any]:
         """Send one request to a connected node or, if none is named, to any node, connecting if necessary.  Returns
         None if no response came."""
         node = at or (yield from self.connected())
-        (response,) = yield made(Ask, (((node, body),), timeout_ms, version, True))
+        (response,) = yield made(SendRequests, (((node, body),), timeout_ms, version, True))
         return response
 
 
@@ -346,5 +352,5 @@ RETRIABLE: frozenset[int] = frozenset(
 )
 """Errors after which a client retries."""
 
-ELSEWHERE: frozenset[int] = frozenset({ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAILABLE})
+COORDINATOR_MOVED: frozenset[int] = frozenset({ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAILABLE})
 """Errors after which a client looks for the coordinator anew."""

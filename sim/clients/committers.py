@@ -22,12 +22,12 @@ from odradek.core.wire.membership import (
 )
 from odradek.sim.checkers.model import Model, NamedPartition
 from odradek.sim.checkers.owners import Owners
-from odradek.sim.clients import words
-from odradek.sim.clients.client import ELSEWHERE, RETRIABLE, Client, Program, Sleep, Wish
+from odradek.sim.clients import messages
+from odradek.sim.clients.client import COORDINATOR_MOVED, RETRIABLE, Client, ClientOperation, Program, Sleep
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import between, chosen
+from odradek.sim.world.randomness import between, chosen
 
-NOTHING: Final = -1
+NO_OFFSET: Final = -1
 FOREVER: Final = 1 << 62
 RETENTION_SINCE, RETENTION_UNTIL = 2, 4
 """Versions of OffsetCommit that have a retention time."""
@@ -49,14 +49,14 @@ SCRIPTED = {"commit": 0.1, "delete": 0.5, "look": 0.9}
 """For each step of a script, the value of the random draw that selects this operation in `committer`."""
 
 
-class Told(NamedTuple):
+class OffsetState(NamedTuple):
     """This is one possible state of a partition's committed offset, as a commit or a deletion has requested it."""
 
     offset: int
-    """The committed offset, or `NOTHING` if there is none."""
-    over: Instant = FOREVER
+    """The committed offset, or `NO_OFFSET` if there is none."""
+    expires_at: Instant = FOREVER
     """The earliest time at which the offset may expire."""
-    asked: Instant = 0
+    requested_at: Instant = 0
     """When the commit or the deletion was requested."""
 
 
@@ -69,154 +69,162 @@ class Committer:
         self.model = model
         self.owners = owners
         self.group = f"{client.name}-alone"
-        self.places: list[NamedPartition] = [
+        self.partitions: list[NamedPartition] = [
             (topic, index) for topic, count in options["topics"] for index in range(count)
         ]
         self.steady = bool(options["steady"])
         """Whether no clock jumps.  Otherwise an offset with a retention time may expire at any time."""
-        self.keeps_ms = int(options["keeps_ms"])
-        """`offsets.retention.minutes` of the brokers, where a run is long enough for it; else 0."""
+        self.retention_ms = int(options["keeps_ms"])
+        """The brokers' `offsets.retention.minutes` in milliseconds, or 0 if the run is too short for it to pass."""
         self.slack_ms = 10 if model.alone else CLOCKS_MS
-        self.last = dict.fromkeys(self.places, Told(NOTHING))
-        self.unsure: dict[NamedPartition, list[Told]] = {partition: [] for partition in self.places}
+        self.last = dict.fromkeys(self.partitions, OffsetState(NO_OFFSET))
+        self.in_doubt: dict[NamedPartition, list[OffsetState]] = {partition: [] for partition in self.partitions}
         """Requests without a response: they may still take effect for a while."""
-        self.made = 0
+        self.commits = 0
         """The number of commits so far. It is also the offset of the latest commit, so offsets are unique."""
-        self.emptied: Instant | None = None
+        self.empty_since: Instant | None = None
         """The earliest time since which the group may have been empty, or None if it never had a member."""
 
-    def ask(self, body: Any, version: int | None = None) -> Generator[Wish, Any, Any]:
+    def request(self, body: Any, version: int | None = None) -> Generator[ClientOperation, Any, Any]:
         """Send a request to the coordinator of the group. Returns the response, or None if none came."""
         node = yield from self.client.coordinator(self.group)
-        return (yield from self.client.one(body, version=version, at=node))
+        return (yield from self.client.request(body, version=version, at=node))
 
-    def commit(self, place: NamedPartition, keeps_ms: int) -> Generator[Wish, Any, int | None]:
-        """Commit a new offset for one partition. Returns the error code, or None if no response came. `keeps_ms` is the
-        retention time of the offset; 0 selects the broker's default."""
-        self.made += 1
-        request = words.commit(words.Membership(self.group, "", -1), {place: self.made})
+    def commit(self, partition: NamedPartition, retention_ms: int) -> Generator[ClientOperation, Any, int | None]:
+        """Commit a new offset for one partition, and return the error code, or None if no response came. `retention_ms`
+        is the retention time of the offset; 0 selects the broker's default."""
+        self.commits += 1
+        request = messages.commit(messages.Membership(self.group, "", -1), {partition: self.commits})
         version = 9
-        if keeps_ms:
-            request.retention_time_ms = keeps_ms
+        if retention_ms:
+            request.retention_time_ms = retention_ms
             version = between(self.client.rng, RETENTION_SINCE, RETENTION_UNTIL)
-        state = Told(self.made, self._over(keeps_ms), self.client.world.now)
-        response = yield from self.ask(request, version)
+        state = OffsetState(self.commits, self._earliest_expiry(retention_ms), self.client.world.now)
+        response = yield from self.request(request, version)
         code = None if response is None else response.topics[0].partitions[0].error_code
         if code == 0 and self.owners.witness is not None:
-            self.owners.witness.committed(self.group, "", {place: state.offset})
-        self._outcome(place, state, code)
+            self.owners.witness.committed(self.group, "", {partition: state.offset})
+        self._outcome(partition, state, code)
         return code
 
-    def _over(self, keeps_ms: int) -> Instant:
+    def _earliest_expiry(self, retention_ms: int) -> Instant:
         """The earliest time at which an offset committed now may expire."""
         now = self.client.world.now
-        if not keeps_ms and not self.keeps_ms:
+        if not retention_ms and not self.retention_ms:
             return FOREVER
         if not self.steady:
             return now
         # The default retention time counts from when the group lost its last member, if it had one (KIP-211).
-        since = now if keeps_ms or self.emptied is None else self.emptied
-        return max(now, since + ((keeps_ms or self.keeps_ms) - self.slack_ms) * MS)
+        since = now if retention_ms or self.empty_since is None else self.empty_since
+        return max(now, since + ((retention_ms or self.retention_ms) - self.slack_ms) * MS)
 
-    def visit(self) -> Generator[Wish, Any, None]:
+    def visit(self) -> Generator[ClientOperation, Any, None]:
         """Join the group and leave it, so that it is a group that once had members."""
         client, member = self.client, ""
-        self.emptied = client.world.now
+        self.empty_since = client.world.now
         while True:
-            client.doing = f"visiting {self.group}"
+            client.activity = f"visiting {self.group}"
             join = JoinGroupRequest(
                 group_id=self.group,
                 session_timeout_ms=VISIT_MS,
                 rebalance_timeout_ms=VISIT_MS,
                 member_id=member,
                 protocol_type="consumer",
-                protocols=(JoinGroupRequestProtocol(name="range", metadata=words.subscription([])),),
+                protocols=(JoinGroupRequestProtocol(name="range", metadata=messages.subscription([])),),
             )
-            joined = yield from self.ask(join)
+            joined = yield from self.request(join)
             member = "" if joined is None else joined.member_id
             if joined is not None and joined.error_code == 0:
-                part = SyncGroupRequestAssignment(member_id=member, assignment=words.assignment([]))
+                part = SyncGroupRequestAssignment(member_id=member, assignment=messages.assignment([]))
                 sync = SyncGroupRequest(
                     group_id=self.group, generation_id=joined.generation_id, member_id=member, assignments=(part,)
                 )
-                synced = yield from self.ask(sync)
-                yield from self.ask(LeaveGroupRequest(group_id=self.group, members=(MemberIdentity(member_id=member),)))
+                synced = yield from self.request(sync)
+                yield from self.request(
+                    LeaveGroupRequest(group_id=self.group, members=(MemberIdentity(member_id=member),))
+                )
                 if synced is not None and synced.error_code == 0:
                     return
-            if joined is not None and joined.error_code in (*ELSEWHERE, ErrorCode.UNKNOWN_MEMBER_ID):
+            if joined is not None and joined.error_code in (*COORDINATOR_MOVED, ErrorCode.UNKNOWN_MEMBER_ID):
                 client.coordinators.pop(self.group, None)
                 member = ""
             yield client.pause()
 
-    def delete(self) -> Generator[Wish, Any, None]:
+    def delete(self) -> Generator[ClientOperation, Any, None]:
         """Delete the committed offset of a random partition (KIP-496)."""
-        partition = chosen(self.client.rng, self.places)
+        partition = chosen(self.client.rng, self.partitions)
         part = OffsetDeleteRequestPartition(partition_index=partition[1])
         topic = OffsetDeleteRequestTopic(name=partition[0], partitions=(part,))
-        state = Told(NOTHING, asked=self.client.world.now)
-        response = yield from self.ask(OffsetDeleteRequest(group_id=self.group, topics=(topic,)))
+        state = OffsetState(NO_OFFSET, requested_at=self.client.world.now)
+        response = yield from self.request(OffsetDeleteRequest(group_id=self.group, topics=(topic,)))
         code = None if response is None else response.error_code or response.topics[0].partitions[0].error_code
         if code == ErrorCode.GROUP_ID_NOT_FOUND:
-            for other_partition in self.places:
-                self._judge(other_partition, NOTHING)
+            for other_partition in self.partitions:
+                self._check(other_partition, NO_OFFSET)
             return
         self._outcome(partition, state, code)
 
-    def _outcome(self, place: NamedPartition, told: Told, code: int | None) -> None:
+    def _outcome(self, partition: NamedPartition, state: OffsetState, code: int | None) -> None:
         if code == 0:
-            self.last[place] = told
-            self.unsure[place] = [
-                pending for pending in self.unsure[place] if pending.asked > told.asked - LATE_MS * MS
+            self.last[partition] = state
+            self.in_doubt[partition] = [
+                pending
+                for pending in self.in_doubt[partition]
+                if pending.requested_at > state.requested_at - LATE_MS * MS
             ]
             self.client.world.count("operations acknowledged")
             return
-        self.unsure[place].append(told)
+        self.in_doubt[partition].append(state)
         self._refused(code)
 
     def _refused(self, code: int | None) -> None:
-        if code in ELSEWHERE:
+        if code in COORDINATOR_MOVED:
             self.client.coordinators.pop(self.group, None)
-        elif code is not None and code not in RETRIABLE and not (self.emptied is not None and code in VISITED):
+        elif code is not None and code not in RETRIABLE and not (self.empty_since is not None and code in VISITED):
             raise Violation("GroupAnswers", f"{self.client.name}: {ErrorCode(code).name} for a group without members")
 
-    def look(self) -> Generator[Wish, Any, bool]:
+    def fetch(self) -> Generator[ClientOperation, Any, bool]:
         """Fetch the committed offsets; returns whether there are any."""
-        response = yield from self.ask(words.fetch_offsets(self.group, self.places), version=9)
+        response = yield from self.request(messages.fetch_offsets(self.group, self.partitions), version=9)
         if response is None:
             return True
-        code, offsets = words.offsets_fetched(response)
+        code, offsets = messages.offsets_fetched(response)
         if code:
             self._refused(code)
             return True
         for partition, (_, offset) in offsets.items():
-            self._judge(partition, offset)
-        return any(offset != NOTHING for _, offset in offsets.values())
+            self._check(partition, offset)
+        return any(offset != NO_OFFSET for _, offset in offsets.values())
 
-    def _judge(self, place: NamedPartition, offset: int) -> None:
+    def _check(self, partition: NamedPartition, offset: int) -> None:
         if self.model.beyond:
             return
-        now, last = self.client.world.now, self.last[place]
-        may_be = [last, *self.unsure[place]]
-        if offset == NOTHING and any(candidate.offset == NOTHING or candidate.over <= now for candidate in may_be):
-            if last.offset != NOTHING:
+        now, last = self.client.world.now, self.last[partition]
+        possible = [last, *self.in_doubt[partition]]
+        if offset == NO_OFFSET and any(
+            candidate.offset == NO_OFFSET or candidate.expires_at <= now for candidate in possible
+        ):
+            if last.offset != NO_OFFSET:
                 self.client.world.count("committed offsets whose time was over")
-                self.last[place] = Told(NOTHING)
+                self.last[partition] = OffsetState(NO_OFFSET)
             return
-        if not any(candidate.offset == offset for candidate in may_be):
-            raise Violation("CommittedOffsetKept", f"{offset} of {place} in {self.group}, {last.offset} was committed")
+        if not any(candidate.offset == offset for candidate in possible):
+            raise Violation(
+                "CommittedOffsetKept", f"{offset} of {partition} in {self.group}, {last.offset} was committed"
+            )
 
-    def outlast(self) -> Generator[Wish, Any, None]:
+    def await_expiry(self) -> Generator[ClientOperation, Any, None]:
         """Wait until all offsets have expired, and check that they do.  A late commit may restore some."""
         client = self.client
         while True:
-            for partition in self.places:
-                client.doing = f"committing {partition} in {self.group} for the last time"
-                while (yield from self.commit(partition, 0 if self.keeps_ms else 1)) != 0:
+            for partition in self.partitions:
+                client.activity = f"committing {partition} in {self.group} for the last time"
+                while (yield from self.commit(partition, 0 if self.retention_ms else 1)) != 0:
                     yield client.pause()
-            client.doing = f"waiting until what {self.group} has committed is forgotten"
-            until = client.world.now + (self.keeps_ms + SWEPT_MS) * MS
+            client.activity = f"waiting until what {self.group} has committed is forgotten"
+            until = client.world.now + (self.retention_ms + SWEPT_MS) * MS
             while client.world.now < until:
-                if not (yield from self.look()):
+                if not (yield from self.fetch()):
                     client.world.count("groups without members outlived")
                     return
                 yield Sleep(500)
@@ -230,16 +238,16 @@ def committer(client: Client, model: Model, owners: Owners) -> Program:
     if client.plan.options["visited"]:
         yield from consumer.visit()
     while client.more():
-        client.doing = f"{client.left} left of {client.plan.ops}"
+        client.activity = f"{client.left} left of {client.plan.ops}"
         yield client.gap()
         what = next(script, None) or client.rng.random()
         if what < 0.45:
-            keeps_ms = between(client.rng, 300, 8000) if client.rng.random() < 0.5 else 0
-            yield from consumer.commit(chosen(client.rng, consumer.places), keeps_ms)
+            retention_ms = between(client.rng, 300, 8000) if client.rng.random() < 0.5 else 0
+            yield from consumer.commit(chosen(client.rng, consumer.partitions), retention_ms)
         elif what < 0.55:
             yield from consumer.delete()
         else:
-            yield from consumer.look()
+            yield from consumer.fetch()
         client.world.count("client operations")
     if consumer.steady and model.alone and not model.beyond:
-        yield from consumer.outlast()
+        yield from consumer.await_expiry()

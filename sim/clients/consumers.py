@@ -13,11 +13,11 @@ from typing import Any, NamedTuple
 from odradek.core.errors import ErrorCode
 from odradek.core.types import made
 from odradek.sim.checkers.model import Model, NamedPartition
-from odradek.sim.clients import words
-from odradek.sim.clients.client import RETRIABLE, Client, Program, Sleep, Wish
-from odradek.sim.clients.words import Stand, Wants
+from odradek.sim.clients import messages
+from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program, Sleep
+from odradek.sim.clients.messages import FetchLimits, FetchPosition
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import between
+from odradek.sim.world.randomness import between
 
 SESSION_GONE = (
     ErrorCode.FETCH_SESSION_ID_NOT_FOUND,
@@ -25,7 +25,7 @@ SESSION_GONE = (
     ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR,
 )
 
-AS_IT_IS = Wants(0, 1, 1 << 18)
+WITHOUT_WAITING = FetchLimits(0, 1, 1 << 18)
 """The limits of a fetch that returns what is available, without waiting."""
 
 
@@ -36,20 +36,20 @@ class Session:
         self.number = 0
         """The session id, or 0 if the node keeps no session."""
         self.epoch = 0
-        self.told: dict[NamedPartition, Stand] = {}
+        self.sent: dict[NamedPartition, FetchPosition] = {}
         """The position and epochs that the node last received for each partition of the session."""
 
-    def answered(self, number: int) -> None:
+    def on_response(self, number: int) -> None:
         """Advance the epoch after a successful response. `number` is its session id, 0 if the node keeps no session."""
         if self.epoch == 0:
             self.number = number
         self.epoch = self.epoch % 0x7FFFFFFF + 1 if self.number else 0
 
 
-class Before(NamedTuple):
+class KnownBefore(NamedTuple):
     """This is what any client knew of a partition when a fetch was sent. The response must not contradict it."""
 
-    high: int
+    high_watermark: int
     """The largest high watermark that was reported."""
     start: int
     """The offset up to which the node must have deleted records."""
@@ -61,249 +61,264 @@ class Consuming:
     """This is the state of a consumer: its positions in some partitions, and a fetch session with each of their
     leaders."""
 
-    def __init__(self, client: Client, model: Model, places: list[NamedPartition]) -> None:
+    def __init__(self, client: Client, model: Model, partitions: list[NamedPartition]) -> None:
         self.client = client
         self.model = model
-        self.positions: dict[NamedPartition, int] = dict.fromkeys(places, 0)
+        self.positions: dict[NamedPartition, int] = dict.fromkeys(partitions, 0)
         self.last_epochs: dict[NamedPartition, int] = {}
         """The leader epoch of the last record read."""
         self.process = client.history.process()
         self.sessions: dict[str, Session] = {}
         self.rounds = 0
-        self.careful = bool(client.plan.options.get("careful", False))
-        """Names leader epochs in its fetches, as consumers do that detect truncation (KIP-320)."""
+        self.sends_epochs = bool(client.plan.options.get("careful", False))
+        """Whether fetches name leader epochs, as those of consumers that detect truncation do (KIP-320)."""
         self.by_id = bool(client.plan.options.get("by_id", False))
-        """Names topics by id (KIP-516)."""
+        """Whether fetches name topics by id (KIP-516)."""
         self.rebalance_log: list[dict[str, Any]] = []
-        self.before: dict[NamedPartition, Before] = {}
-        self.read: dict[NamedPartition, dict[int, str]] = {place: {} for place in places}
-        self.lives: dict[NamedPartition, int] = {place: model.places[place].forgiven for place in places}
+        self.before: dict[NamedPartition, KnownBefore] = {}
+        self.read: dict[NamedPartition, dict[int, str]] = {partition: {} for partition in partitions}
+        self.losses_seen: dict[NamedPartition, int] = {
+            partition: model.partitions[partition].forgiven for partition in partitions
+        }
         """For each partition, the model's count of forgiven losses as this consumer last saw it (see `_forgive`)."""
-        client.guide.care(places)
+        client.metadata.track(partitions)
 
-    def judged(self) -> list[NamedPartition]:
-        return [place for place in self.positions if self.model.places[place].judged]
+    def checked_partitions(self) -> list[NamedPartition]:
+        return [partition for partition in self.positions if self.model.partitions[partition].judged]
 
-    def key(self, place: NamedPartition) -> int:
-        return self.client.history.key(*place)
+    def key(self, partition: NamedPartition) -> int:
+        return self.client.history.key(*partition)
 
     def assign(self, from_start: bool) -> None:
         """Record which partitions are read from now on."""
-        keys = [self.key(place) for place in self.judged()]
+        keys = [self.key(partition) for partition in self.checked_partitions()]
         self.client.history.add("invoke", self.process, "assign", keys, seek_to_beginning=from_start)
         self.client.history.add("ok", self.process, "assign", keys, seek_to_beginning=from_start)
 
     def seek(self) -> None:
         """Record the current positions."""
-        value = {str(self.key(place)): self.positions[place] for place in self.judged()}
+        value = {str(self.key(partition)): self.positions[partition] for partition in self.checked_partitions()}
         self.client.history.add("invoke", self.process, "seek", value)
         self.client.history.add("ok", self.process, "seek", value)
 
     # Polling -----------------------------------------------------------------------------------------------------
 
-    def poll(self, wants: Wants) -> Generator[Wish, Any, int]:
+    def poll(self, limits: FetchLimits) -> Generator[ClientOperation, Any, int]:
         """Fetch once, from the nodes in turn; returns the number of records.  Resets positions that are out of
         range."""
         client = self.client
-        places = list(self.positions)
+        partitions = list(self.positions)
         self.rounds += 1
-        node = yield from client.leader(places[self.rounds % len(places)])
+        node = yield from client.leader(partitions[self.rounds % len(partitions)])
         self._forgive()
         session = self.sessions.setdefault(node, Session())
-        request, session_positions = self._question(node, session, wants)
+        request, session_positions = self._next_request(node, session, limits)
         self.before = {partition: self._known(partition, node) for partition in self.positions}
         client.history.add("invoke", self.process, "poll", [["poll"]])
-        version = None if self.by_id else words.BY_NAME
-        response = yield from client.one(request, wants.max_wait_ms + 8000, version, node)
+        version = None if self.by_id else messages.BY_NAME
+        response = yield from client.request(request, limits.max_wait_ms + 8000, version, node)
         client.world.count("client operations")
         if response is None or response.error_code != 0:
-            self._no_answer(node, response)
+            self._on_failure(node, response)
             return 0
         client.world.count("operations acknowledged")
-        session.told = session_positions
-        session.answered(response.session_id)
-        return (yield from self._take(node, response))
+        session.sent = session_positions
+        session.on_response(response.session_id)
+        return (yield from self._on_response(node, response))
 
-    def _known(self, place: NamedPartition, node: str) -> "Before":
-        kept = self.model.places[place]
-        start = kept.start_asked if self.model.in_sync(place, node) else 0
-        return made(Before, (kept.high, start, self.model.leads.get((place, node), -1)))
+    def _known(self, partition: NamedPartition, node: str) -> "KnownBefore":
+        expected = self.model.partitions[partition]
+        start = expected.start_requested if self.model.in_sync(partition, node) else 0
+        return made(KnownBefore, (expected.high_watermark, start, self.model.leads.get((partition, node), -1)))
 
-    def _question(self, node: str, session: Session, wants: Wants) -> tuple[Any, dict[NamedPartition, Stand]]:
+    def _next_request(
+        self, node: str, session: Session, limits: FetchLimits
+    ) -> tuple[Any, dict[NamedPartition, FetchPosition]]:
         """Return the next request of a session, and the positions that the node will have once it has accepted it."""
-        guide = self.client.guide
+        guide = self.client.metadata
         if session.epoch == 0:
-            session.told = {}
-        positions: dict[NamedPartition, Stand] = {}
-        for place, at in self.positions.items():
-            lead = guide.leads.get(place)
+            session.sent = {}
+        positions: dict[NamedPartition, FetchPosition] = {}
+        for partition, at in self.positions.items():
+            lead = guide.leaders.get(partition)
             if lead is not None and lead.node == node:
-                epochs = (lead.epoch, self.last_epochs.get(place, -1)) if self.careful else (-1, -1)
-                positions[place] = made(Stand, (at, *epochs))
-        changed = [(place, stand) for place, stand in positions.items() if session.told.get(place) != stand]
-        given_up = [place for place in session.told if place not in positions]
-        ids = guide.ids if self.by_id else words.NO_IDS
-        return words.fetch(changed, wants, (session.number, session.epoch), given_up, ids), positions
+                epochs = (lead.epoch, self.last_epochs.get(partition, -1)) if self.sends_epochs else (-1, -1)
+                positions[partition] = made(FetchPosition, (at, *epochs))
+        changed = [
+            (partition, position)
+            for partition, position in positions.items()
+            if session.sent.get(partition) != position
+        ]
+        forgotten = [partition for partition in session.sent if partition not in positions]
+        ids = guide.ids if self.by_id else messages.NO_IDS
+        return messages.fetch(changed, limits, (session.number, session.epoch), forgotten, ids), positions
 
-    def _no_answer(self, node: str, answer: Any) -> None:
+    def _on_failure(self, node: str, response: Any) -> None:
         """Handle a fetch that failed or got no response: record an empty poll, and drop the session."""
         self._done({})
-        if answer is not None and answer.error_code not in SESSION_GONE and answer.error_code not in RETRIABLE:
-            raise Violation("FetchAnswers", f"{self.client.name}: {ErrorCode(answer.error_code).name} for a fetch")
+        if response is not None and response.error_code not in SESSION_GONE and response.error_code not in RETRIABLE:
+            raise Violation("FetchAnswers", f"{self.client.name}: {ErrorCode(response.error_code).name} for a fetch")
         self.client.world.count("fetch session begun anew")
         self.sessions.pop(node, None)
 
     def _forgive(self) -> None:
-        """A power cut lost records that were not durable: positions beyond the loss are invalid."""
-        for place in self.positions:
-            forgiven = self.model.places[place].forgiven
-            if forgiven != self.lives.get(place):
-                self.lives[place] = forgiven
-                self.positions[place] = 0
-                self.last_epochs.pop(place, None)
+        """Rewind each partition in which a power cut has lost records that were not durable, because positions beyond
+        the loss are invalid."""
+        for partition in self.positions:
+            forgiven = self.model.partitions[partition].forgiven
+            if forgiven != self.losses_seen.get(partition):
+                self.losses_seen[partition] = forgiven
+                self.positions[partition] = 0
+                self.last_epochs.pop(partition, None)
 
     # Answers -----------------------------------------------------------------------------------------------------
 
-    def _take(self, node: str, answer: Any) -> Generator[Wish, Any, int]:
-        came: dict[NamedPartition, list[tuple[int, str]]] = {}
+    def _on_response(self, node: str, response: Any) -> Generator[ClientOperation, Any, int]:
+        received: dict[NamedPartition, list[tuple[int, str]]] = {}
         lost: list[NamedPartition] = []
-        guide = self.client.guide
-        for topic in answer.responses:
+        guide = self.client.metadata
+        for topic in response.responses:
             name = guide.names.get(bytes(topic.topic_id), "") if self.by_id else topic.topic
             for part in topic.partitions:
-                place = (name, part.partition_index)
-                if place not in self.sessions[node].told:
-                    raise Violation("FetchAnswers", f"{self.client.name} was given {place}, which it does not read")
+                partition = (name, part.partition_index)
+                if partition not in self.sessions[node].sent:
+                    raise Violation("FetchAnswers", f"{self.client.name} was given {partition}, which it does not read")
                 if part.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-                    lost.append(place)
+                    lost.append(partition)
                 elif part.error_code == 0:
-                    self._part(node, place, part, came)
+                    self._check_partition(node, partition, part, received)
                 elif part.error_code in RETRIABLE:
-                    guide.forget(place)
+                    guide.forget(partition)
                 else:
                     raise Violation(
-                        "FetchAnswers", f"{self.client.name}: {ErrorCode(part.error_code).name} for {place}"
+                        "FetchAnswers", f"{self.client.name}: {ErrorCode(part.error_code).name} for {partition}"
                     )
-        self._done(came)
-        for place in lost:
-            yield from self._reset(place)
-        return sum(map(len, came.values()))
+        self._done(received)
+        for partition in lost:
+            yield from self._reset(partition)
+        return sum(map(len, received.values()))
 
-    def _part(
-        self, node: str, place: NamedPartition, part: Any, came: dict[NamedPartition, list[tuple[int, str]]]
+    def _check_partition(
+        self, node: str, partition: NamedPartition, part: Any, received: dict[NamedPartition, list[tuple[int, str]]]
     ) -> None:
-        """Check the data of one partition in a fetch response, and add its records to `came`."""
+        """Check the data of one partition in a fetch response, and add its records to `received`."""
         model = self.model
-        kept = model.places[place]
-        if self.lives.get(place, 0) != kept.forgiven:
+        expected = model.partitions[partition]
+        if self.losses_seen.get(partition, 0) != expected.forgiven:
             return
-        if kept.forgiven and not model.in_sync(place, node):
+        if expected.forgiven and not model.in_sync(partition, node):
             return  # The node may still serve records that all in-sync replicas have lost.
-        named = self.sessions[node].told[place].leader_epoch
-        leads = self.before[place].epoch
+        named = self.sessions[node].sent[partition].leader_epoch
+        leads = self.before[partition].epoch
         if 0 <= named < leads:
-            raise Violation("FencedByEpoch", f"{node} served {place} for epoch {named}, it leads in {leads}")
+            raise Violation("FencedByEpoch", f"{node} served {partition} for epoch {named}, it leads in {leads}")
         if part.diverging_epoch is not None:
             if not model.beyond:
                 raise Violation(
                     "CommittedStable",
-                    f"{self.client.name} read up to {self.positions[place]} of {place}, which now diverges from"
+                    f"{self.client.name} read up to {self.positions[partition]} of {partition}, which now diverges from"
                     f" {part.diverging_epoch.end_offset} on",
                 )
-            self.positions[place] = min(self.positions[place], part.diverging_epoch.end_offset)
-            self.last_epochs.pop(place, None)
+            self.positions[partition] = min(self.positions[partition], part.diverging_epoch.end_offset)
+            self.last_epochs.pop(partition, None)
             return
-        model.highs(place, part.high_watermark, self.before[place].high, listed=False)
+        model.check_high_watermark(partition, part.high_watermark, self.before[partition].high_watermark, listed=False)
         if part.records:
-            self._records(place, part, came)
+            self._records(partition, part, received)
 
-    def _records(self, place: NamedPartition, part: Any, came: dict[NamedPartition, list[tuple[int, str]]]) -> None:
+    def _records(
+        self, partition: NamedPartition, part: Any, received: dict[NamedPartition, list[tuple[int, str]]]
+    ) -> None:
         model = self.model
         try:
-            records = words.texts(part.records, self.positions[place])
-        except words.Torn as torn:
+            records = messages.texts(part.records, self.positions[partition])
+        except messages.CorruptBatch as torn:
             self.client.world.count("damage seen by a client")
             if not model.beyond:
-                raise Violation("NeverWrongData", f"{self.client.name} read from {place}: {torn}") from None
+                raise Violation("NeverWrongData", f"{self.client.name} read from {partition}: {torn}") from None
             return
-        at, start, read = self.positions[place], self.before[place].start, self.read[place]
+        at, start, read = self.positions[partition], self.before[partition].start, self.read[partition]
         for offset, time_ms, epoch, text in records:
             if offset != at and not model.beyond:
-                raise Violation("NoHole", f"{place}: {self.client.name} was given {offset} where {at} is next")
+                raise Violation("NoHole", f"{partition}: {self.client.name} was given {offset} where {at} is next")
             if offset < at:
                 continue  # The disk wrote this batch over another one.  Clients skip offsets that they have read.
             if offset >= part.high_watermark:
                 if offset != at and model.beyond:
                     self.client.world.count("damage seen by a client")  # No checksum covers a batch's base offset.
                     return
-                raise Violation("ConsistentRead", f"{place}: {offset} read, the high is {part.high_watermark}")
+                raise Violation("ConsistentRead", f"{partition}: {offset} read, the high is {part.high_watermark}")
             if offset < start and not model.beyond:
-                raise Violation("DeletedStaysDeleted", f"{place} at {offset}: deleted up to {self.before[place]}")
+                raise Violation(
+                    "DeletedStaysDeleted", f"{partition} at {offset}: deleted up to {self.before[partition]}"
+                )
             if text is None:
                 value = next(
-                    record.value for record, _ in words.fetched(part.records, offset) if record.offset == offset
+                    record.value for record, _ in messages.fetched(part.records, offset) if record.offset == offset
                 )
-                raise Violation("NeverWrongData", f"{place} at {offset}: {value!r:.80} was never sent")
-            model.read(place, offset, text, time_ms)
+                raise Violation("NeverWrongData", f"{partition} at {offset}: {value!r:.80} was never sent")
+            model.read(partition, offset, text, time_ms)
             read[offset] = text
-            self.positions[place] = at = offset + 1
-            self.last_epochs[place] = epoch
-            came.setdefault(place, []).append((offset, text))
+            self.positions[partition] = at = offset + 1
+            self.last_epochs[partition] = epoch
+            received.setdefault(partition, []).append((offset, text))
 
-    def _done(self, came: dict[NamedPartition, list[tuple[int, str]]]) -> None:
+    def _done(self, received: dict[NamedPartition, list[tuple[int, str]]]) -> None:
         value = {
             str(self.key(partition)): [[offset, text] for offset, text in records]
-            for partition, records in came.items()
-            if self.model.places[partition].judged
+            for partition, records in received.items()
+            if self.model.partitions[partition].judged
         }
         more = {"rebalance_log": self.rebalance_log} if self.rebalance_log else {}
         self.rebalance_log = []
         self.client.history.add("ok", self.process, "poll", [["poll", value]], **more)
 
-    def _reset(self, place: NamedPartition) -> Generator[Wish, Any, None]:
+    def _reset(self, partition: NamedPartition) -> Generator[ClientOperation, Any, None]:
         """Move a position that is out of range to the log start offset."""
-        kept = self.model.places[place]
-        if not kept.shrinks and not kept.forgiven and not self.model.beyond:
+        expected = self.model.partitions[partition]
+        if not expected.shrinks and not expected.forgiven and not self.model.beyond:
             raise Violation(
-                "PositionStays", f"{self.client.name} at {self.positions[place]} of {place} is out of range"
+                "PositionStays", f"{self.client.name} at {self.positions[partition]} of {partition} is out of range"
             )
         self.client.world.count("position reset")
-        code, offset = yield from offset_of(self.client, place, words.EARLIEST)
+        code, offset = yield from offset_of(self.client, partition, messages.EARLIEST)
         if code == 0:
-            self.positions[place] = offset
-            self.last_epochs.pop(place, None)
+            self.positions[partition] = offset
+            self.last_epochs.pop(partition, None)
             self.seek()
 
 
-def offset_of(client: Client, place: NamedPartition, timestamp: int) -> Generator[Wish, Any, tuple[int, int]]:
+def offset_of(
+    client: Client, partition: NamedPartition, timestamp: int
+) -> Generator[ClientOperation, Any, tuple[int, int]]:
     """Return (error code, offset) from ListOffsets for a partition. The error code is -1 if no response came."""
-    node = yield from client.leader(place)
-    response = yield from client.one(words.list_offsets([place], timestamp), at=node)
+    node = yield from client.leader(partition)
+    response = yield from client.request(messages.list_offsets([partition], timestamp), at=node)
     if response is None:
         return -1, -1
-    ((_, code, offset),) = words.listed(response)
+    ((_, code, offset),) = messages.listed(response)
     if code in RETRIABLE:
-        client.guide.forget(place)
+        client.metadata.forget(partition)
     return code, offset
 
 
-def _places(client: Client) -> list[NamedPartition]:
+def _partitions(client: Client) -> list[NamedPartition]:
     return [(topic, index) for topic, count in client.plan.options["topics"] for index in range(count)]
 
 
 def consumer(client: Client, model: Model) -> Program:
     """Run a consumer that reads its partitions from the start, for `ops` polls. It sometimes rewinds to the start."""
     options = client.plan.options
-    consuming = Consuming(client, model, _places(client))
+    consuming = Consuming(client, model, _partitions(client))
     consuming.assign(from_start=True)
     while client.more():
-        client.doing = f"{client.left} polls left of {client.plan.ops}"
+        client.activity = f"{client.left} polls left of {client.plan.ops}"
         if client.rng.random() < 0.01 * int(options["rewinds"]):
-            consuming = Consuming(client, model, _places(client))
+            consuming = Consuming(client, model, _partitions(client))
             consuming.assign(from_start=True)
         wait = between(client.rng, 0, 0 if client.final else int(options["wait_ms_max"]))
-        came = yield from consuming.poll(Wants(wait, int(options["min_bytes"]), int(options["part_bytes"])))
-        if not came:
+        received = yield from consuming.poll(FetchLimits(wait, int(options["min_bytes"]), int(options["part_bytes"])))
+        if not received:
             yield client.gap()
 
 
@@ -311,36 +326,40 @@ def final_reader(client: Client, model: Model) -> Program:
     """After the faults, read every partition to its high watermark, and check that no acknowledged record is
     missing."""
     client.history.add("info", 0, "final", None)
-    places = sorted(model.places)
-    consuming = Consuming(client, model, places)
-    starts = yield from _positions(client, places, words.EARLIEST)
+    partitions = sorted(model.partitions)
+    consuming = Consuming(client, model, partitions)
+    starts = yield from _positions(client, partitions, messages.EARLIEST)
     ends = yield from final_ends(client, model)
     consuming.assign(from_start=True)
     consuming.positions.update(starts)
     idle = 0
-    while idle < 200 and any(consuming.positions[place] < ends[place] for place in places):
-        client.doing = "reading " + str([p for p in places if consuming.positions[p] < ends[p]][:3])
-        came = yield from consuming.poll(AS_IT_IS)
-        for place in places:
+    while idle < 200 and any(consuming.positions[partition] < ends[partition] for partition in partitions):
+        client.activity = "reading " + str([p for p in partitions if consuming.positions[p] < ends[p]][:3])
+        received = yield from consuming.poll(WITHOUT_WAITING)
+        for place in partitions:
             client.has_read(place, consuming.positions[place])
-        idle = 0 if came else idle + 1
-        if not came:
+        idle = 0 if received else idle + 1
+        if not received:
             yield Sleep(20)
-    for place in places:
-        kept = model.places[place]
+    for place in partitions:
+        expected = model.partitions[place]
         if consuming.positions[place] >= ends[place]:
             # Retention continues during the read, and may delete records meanwhile.
-            start = (yield from _positions(client, [place], words.EARLIEST))[place] if kept.shrinks else starts[place]
-            model.whole(place, start, consuming.read[place])
+            start = (
+                (yield from _positions(client, [place], messages.EARLIEST))[place]
+                if expected.shrinks
+                else starts[place]
+            )
+            model.check_complete(place, start, consuming.read[place])
         elif not model.beyond:
             raise Violation("LsoReachesHw", f"{place} cannot be read beyond {consuming.positions[place]}")
 
 
-def final_ends(client: Client, model: Model) -> Generator[Wish, Any, dict[NamedPartition, int]]:
+def final_ends(client: Client, model: Model) -> Generator[ClientOperation, Any, dict[NamedPartition, int]]:
     """Return the end offset of each partition, and check that it is not below a high watermark that clients have seen.
     The end may still grow, by records for whose commit no client waited."""
-    high_watermarks = {place: kept.high for place, kept in model.places.items()}
-    ends = yield from _positions(client, sorted(high_watermarks), words.LATEST)
+    high_watermarks = {partition: expected.high_watermark for partition, expected in model.partitions.items()}
+    ends = yield from _positions(client, sorted(high_watermarks), messages.LATEST)
     for place, end in ends.items():
         if not model.beyond and high_watermarks[place] > end:
             raise Violation("HwMonotone", f"{place} ends at {end}, a client was told {high_watermarks[place]}")
@@ -348,14 +367,14 @@ def final_ends(client: Client, model: Model) -> Generator[Wish, Any, dict[NamedP
 
 
 def _positions(
-    client: Client, places: list[NamedPartition], timestamp: int
-) -> Generator[Wish, Any, dict[NamedPartition, int]]:
+    client: Client, partitions: list[NamedPartition], timestamp: int
+) -> Generator[ClientOperation, Any, dict[NamedPartition, int]]:
     """Return the offset that ListOffsets gives for each partition. It is 0 if the request keeps failing, as it may
     after damage beyond the fault budget."""
     offsets: dict[NamedPartition, int] = {}
-    for partition in places:
+    for partition in partitions:
         for _ in range(40):
-            client.doing = f"asking for the offsets of {partition}"
+            client.activity = f"asking for the offsets of {partition}"
             code, offset = yield from offset_of(client, partition, timestamp)
             if code == 0:
                 offsets[partition] = offset

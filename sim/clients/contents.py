@@ -32,7 +32,7 @@ def filled(kind: type[Any], version: int, text: Callable[[str], str] = lambda fi
 def codes(value: Any) -> set[int]:
     """Return all nonzero error codes in a response, or in a list of responses."""
     if isinstance(value, tuple | list):
-        return {code for one in value for code in codes(one)}
+        return {code for member in value for code in codes(member)}
     error_codes: set[int] = set()
     for field in shape(type(value)).fields if hasattr(value, "__wire__") else ():
         one = getattr(value, field.name)

@@ -25,15 +25,15 @@ class Delays:
         """The abandoned connection, the request and its version for each delayed request, oldest first."""
 
     def hold(self, node: str, body: Any, version: int) -> None:
-        """The client sends a request, gets no response, and gives up the connection."""
+        """Hold a request back and abandon its connection, as if the client had sent it and had got no response."""
         channel = self.client.channels.pop(node)
-        channel.deaf = True
+        channel.ignores_responses = True
         self.held.append((channel, body, version))
 
     def deliver(self) -> None:
         """Send the oldest delayed request, unless its connection was reset."""
         channel, body, version = self.held.pop(0)
         if channel.conn is not None:
-            channel.ask(0, body, version, answered=False)
+            channel.send_request(0, body, version, answered=False)
             self.client.world.count(f"delayed {type(body).__name__.removesuffix('Request')} delivered")
             self.client.world.after(LINGER_MS * MS, self.client.name, channel.close)

@@ -10,27 +10,27 @@ from odradek.core.wire.frames import encode_request
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.registry import APIS, OWN_KEYS
 from odradek.sim.checkers.model import Model, NamedPartition, Payload
-from odradek.sim.clients import words
-from odradek.sim.clients.client import Client, Program, Throw
-from odradek.sim.world.chance import between, chosen
+from odradek.sim.clients import messages
+from odradek.sim.clients.client import Client, Program, SendRaw
+from odradek.sim.world.randomness import between, chosen
 
 SERVED = tuple(key for key in APIS if key < OWN_KEYS)
 
 
 def hostile(client: Client, model: Model) -> Program:
     """Send invalid input `ops` times."""
-    places = [(topic, index) for topic, count in client.plan.options["topics"] for index in range(count)]
+    partitions = [(topic, index) for topic, count in client.plan.options["topics"] for index in range(count)]
     while client.more():
-        client.doing = f"{client.left} invalid inputs left of {client.plan.ops}"
+        client.activity = f"{client.left} invalid inputs left of {client.plan.ops}"
         yield client.gap()
         node = yield from client.connected()
-        data = nastiness(client, places)
+        data = invalid_input(client, partitions)
         client.world.count("hostile frames")
-        if not (yield Throw(node, data, between(client.rng, 0, 200))):
+        if not (yield SendRaw(node, data, between(client.rng, 0, 200))):
             client.world.count("hostile connection closed by the node")
 
 
-def nastiness(client: Client, places: list[NamedPartition]) -> bytes:
+def invalid_input(client: Client, partitions: list[NamedPartition]) -> bytes:
     """Return the bytes of a random invalid input."""
     rng = client.rng
     kind = between(rng, 0, 7)
@@ -51,13 +51,13 @@ def nastiness(client: Client, places: list[NamedPartition]) -> bytes:
     if kind == 5:
         whole = joined(encode_request(3, 12, 1, "hostile", MetadataRequest(topics=None)))
         return whole[: between(rng, 1, len(whole))]
-    partition = chosen(rng, places)
-    data = bytearray(words.batch([Payload("never-stored", 40)], [1], b"h"))
+    partition = chosen(rng, partitions)
+    data = bytearray(messages.batch([Payload("never-stored", 40)], [1], b"h"))
     at = between(rng, 0, len(data) - 1)
     data[at] ^= 1 << between(rng, 0, 7)
     if 0 <= at < 8 or 12 <= at < 16:
         data = data[:-1]  # The broker overwrites base offset and epoch, so damage there has no effect.
-    return joined(encode_request(0, words.BY_NAME, 1, "hostile", words.produce(partition, bytes(data), -1)))
+    return joined(encode_request(0, messages.BY_NAME, 1, "hostile", messages.produce(partition, bytes(data), -1)))
 
 
 def framed(body: bytes) -> bytes:

@@ -12,11 +12,11 @@ from typing import Any
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.sim.checkers.model import Model, Moment, NamedPartition
-from odradek.sim.clients import words
-from odradek.sim.clients.client import RETRIABLE, Ask, Client, Program, Sleep, Wish
+from odradek.sim.clients import messages
+from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program, SendRequests, Sleep
 from odradek.sim.clients.producers import Outgoing, Producing
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import between
+from odradek.sim.world.randomness import between
 
 SEQUENCES = 1 << 31
 
@@ -52,7 +52,7 @@ class IdempotentProducer:
         self.stale: list[Outgoing] = []
         """Batches of older epochs that were given up."""
 
-    def begin(self) -> Generator[Wish, Any, None]:
+    def begin(self) -> Generator[ClientOperation, Any, None]:
         """Start with a new producer id."""
         self.identity = yield from _identity(self.client)
         self._number_from(self.first_sequence)
@@ -65,56 +65,56 @@ class IdempotentProducer:
         self._number_from(0)
 
     def _number_from(self, sequence: int) -> None:
-        self.sequences = dict.fromkeys(self.producing.places, sequence)
+        self.sequences = dict.fromkeys(self.producing.partitions, sequence)
         self.known.clear()
 
     def draw(self) -> list[Outgoing]:
-        """The next batches, for one or several partitions."""
+        """Draw the next batches, for one or several partitions."""
         client, producing = self.client, self.producing
         batches: list[Outgoing] = []
         for _ in range(min(client.left, between(client.rng, 1, self.in_flight))):
-            place = producing.where()
-            if place not in self.known and any(batch.place == place for batch in batches):
+            partition = producing.choose_partition()
+            if partition not in self.known and any(batch.partition == partition for batch in batches):
                 # A broker accepts any first sequence from an unknown producer (KIP-360).  If it rejected the first
                 # batch and accepted the second, the first could never be written.
                 break
-            batches.append(self._batch(place))
+            batches.append(self._batch(partition))
         client.left -= len(batches)
         return batches
 
-    def _batch(self, place: NamedPartition) -> Outgoing:
-        payloads = self.producing.draw(place)
-        (producer_id, epoch), sequence = self.identity, self.sequences[place]
-        self.sequences[place] = (sequence + len(payloads)) % SEQUENCES
+    def _batch(self, partition: NamedPartition) -> Outgoing:
+        payloads = self.producing.draw(partition)
+        (producer_id, epoch), sequence = self.identity, self.sequences[partition]
+        self.sequences[partition] = (sequence + len(payloads)) % SEQUENCES
         data = self.producing.batch(payloads, producer_id=producer_id, producer_epoch=epoch, base_sequence=sequence)
         if self.model.witness is not None:
-            self.model.witness.sends(place, producer_id, epoch, sequence, len(payloads))
-        return Outgoing(place, payloads, data, sequence, self.identity)
+            self.model.witness.sends(partition, producer_id, epoch, sequence, len(payloads))
+        return Outgoing(partition, payloads, data, sequence, self.identity)
 
-    def until_acked(self, batches: list[Outgoing]) -> Generator[Wish, Any, End]:
+    def until_acked(self, batches: list[Outgoing]) -> Generator[ClientOperation, Any, End]:
         """Send the batches, and retry those that are not acknowledged. Returns how the retries ended."""
         client, producing = self.client, self.producing
         left = list(batches)
         while left:
             nodes: dict[NamedPartition, str] = {}
-            for one in left:
-                nodes[one.place] = yield from client.leader(one.place)
-            since = {one.place: self.model.moment(one.place) for one in left}
-            requests = tuple([(nodes[one.place], producing.request(one)) for one in left])
-            responses = yield Ask(requests, producing.patience_ms, producing.version)
+            for batch in left:
+                nodes[batch.partition] = yield from client.leader(batch.partition)
+            since = {batch.partition: self.model.moment(batch.partition) for batch in left}
+            requests = tuple([(nodes[batch.partition], producing.request(batch)) for batch in left])
+            responses = yield SendRequests(requests, producing.timeout_ms, producing.version)
             unacked: list[Outgoing] = []
             stopped: dict[NamedPartition, None] = {}
-            for one, response in zip(left, responses, strict=True):
-                result = None if response is None else words.produced(response)
+            for batch, response in zip(left, responses, strict=True):
+                result = None if response is None else messages.produced(response)
                 if result is not None and result.error_code == 0:
-                    self._acked(one, result.base_offset, since[one.place])
+                    self._acked(batch, result.base_offset, since[batch.partition])
                     continue
                 if result is not None:
-                    if not self._may_repeat(one, ErrorCode(result.error_code), one.place in stopped):
+                    if not self._may_repeat(batch, ErrorCode(result.error_code), batch.partition in stopped):
                         return End.FORGOTTEN
-                    client.guide.forget(one.place)
-                stopped[one.place] = None
-                unacked.append(one)
+                    client.metadata.forget(batch.partition)
+                stopped[batch.partition] = None
+                unacked.append(batch)
             left = unacked
             if left:
                 client.world.count("batches sent again", len(left))
@@ -124,48 +124,48 @@ class IdempotentProducer:
                     return End.GIVEN_UP
         return End.ACKED
 
-    def _acked(self, one: Outgoing, base: int, since: Moment) -> None:
-        one.base = base
-        self.model.ack(one.place, base, one.texts, since=since, committed=True, once=True)
+    def _acked(self, batch: Outgoing, base: int, since: Moment) -> None:
+        batch.base = base
+        self.model.ack(batch.partition, base, batch.texts, since=since, committed=True, once=True)
         if self.model.witness is not None:
-            self.model.witness.answered(one.place, *one.producer, one.sequence, base)
-        if one.producer == self.identity:
-            self.known[one.place] = max(base, self.known.get(one.place, -1))
+            self.model.witness.acknowledged(batch.partition, *batch.producer, batch.sequence, base)
+        if batch.producer == self.identity:
+            self.known[batch.partition] = max(base, self.known.get(batch.partition, -1))
 
-    def _may_repeat(self, one: Outgoing, code: ErrorCode, stopped: bool) -> bool:
+    def _may_repeat(self, batch: Outgoing, code: ErrorCode, stopped: bool) -> bool:
         """Return whether a rejected batch may be sent again. `stopped` means that an earlier batch for the same
         partition was not accepted either."""
         if code == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
             if stopped:
                 return True
-            if self._may_forget(one.place):
+            if self._may_forget(batch.partition):
                 return False
             raise Violation(
-                "NoGap", f"{self.client.name}: sequence {one.sequence} of {one.place} refused as out of order"
+                "NoGap", f"{self.client.name}: sequence {batch.sequence} of {batch.partition} refused as out of order"
             )
         if code not in RETRIABLE:
             raise Violation("RetryIsAnswered", f"{self.client.name}: {code.name} for a repeated batch")
         return True
 
-    def _may_forget(self, place: NamedPartition) -> bool:
+    def _may_forget(self, partition: NamedPartition) -> bool:
         """Whether records, and with them their producers, may have been deleted."""
-        kept = self.model.places[place]
-        return bool(self.model.beyond or kept.forgiven or kept.shrinks)
+        expected = self.model.partitions[partition]
+        return bool(self.model.beyond or expected.forgiven or expected.shrinks)
 
-    def repeat_stale(self) -> Generator[Wish, Any, None]:
+    def repeat_stale(self) -> Generator[ClientOperation, Any, None]:
         """Send an abandoned batch again to a partition that knows the new epoch: it must be rejected."""
-        ready = [one for one in self.stale if one.place in self.known]
+        ready = [batch for batch in self.stale if batch.partition in self.known]
         if not ready:
             return
         one, client = ready[0], self.client
         self.stale.remove(one)
-        newest = self.known[one.place]
-        node = yield from client.leader(one.place)
-        since = self.model.moment(one.place)
+        newest = self.known[one.partition]
+        node = yield from client.leader(one.partition)
+        since = self.model.moment(one.partition)
         requests = ((node, self.producing.request(one)),)
-        (response,) = yield Ask(requests, self.producing.patience_ms, self.producing.version)
-        result = None if response is None else words.produced(response)
-        if result is None or self._may_forget(one.place):
+        (response,) = yield SendRequests(requests, self.producing.timeout_ms, self.producing.version)
+        result = None if response is None else messages.produced(response)
+        if result is None or self._may_forget(one.partition):
             return
         if result.error_code == ErrorCode.INVALID_PRODUCER_EPOCH:
             client.world.count("batches of an old epoch refused")
@@ -173,7 +173,7 @@ class IdempotentProducer:
             # A replaced leader that knows no newer epoch correctly returns the offset of the first attempt.
             self._acked(one, result.base_offset, since)
         elif result.error_code not in RETRIABLE:
-            what = f"{client.name}: {one.producer} wrote {one.texts} to {one.place} after {self.identity}"
+            what = f"{client.name}: {one.producer} wrote {one.texts} to {one.partition} after {self.identity}"
             raise Violation("EpochFence", f"{what}: {ErrorCode(result.error_code).name} at {result.base_offset}")
 
 
@@ -182,7 +182,7 @@ def idempotent(client: Client, model: Model) -> Program:
     producer = IdempotentProducer(client, model)
     yield from producer.begin()
     while client.left > 0:
-        client.doing = f"{client.left} batches left of {client.plan.ops}"
+        client.activity = f"{client.left} batches left of {client.plan.ops}"
         yield client.gap()
         batches = producer.draw()
         producer.producing.invoke(batches)
@@ -198,11 +198,11 @@ def idempotent(client: Client, model: Model) -> Program:
             yield from producer.repeat_stale()
 
 
-def _identity(client: Client) -> Generator[Wish, Any, tuple[int, int]]:
+def _identity(client: Client) -> Generator[ClientOperation, Any, tuple[int, int]]:
     """Send InitProducerId until it succeeds, and return the producer id and epoch."""
     while True:
         request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
-        response = yield from client.one(request, version=4)
+        response = yield from client.request(request, version=4)
         if response is not None and response.error_code == 0:
             return response.producer_id, response.producer_epoch
         if response is not None and response.error_code != ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:

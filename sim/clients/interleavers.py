@@ -12,15 +12,15 @@ from typing import Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.commits import OffsetDeleteRequest
-from odradek.sim.clients import words
+from odradek.sim.clients import messages
 from odradek.sim.clients.client import Program
 from odradek.sim.clients.contents import codes, filled
-from odradek.sim.clients.txn_words import DIALECTS, Holder
-from odradek.sim.clients.zombies import ATTEMPTS, BY_NAME, PLACE, Actor, SceneOver
+from odradek.sim.clients.txn_messages import DIALECTS, ProducerIdentity
+from odradek.sim.clients.zombies import ATTEMPTS, BY_NAME, PARTITION, Actor, SceneOver
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import chosen
+from odradek.sim.world.randomness import chosen
 
-NOTHING: Final = -1
+NO_OFFSET: Final = -1
 MOVES: Final = 8
 JUDGED: Final = "offsets judged after plain and transactional commits"
 
@@ -30,13 +30,13 @@ class Round:
     written later."""
 
     def __init__(self, group: str) -> None:
-        self.nobody = words.Membership(group, "", -1)
+        self.non_member = messages.Membership(group, "", -1)
         """The identity for commits to the group from a client that is not a member."""
-        self.counts = NOTHING
+        self.effective = NO_OFFSET
         """The offset that a stable fetch must return."""
         self.written = 0
-        """The number of the move that wrote `counts`. A commit uses the number of its move as its offset."""
-        self.counted = {NOTHING}
+        """The number of the move that wrote `effective`. A commit uses the number of its move as its offset."""
+        self.ever_effective = {NO_OFFSET}
         """All offsets that have taken effect. A fetch that is not stable may return any of them, because it may miss a
         transaction whose marker is on its way."""
         self.open: dict[int, int] = {}
@@ -45,10 +45,11 @@ class Round:
         """Offsets that were open when a stable fetch succeeded: their transactions must have timed out."""
 
     def takes_effect(self, offset: int, written: int) -> None:
-        """A commit or a deletion counts from now on, unless a later one does."""
-        self.counted.add(offset)
+        """Record that a commit or a deletion has taken effect. It determines the offset, unless one that was written
+        later does."""
+        self.ever_effective.add(offset)
         if written > self.written:
-            self.counts, self.written = offset, written
+            self.effective, self.written = offset, written
 
 
 class Interleaver(Actor):
@@ -62,68 +63,79 @@ class Interleaver(Actor):
             yield client.gap()
             self.dialect = DIALECTS[chosen(client.rng, tuple(DIALECTS))]
             try:
-                yield from self._round(one := Round(f"{client.name}-{client.left}"))
-                finished.append(one)
-                yield from self._look(chosen(client.rng, finished), stable=True)
+                yield from self._round(commit_round := Round(f"{client.name}-{client.left}"))
+                finished.append(commit_round)
+                yield from self._fetch_and_check(chosen(client.rng, finished), stable=True)
             except SceneOver:
                 client.world.count("rounds of commits that a fault ended")
 
     def audit(self, finished: list[Round]) -> Program:
-        """Look at every finished round again."""
+        """Fetch and check the offset of every finished round again."""
         for finished_round in finished:
             try:
-                yield from self._look(finished_round, stable=True)
+                yield from self._fetch_and_check(finished_round, stable=True)
             except SceneOver:
                 self.client.world.count("rounds of commits that were not audited")
 
-    def _round(self, one: Round) -> Program:
-        rng, group, producers = self.client.rng, one.nobody.group, []
+    def _round(self, commit_round: Round) -> Program:
+        rng, group, producers = self.client.rng, commit_round.non_member.group, []
         for name in "ab":
             producers.append((yield from self.initialized(f"{group}-{name}")))
         for offset in range(1, MOVES + 1):
             move, at = rng.random(), rng.randrange(len(producers))
             if move < 0.25:
-                yield from self.done(group, words.commit(one.nobody, {PLACE: offset}), BY_NAME)
-                one.takes_effect(offset, offset)
-            elif move < 0.32 and one.counts != NOTHING:
-                yield from self.done(group, filled(OffsetDeleteRequest, 0, group_id=group, name=PLACE[0]))
-                one.takes_effect(NOTHING, offset)
-            elif move < 0.7 or at not in one.open:
-                if codes((yield from self.offer(producers[at], one.nobody, offset))):
+                yield from self.request_or_abort(
+                    group, messages.commit(commit_round.non_member, {PARTITION: offset}), BY_NAME
+                )
+                commit_round.takes_effect(offset, offset)
+            elif move < 0.32 and commit_round.effective != NO_OFFSET:
+                yield from self.request_or_abort(
+                    group, filled(OffsetDeleteRequest, 0, group_id=group, name=PARTITION[0])
+                )
+                commit_round.takes_effect(NO_OFFSET, offset)
+            elif move < 0.7 or at not in commit_round.open:
+                if codes((yield from self.commit_in_txn(producers[at], commit_round.non_member, offset))):
                     raise SceneOver
-                one.open[at] = offset
+                commit_round.open[at] = offset
             else:
-                yield from self._end(one, producers, at)
-            yield from self._look(one, stable=rng.random() < 0.6)
-        for at in rng.sample(list(one.open), len(one.open)):
-            yield from self._end(one, producers, at)
-        yield from self._look(one, stable=True)
+                yield from self._end(commit_round, producers, at)
+            yield from self._fetch_and_check(commit_round, stable=rng.random() < 0.6)
+        for at in rng.sample(list(commit_round.open), len(commit_round.open)):
+            yield from self._end(commit_round, producers, at)
+        yield from self._fetch_and_check(commit_round, stable=True)
 
-    def _end(self, one: Round, producers: list[Holder], at: int) -> Program:
+    def _end(self, commit_round: Round, producers: list[ProducerIdentity], at: int) -> Program:
         commit = self.client.rng.random() < 0.7
         producers[at] = yield from self.ended(producers[at], commit)
-        offset = one.open.pop(at)
-        if commit and offset in one.passed:
-            raise Violation("StableReadHasNoPending", f"{one.nobody.group}: a stable fetch passed the offset {offset}")
+        offset = commit_round.open.pop(at)
+        if commit and offset in commit_round.passed:
+            raise Violation(
+                "StableReadHasNoPending", f"{commit_round.non_member.group}: a stable fetch passed the offset {offset}"
+            )
         if commit:
-            one.takes_effect(offset, offset)
+            commit_round.takes_effect(offset, offset)
 
-    def _look(self, one: Round, stable: bool) -> Program:
+    def _fetch_and_check(self, commit_round: Round, stable: bool) -> Program:
         """Fetch the offset and check it. If no transaction is open, a stable fetch is retried until the markers
         arrive."""
-        request = words.fetch_offsets(one.nobody.group, [PLACE])
+        request = messages.fetch_offsets(commit_round.non_member.group, [PARTITION])
         request.require_stable = stable
-        for _ in range(1 if one.open else ATTEMPTS):
-            response = yield from self.ask(one.nobody.group, request, BY_NAME)
+        for _ in range(1 if commit_round.open else ATTEMPTS):
+            response = yield from self.request(commit_round.non_member.group, request, BY_NAME)
             if codes(response) == {ErrorCode.UNSTABLE_OFFSET_COMMIT}:
                 yield self.client.pause(50)
                 continue
             if codes(response):
                 raise SceneOver
-            _, offset = words.offsets_fetched(response)[1][PLACE]
-            if offset not in ({one.counts} if stable else one.counted):
-                what = f"{one.nobody.group} has {offset}, but {one.counts} counts and {one.open} are open"
+            _, offset = messages.offsets_fetched(response)[1][PARTITION]
+            if offset not in ({commit_round.effective} if stable else commit_round.ever_effective):
+                what = (
+                    f"{commit_round.non_member.group} has {offset}, but "
+                    f"{commit_round.effective} counts and {commit_round.open} are open"
+                )
                 raise Violation("LastCommitCounts", what)
-            one.passed |= dict.fromkeys(own for own in one.open.values() if stable and own > one.written)
+            commit_round.passed |= dict.fromkeys(
+                own for own in commit_round.open.values() if stable and own > commit_round.written
+            )
             self.client.world.count(JUDGED)
             return

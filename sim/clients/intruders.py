@@ -12,11 +12,11 @@ from odradek.core.errors import ErrorCode
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_OVERHEAD, LOG_APPEND_BIT, Header, pack, parse, seal
 from odradek.sim.checkers.model import Model, NamedPartition, Payload
-from odradek.sim.clients import words
+from odradek.sim.clients import messages
 from odradek.sim.clients.client import RETRIABLE, Client, Program
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import chosen
 from odradek.sim.world.host import EPOCH_WALL_MS
+from odradek.sim.world.randomness import chosen
 
 REFUSED: Final = "forbidden batches refused: "
 
@@ -25,7 +25,7 @@ PRODUCER: Final = {"producer_id": 1 << 40, "producer_epoch": 0, "base_sequence":
 
 
 def _batch(**more: Any) -> bytes:
-    return words.batch([Payload("forbidden-1", 20), Payload("forbidden-2", 20)], [EPOCH_WALL_MS] * 2, NAME, **more)
+    return messages.batch([Payload("forbidden-1", 20), Payload("forbidden-2", 20)], [EPOCH_WALL_MS] * 2, NAME, **more)
 
 
 def _forged(change: Callable[[Header], Header], body: Callable[[bytes], bytes] = bytes) -> bytes:
@@ -57,27 +57,27 @@ INTERNAL: Final = "a broker's own topic"
 
 def intruder(client: Client, model: Model) -> Program:
     """Run a client that sends `ops` forbidden batches, and checks that none is accepted."""
-    places: list[NamedPartition] = [
+    partitions: list[NamedPartition] = [
         (topic, index) for topic, count in client.plan.options["topics"] for index in range(count)
     ]
-    client.guide.care(places)
+    client.metadata.track(partitions)
     while client.more():
-        client.doing = f"{client.left} left of {client.plan.ops}"
+        client.activity = f"{client.left} left of {client.plan.ops}"
         yield client.gap()
         what = chosen(client.rng, (*FORBIDDEN, INTERNAL))
-        place = (OFFSETS_TOPIC, 0) if what == INTERNAL else chosen(client.rng, places)
+        partition = (OFFSETS_TOPIC, 0) if what == INTERNAL else chosen(client.rng, partitions)
         data = _batch() if what == INTERNAL else FORBIDDEN[what]()
         if what == INTERNAL:
             yield from client.coordinator(client.name)  # FindCoordinator creates the topic.
-        node = yield from client.leader(place)
-        response = yield from client.one(words.produce(place, data, -1), version=words.BY_NAME, at=node)
+        node = yield from client.leader(partition)
+        response = yield from client.request(messages.produce(partition, data, -1), version=messages.BY_NAME, at=node)
         client.world.count("client operations")
         if response is None:
             continue
-        code = ErrorCode(words.produced(response).error_code)
+        code = ErrorCode(messages.produced(response).error_code)
         if code == ErrorCode.NONE:
-            raise Violation("OnlyWhatClientsMayWrite", f"{place} took {what} from a client")
+            raise Violation("OnlyWhatClientsMayWrite", f"{partition} took {what} from a client")
         if code in RETRIABLE:
-            client.guide.forget(place)
+            client.metadata.forget(partition)
         else:
             client.world.count(REFUSED + what)

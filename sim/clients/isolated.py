@@ -11,9 +11,9 @@ from typing import Any
 from odradek.core.errors import ErrorCode
 from odradek.sim.checkers.atomicity import GROUP, SIDE, Atomicity
 from odradek.sim.checkers.model import NamedPartition, read_payload
-from odradek.sim.clients import txn_words, words
-from odradek.sim.clients.client import ELSEWHERE, RETRIABLE, Client, Wish
-from odradek.sim.clients.txn_words import READ_COMMITTED
+from odradek.sim.clients import messages, txn_messages
+from odradek.sim.clients.client import COORDINATOR_MOVED, RETRIABLE, Client, ClientOperation
+from odradek.sim.clients.txn_messages import READ_COMMITTED
 from odradek.sim.world import Violation
 
 
@@ -26,90 +26,97 @@ class Isolated:
         self.positions: dict[NamedPartition, int] = {}
         self.process = client.history.process()
 
-    def seek(self, place: NamedPartition, offset: int) -> None:
-        self.positions[place] = offset
+    def seek(self, partition: NamedPartition, offset: int) -> None:
+        self.positions[partition] = offset
         for kind in ("invoke", "ok"):
-            self._record(place, kind, "seek", {str(self.client.history.key(*place)): offset})
+            self._record(partition, kind, "seek", {str(self.client.history.key(*partition)): offset})
 
-    def poll(self, place: NamedPartition, wants: words.Wants) -> Generator[Wish, Any, list[str]]:
+    def poll(
+        self, partition: NamedPartition, limits: messages.FetchLimits
+    ) -> Generator[ClientOperation, Any, list[str]]:
         """Fetch once, and return the texts of the committed records."""
         client = self.client
-        node = yield from client.leader(place)
-        request = words.fetch([(place, words.Stand(self.positions[place]))], wants)
+        node = yield from client.leader(partition)
+        request = messages.fetch([(partition, messages.FetchPosition(self.positions[partition]))], limits)
         request.isolation_level = READ_COMMITTED
-        self._record(place, "invoke", "poll", [["poll"]])
-        response = yield from client.one(request, wants.max_wait_ms + 3000, words.BY_NAME, node)
+        self._record(partition, "invoke", "poll", [["poll"]])
+        response = yield from client.request(request, limits.max_wait_ms + 3000, messages.BY_NAME, node)
         client.world.count("client operations")
         part = response.responses[0].partitions[0] if response is not None and response.responses else None
-        records = self._take(place, part) if part is not None and not part.error_code else []
-        client.has_read(place, self.positions[place])
-        self._record(place, "ok", "poll", [["poll", {str(client.history.key(*place)): records}]])
+        records = self._take(partition, part) if part is not None and not part.error_code else []
+        client.has_read(partition, self.positions[partition])
+        self._record(partition, "ok", "poll", [["poll", {str(client.history.key(*partition)): records}]])
         if part is None or part.error_code in RETRIABLE:
-            client.guide.forget(place)
-        elif part.error_code == ErrorCode.OFFSET_OUT_OF_RANGE and place[0] == SIDE:
-            self.seek(place, max(0, (yield from self.listed(place, words.EARLIEST))))
+            client.metadata.forget(partition)
+        elif part.error_code == ErrorCode.OFFSET_OUT_OF_RANGE and partition[0] == SIDE:
+            self.seek(partition, max(0, (yield from self.listed(partition, messages.EARLIEST))))
         elif part.error_code:
-            self.atomicity.broken("FetchAnswers", f"{client.name}: {ErrorCode(part.error_code).name} for {place}")
+            self.atomicity.broken("FetchAnswers", f"{client.name}: {ErrorCode(part.error_code).name} for {partition}")
         return [text for _, text in records]
 
-    def _take(self, place: NamedPartition, part: Any) -> list[tuple[int, str]]:
-        atomicity, before = self.atomicity, self.positions[place]
+    def _take(self, partition: NamedPartition, part: Any) -> list[tuple[int, str]]:
+        atomicity, before = self.atomicity, self.positions[partition]
         try:
-            records, self.positions[place] = txn_words.committed(part, before)
-        except words.Torn as torn:
-            atomicity.broken("NeverWrongData", f"{self.client.name} read from {place}: {torn}")
+            records, self.positions[partition] = txn_messages.committed(part, before)
+        except messages.CorruptBatch as torn:
+            atomicity.broken("NeverWrongData", f"{self.client.name} read from {partition}: {torn}")
             return []
-        if self.positions[place] > max(before, part.last_stable_offset):
-            what = f"{place} was served up to {self.positions[place]}, it is stable up to {part.last_stable_offset}"
+        if self.positions[partition] > max(before, part.last_stable_offset):
+            what = (
+                f"{partition} was served up to {self.positions[partition]}, "
+                f"it is stable up to {part.last_stable_offset}"
+            )
             atomicity.broken("ReadCommitted", what)
-        atomicity.stable(place, part.last_stable_offset)
+        atomicity.stable(partition, part.last_stable_offset)
         self.client.world.count("operations acknowledged")
         self.client.world.count("aborted transactions skipped", len(part.aborted_transactions or ()))
         texts = []
         for record in records:
             payload = read_payload(record.value)
             if payload is None:
-                raise Violation("NeverWrongData", f"{place} at {record.offset}: {record.value!r:.80} was never sent")
-            atomicity.read(place, record.offset, payload.text)
+                raise Violation(
+                    "NeverWrongData", f"{partition} at {record.offset}: {record.value!r:.80} was never sent"
+                )
+            atomicity.read(partition, record.offset, payload.text)
             texts.append((record.offset, payload.text))
         return texts
 
-    def listed(self, place: NamedPartition, timestamp: int) -> Generator[Wish, Any, int]:
-        """The offset that ListOffsets gives; -1 if it gives none."""
-        node = yield from self.client.leader(place)
-        request = words.list_offsets([place], timestamp)
+    def listed(self, partition: NamedPartition, timestamp: int) -> Generator[ClientOperation, Any, int]:
+        """Return the offset that ListOffsets gives for a timestamp, or -1 if the request fails."""
+        node = yield from self.client.leader(partition)
+        request = messages.list_offsets([partition], timestamp)
         request.isolation_level = READ_COMMITTED
-        response = yield from self.client.one(request, 3000, at=node)
-        ((_, code, offset),) = words.listed(response) if response is not None else [(place, -1, -1)]
+        response = yield from self.client.request(request, 3000, at=node)
+        ((_, code, offset),) = messages.listed(response) if response is not None else [(partition, -1, -1)]
         if code:
-            self.client.guide.forget(place)
+            self.client.metadata.forget(partition)
             return -1
-        self.atomicity.stable(place, offset if timestamp in (words.LATEST, words.EARLIEST) else offset + 1)
+        self.atomicity.stable(partition, offset if timestamp in (messages.LATEST, messages.EARLIEST) else offset + 1)
         return offset
 
     def offsets(
-        self, places: list[NamedPartition], stable: bool = True
-    ) -> Generator[Wish, Any, dict[NamedPartition, int] | None]:
-        """The committed offsets of the group; None when it must be tried again."""
+        self, partitions: list[NamedPartition], stable: bool = True
+    ) -> Generator[ClientOperation, Any, dict[NamedPartition, int] | None]:
+        """Fetch the committed offsets of the group. Returns None if the caller must retry."""
         client = self.client
         node = yield from client.coordinator(GROUP)
-        request = words.fetch_offsets(GROUP, places)
+        request = messages.fetch_offsets(GROUP, partitions)
         request.require_stable = stable
         earlier = self.atomicity.with_offsets() if stable else []
-        response = yield from client.one(request, 3000, 9, node)
-        code, offsets = words.offsets_fetched(response) if response is not None else (ErrorCode.NOT_COORDINATOR, {})
+        response = yield from client.request(request, 3000, 9, node)
+        code, offsets = messages.offsets_fetched(response) if response is not None else (ErrorCode.NOT_COORDINATOR, {})
         code = code or max(error for error, _ in offsets.values())
-        if code in ELSEWHERE:
+        if code in COORDINATOR_MOVED:
             client.coordinators.pop(GROUP, None)
         if code:
-            client.doing = f"fetching the offsets of {GROUP}: {ErrorCode(code).name}"
+            client.activity = f"fetching the offsets of {GROUP}: {ErrorCode(code).name}"
             client.world.count("unstable offsets withheld", code == ErrorCode.UNSTABLE_OFFSET_COMMIT)
             return None
-        for place, (_, offset) in offsets.items():
-            self.atomicity.fetched(place, offset, earlier)
-        return {place: max(0, offset) for place, (_, offset) in offsets.items()}
+        for partition, (_, offset) in offsets.items():
+            self.atomicity.fetched(partition, offset, earlier)
+        return {partition: max(0, offset) for partition, (_, offset) in offsets.items()}
 
-    def _record(self, place: NamedPartition, kind: str, f: str, value: Any) -> None:
+    def _record(self, partition: NamedPartition, kind: str, f: str, value: Any) -> None:
         """Write an entry for the history checker."""
-        if place[0] != SIDE and self.atomicity.in_history:
+        if partition[0] != SIDE and self.atomicity.in_history:
             self.client.history.add(kind, self.process, f, value)

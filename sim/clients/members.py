@@ -20,11 +20,11 @@ from odradek.core.wire.membership import (
 )
 from odradek.sim.checkers.model import Model, NamedPartition
 from odradek.sim.checkers.owners import Owners
-from odradek.sim.clients import words
-from odradek.sim.clients.client import ELSEWHERE, RETRIABLE, Client, Program, Sleep, Wish
+from odradek.sim.clients import messages
+from odradek.sim.clients.client import COORDINATOR_MOVED, RETRIABLE, Client, ClientOperation, Program, Sleep
 from odradek.sim.clients.consumers import Consuming
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import between
+from odradek.sim.world.randomness import between
 
 MUTE_MS = 40_000
 """Longer than a group may wait for a member that never syncs."""
@@ -54,7 +54,7 @@ class Member:
         self.session_ms = int(options["session_ms"])
         self.rebalance_ms = int(options["rebalance_ms"])
         self.topics: list[str] = [topic for topic, _ in options["topics"]]
-        self.places: list[NamedPartition] = [
+        self.partitions: list[NamedPartition] = [
             (topic, index) for topic, count in options["topics"] for index in range(count)
         ]
         self.member = ""
@@ -64,34 +64,36 @@ class Member:
         succeed, the group had this member all the time and was not removed."""
         self.consuming: Consuming | None = None
         self.fenced = False
-        self.heard = 0
+        self.last_success = 0
         """When the last SyncGroup or heartbeat succeeded. A session timeout later, the coordinator may have reassigned
         the partitions."""
         self.safe_until = 0
         """The time until which no coordinator has a reason to remove this member."""
-        self.past: tuple[words.Membership, dict[NamedPartition, int]] | None = None
+        self.previous: tuple[messages.Membership, dict[NamedPartition, int]] | None = None
         """The previous generation, and the positions in it."""
 
-    def ask(self, body: Any, timeout_ms: int = 10_000, version: int | None = None) -> Generator[Wish, Any, Any]:
+    def request(
+        self, body: Any, timeout_ms: int = 10_000, version: int | None = None
+    ) -> Generator[ClientOperation, Any, Any]:
         """Send a request to the coordinator of the group. Returns the response, or None if none came."""
         node = yield from self.client.coordinator(self.group)
-        return (yield from self.client.one(body, timeout_ms, version, node))
+        return (yield from self.client.request(body, timeout_ms, version, node))
 
     @property
-    def who(self) -> words.Membership:
-        return words.Membership(self.group, self.member, self.generation, self.instance)
+    def membership(self) -> messages.Membership:
+        return messages.Membership(self.group, self.member, self.generation, self.instance)
 
-    def join(self) -> Generator[Wish, Any, bool]:
+    def join(self) -> Generator[ClientOperation, Any, bool]:
         """Join, sync, and fetch the committed offsets. Returns False if the member must try again."""
-        places = yield from self.assigned()
-        return places is not None and (yield from self._take_over(places))
+        partitions = yield from self.assigned()
+        return partitions is not None and (yield from self._take_over(partitions))
 
-    def assigned(self) -> Generator[Wish, Any, list[NamedPartition] | None]:
-        """Join and be synced; returns the member's partitions, None when it must be tried again."""
+    def assigned(self) -> Generator[ClientOperation, Any, list[NamedPartition] | None]:
+        """Send JoinGroup and SyncGroup. Returns the member's partitions, or None if the member must retry."""
         client = self.client
-        client.doing = f"joining {self.group}"
+        client.activity = f"joining {self.group}"
         if self.consuming is not None:
-            self.past = (self.who, self._offsets())
+            self.previous = (self.membership, self._offsets())
             self.consuming = None
         request = JoinGroupRequest(
             group_id=self.group,
@@ -100,10 +102,10 @@ class Member:
             member_id=self.member,
             group_instance_id=self.instance,
             protocol_type="consumer",
-            protocols=(JoinGroupRequestProtocol(name="range", metadata=words.subscription(self.topics)),),
+            protocols=(JoinGroupRequestProtocol(name="range", metadata=messages.subscription(self.topics)),),
         )
         sent_at = client.world.now
-        response = yield from self.ask(request, self.rebalance_ms + self.session_ms + 5000)
+        response = yield from self.request(request, self.rebalance_ms + self.session_ms + 5000)
         if response is None:
             return None
         if response.error_code == ErrorCode.MEMBER_ID_REQUIRED:
@@ -114,22 +116,22 @@ class Member:
         self.member, self.generation = response.member_id, response.generation_id
         self.owners.joined(self.group, self.instance, self.member, sent_at, client.coordinators[self.group])
         if client.rng.random() < float(client.plan.options["vanish"]) and not client.final:
-            yield from self._mute()
+            yield from self._never_sync()
             return None
         return (yield from self._sync(response))
 
-    def _mute(self) -> Generator[Wish, Any, None]:
+    def _never_sync(self) -> Generator[ClientOperation, Any, None]:
         """Keep sending heartbeats, but never SyncGroup: the group must not wait for ever (KAFKA-9752, KAFKA-12890)."""
         self.client.world.count("members that joined and never synced")
         until = self.client.world.now + MUTE_MS * MS
         while self.client.world.now < until and (yield from self.heartbeat()):
             yield Sleep(max(1, self.session_ms // 3))
 
-    def _sync(self, joined: Any) -> Generator[Wish, Any, list[NamedPartition] | None]:
+    def _sync(self, joined: Any) -> Generator[ClientOperation, Any, list[NamedPartition] | None]:
         self.incarnation = self.owners.incarnations.get(self.group, 0)
         assignments: tuple[SyncGroupRequestAssignment, ...] = ()
         if joined.leader == self.member and not joined.skip_assignment:
-            assignments = self._shared_out([member.member_id for member in joined.members])
+            assignments = self._assign_round_robin([member.member_id for member in joined.members])
         request = SyncGroupRequest(
             group_id=self.group,
             generation_id=self.generation,
@@ -139,56 +141,56 @@ class Member:
             protocol_name="range",
             assignments=assignments,
         )
-        response = yield from self.ask(request, self.rebalance_ms + self.session_ms + 5000)
+        response = yield from self.request(request, self.rebalance_ms + self.session_ms + 5000)
         if response is None or not self._accepted(response.error_code, "sync"):
             return None
-        self.heard = self.client.world.now
+        self.last_success = self.client.world.now
         if self.owners.witness is not None:
             self.owners.witness.assigned(self.group, self.member, self.generation, bytes(response.assignment))
-        places = words.assigned(response.assignment)
-        self.owners.given(self.group, self.generation, self.instance or self.member, places, self.incarnation)
-        return places
+        partitions = messages.assigned(response.assignment)
+        self.owners.given(self.group, self.generation, self.instance or self.member, partitions, self.incarnation)
+        return partitions
 
-    def _shared_out(self, members: list[str]) -> tuple[SyncGroupRequestAssignment, ...]:
+    def _assign_round_robin(self, members: list[str]) -> tuple[SyncGroupRequestAssignment, ...]:
         """Assign the partitions round robin to the members, in the order of their ids."""
         shares: dict[str, list[NamedPartition]] = {member: [] for member in sorted(members)}
-        for number, partition in enumerate(self.places):
+        for number, partition in enumerate(self.partitions):
             shares[sorted(members)[number % len(members)]].append(partition)
         return tuple(
-            SyncGroupRequestAssignment(member_id=member, assignment=words.assignment(places))
-            for member, places in shares.items()
+            SyncGroupRequestAssignment(member_id=member, assignment=messages.assignment(partitions))
+            for member, partitions in shares.items()
         )
 
-    def _take_over(self, places: list[NamedPartition]) -> Generator[Wish, Any, bool]:
+    def _take_over(self, partitions: list[NamedPartition]) -> Generator[ClientOperation, Any, bool]:
         """Start at the group's committed offsets."""
         offsets: dict[NamedPartition, tuple[int, int]] = {}
         known: dict[NamedPartition, int] = {}
-        if places:
-            known = self.owners.known(self.group, places)
-            response = yield from self.ask(words.fetch_offsets(self.group, places), version=9)
+        if partitions:
+            known = self.owners.known(self.group, partitions)
+            response = yield from self.request(messages.fetch_offsets(self.group, partitions), version=9)
             if response is None:
                 return False
-            code, offsets = words.offsets_fetched(response)
+            code, offsets = messages.offsets_fetched(response)
             if code != 0 or any(error for error, _ in offsets.values()):
                 return False
-        consuming = Consuming(self.client, self.model, places)
-        for place, (_, offset) in offsets.items():
-            self.owners.fetched(self.group, place, offset, known)
-            consuming.positions[place] = max(0, offset)
+        consuming = Consuming(self.client, self.model, partitions)
+        for partition, (_, offset) in offsets.items():
+            self.owners.fetched(self.group, partition, offset, known)
+            consuming.positions[partition] = max(0, offset)
         consuming.assign(from_start=False)
         consuming.seek()
-        keys = [consuming.key(place) for place in consuming.judged()]
+        keys = [consuming.key(partition) for partition in consuming.checked_partitions()]
         if keys:
-            consuming.rebalance_log = [{"keys": keys, **self._for_history(self.who)}]
+            consuming.rebalance_log = [{"keys": keys, **self._for_history(self.membership)}]
         self.consuming = consuming
         return True
 
-    def _for_history(self, who: words.Membership) -> dict[str, Any]:
+    def _for_history(self, membership: messages.Membership) -> dict[str, Any]:
         return {
             "group": self.group,
             "incarnation": self.incarnation,
-            "generation": who.generation,
-            "member": self.instance or who.member,
+            "generation": membership.generation,
+            "member": self.instance or membership.member,
         }
 
     def _accepted(self, code: int, what: str) -> bool:
@@ -200,7 +202,7 @@ class Member:
             left_ms = (self.safe_until - now) // MS
             raise Violation("EvictedForAReason", f"{self.member} was removed from {self.group} {left_ms} ms too early")
         self.client.world.count(f"{what} refused: {ErrorCode(code).name}")
-        if code in ELSEWHERE:
+        if code in COORDINATOR_MOVED:
             self.client.coordinators.pop(self.group, None)
         if code in EVICTED:
             self.member = ""
@@ -210,7 +212,7 @@ class Member:
             raise Violation("GroupAnswers", f"{self.client.name}: {ErrorCode(code).name} for a {what}")
         return False
 
-    def heartbeat(self) -> Generator[Wish, Any, bool]:
+    def heartbeat(self) -> Generator[ClientOperation, Any, bool]:
         request = HeartbeatRequest(
             group_id=self.group,
             generation_id=self.generation,
@@ -218,56 +220,58 @@ class Member:
             group_instance_id=self.instance,
         )
         sent_at = self.client.world.now
-        response = yield from self.ask(request, self.session_ms)
+        response = yield from self.request(request, self.session_ms)
         if response is None:
             return True
         if self._accepted(response.error_code, "heartbeat"):
             node = self.client.coordinators[self.group]
             self.owners.confirmed(self.group, self.instance, self.member, sent_at, node)
-            self.heard = self.client.world.now
+            self.last_success = self.client.world.now
             if self.consuming is not None and self.instance is None and self.model.alone and not self.model.beyond:
                 # In a cluster a coordinator that was replaced may accept this without its successor's knowledge.
-                patience_ms = min(self.session_ms, self.rebalance_ms)
-                self.safe_until = sent_at + (patience_ms - patience_ms // DRIFT_SHARE) * MS
+                timeout_ms = min(self.session_ms, self.rebalance_ms)
+                self.safe_until = sent_at + (timeout_ms - timeout_ms // DRIFT_SHARE) * MS
             return True
         return response.error_code in RETRIABLE
 
-    def commit(self) -> Generator[Wish, Any, bool]:
-        """Commit the positions; False when it must join again."""
-        codes = yield from self._commit(self.who, self._offsets())
+    def commit(self) -> Generator[ClientOperation, Any, bool]:
+        """Commit the positions. Returns False if the member must join again."""
+        codes = yield from self._commit(self.membership, self._offsets())
         bad = [code for code in codes if code]
         return not bad or self._accepted(bad[0], "commit") or bad[0] in RETRIABLE
 
-    def commit_late(self) -> Generator[Wish, Any, None]:
+    def commit_late(self) -> Generator[ClientOperation, Any, None]:
         """Commit with the previous generation while in the next one: this must be rejected."""
-        if self.past is not None and self.past[0].generation < self.generation:
-            codes = yield from self._commit(*self.past)
+        if self.previous is not None and self.previous[0].generation < self.generation:
+            codes = yield from self._commit(*self.previous)
             if codes and codes[0] in NOT_COMMITTED:
                 self.client.world.count("commits of an old generation refused")
-        self.past = None
+        self.previous = None
 
     def _offsets(self) -> dict[NamedPartition, int]:
         assert self.consuming is not None
         return {partition: at for partition, at in self.consuming.positions.items() if at > 0}
 
-    def _commit(self, who: words.Membership, offsets: dict[NamedPartition, int]) -> Generator[Wish, Any, list[int]]:
+    def _commit(
+        self, membership: messages.Membership, offsets: dict[NamedPartition, int]
+    ) -> Generator[ClientOperation, Any, list[int]]:
         """Commit offsets. Returns the error code of each partition, or an empty list if no response came."""
         if not offsets:
             return []
         client = self.client
         judged = {str(client.history.key(*partition)): at for partition, at in offsets.items()}
-        more = self._for_history(who)
+        more = self._for_history(membership)
         process = client.history.process()
         client.history.add("invoke", process, "commit", judged, **more)
-        began = self.owners.commit_asked(self.group, who.generation, offsets, self.incarnation)
-        response = yield from self.ask(words.commit(who, offsets), 5000, version=9)
+        began = self.owners.commit_sent(self.group, membership.generation, offsets, self.incarnation)
+        response = yield from self.request(messages.commit(membership, offsets), 5000, version=9)
         client.world.count("client operations")
         codes = [] if response is None else [part.error_code for topic in response.topics for part in topic.partitions]
         if response is not None and not any(codes):
             client.history.add("ok", process, "commit", judged, **more)
-            self.owners.commit_acked(self.group, who.generation, offsets, began)
+            self.owners.commit_acked(self.group, membership.generation, offsets, began)
             if self.owners.witness is not None:
-                self.owners.witness.committed(self.group, who.member, offsets)
+                self.owners.witness.committed(self.group, membership.member, offsets)
             client.world.count("offsets committed", len(offsets))
             client.world.count("operations acknowledged")
             return codes
@@ -276,15 +280,16 @@ class Member:
             self.owners.commit_unknown(self.group, offsets)
         return codes
 
-    def leave(self) -> Generator[Wish, Any, None]:
-        who = MemberIdentity(member_id=self.member, group_instance_id=self.instance)
-        yield from self.ask(LeaveGroupRequest(group_id=self.group, members=(who,)))
+    def leave(self) -> Generator[ClientOperation, Any, None]:
+        identity = MemberIdentity(member_id=self.member, group_instance_id=self.instance)
+        yield from self.request(LeaveGroupRequest(group_id=self.group, members=(identity,)))
         self.member, self.generation, self.consuming, self.safe_until = "", -1, None, 0
 
     @property
     def stale(self) -> bool:
-        """Whether no response came for a session timeout: then it must not act as a member."""
-        return self.client.world.now - self.heard > self.session_ms * MS
+        """Whether no request has succeeded for a session timeout, in which case the client must stop acting as a
+        member."""
+        return self.client.world.now - self.last_success > self.session_ms * MS
 
 
 def member(client: Client, model: Model, owners: Owners) -> Program:
@@ -306,7 +311,7 @@ def member(client: Client, model: Model, owners: Owners) -> Program:
         if late_commits and client.rng.random() < late_commits:
             yield from consumer.commit_late()
         while client.more() and not consumer.fenced:
-            client.doing = f"{client.left} polls left, generation {consumer.generation} of {consumer.group}"
+            client.activity = f"{client.left} polls left, generation {consumer.generation} of {consumer.group}"
             if not (yield from _one_round(client, consumer)):
                 break
             if client.rng.random() < 0.01 * int(options["leaves"]) and not client.final:
@@ -316,20 +321,20 @@ def member(client: Client, model: Model, owners: Owners) -> Program:
         yield from consumer.leave()
 
 
-def _one_round(client: Client, one: Member) -> Generator[Wish, Any, bool]:
-    """Heartbeat, poll, commit; False when the generation is over for this member."""
-    assert one.consuming is not None
-    if not (yield from one.heartbeat()) or one.stale:
+def _one_round(client: Client, consumer: Member) -> Generator[ClientOperation, Any, bool]:
+    """Send a heartbeat, poll, and sometimes commit. Returns False if the generation is over for this member."""
+    assert consumer.consuming is not None
+    if not (yield from consumer.heartbeat()) or consumer.stale:
         return False
-    if one.consuming.positions:
+    if consumer.consuming.positions:
         wait = between(client.rng, 0, 50 if client.final else 300)
-        yield from one.consuming.poll(words.Wants(wait, 1, 1 << 16))
+        yield from consumer.consuming.poll(messages.FetchLimits(wait, 1, 1 << 16))
     else:
         client.world.count("client operations")
     yield client.gap()
     if client.rng.random() < 0.1 and not client.final:
         # Stay silent for about a session timeout: the member may be removed before the next commit.
-        yield Sleep(between(client.rng, 0, 2 * one.session_ms))
+        yield Sleep(between(client.rng, 0, 2 * consumer.session_ms))
     if client.rng.random() < 0.6:
-        return bool((yield from one.commit()))
+        return bool((yield from consumer.commit()))
     return True

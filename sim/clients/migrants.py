@@ -29,12 +29,12 @@ from odradek.core.wire.membership import (
 )
 from odradek.sim.checkers.holders import Grant, Holders
 from odradek.sim.checkers.model import NamedPartition
-from odradek.sim.clients import words
-from odradek.sim.clients.client import ELSEWHERE, RETRIABLE, Client, Program, Sleep, Wish
+from odradek.sim.clients import messages
+from odradek.sim.clients.client import COORDINATOR_MOVED, RETRIABLE, Client, ClientOperation, Program, Sleep
 from odradek.sim.clients.delays import Delays
 from odradek.sim.clients.members import DRIFT_SHARE, EVICTED, NOT_COMMITTED
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import between, chosen
+from odradek.sim.world.randomness import between, chosen
 
 GROUP: Final = "mixed"
 TOPICS: Final = ("mixed-a", "mixed-b")
@@ -44,10 +44,10 @@ REFUSED_COMMITS: Final = "commits of lost partitions refused"
 SLOW_REVOCATIONS: Final = "heartbeats while partitions were being revoked"
 LOST_RESPONSES: Final = "responses to heartbeats ignored"
 
-OUT: Final = frozenset({*NOT_COMMITTED, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNRELEASED_INSTANCE_ID})
+MUST_REJOIN: Final = frozenset({*NOT_COMMITTED, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNRELEASED_INSTANCE_ID})
 """Errors after which a member gives up its partitions, and joins again."""
 
-Step = Generator[Wish, Any, None]
+Step = Generator[ClientOperation, Any, None]
 
 
 class Process(ABC):
@@ -70,15 +70,16 @@ class Process(ABC):
 
     @property
     def held(self) -> list[NamedPartition]:
-        """The partitions that it reads."""
+        """The partitions that this process currently owns."""
         return list(self.holders.held[self.name])
 
     def happens(self, option: str) -> bool:
-        """Whether a mishap of the plan happens now."""
+        """Decide at random whether a mishap occurs now. `option` names its probability in the plan. None occurs after
+        the faults have ended."""
         return not self.client.final and self.client.rng.random() < float(self.client.plan.options[option])
 
     @abstractmethod
-    def beat(self) -> Step:
+    def step(self) -> Step:
         """Take the next step in the protocol."""
 
     @abstractmethod
@@ -91,28 +92,28 @@ class Process(ABC):
         self.holders.renewed(self.name, 0)
         self.promise = ("", 0)
 
-    def ask(self, body: Any, version: int | None = None) -> Generator[Wish, Any, Any]:
+    def request(self, body: Any, version: int | None = None) -> Generator[ClientOperation, Any, Any]:
         """Send a request to the coordinator. Returns the response, or None if none came."""
         self.node = yield from self.client.coordinator(self.group)
         timeout_ms = self.session_ms + self.rebalance_ms + 5000
-        return (yield from self.client.one(body, timeout_ms, version, self.node))
+        return (yield from self.client.request(body, timeout_ms, version, self.node))
 
     def accepted(self, code: int, what: str) -> bool:
         """Whether a response has no error."""
         if code:
             self.client.world.count(f"{what} in a {self.group} group refused: {ErrorCode(code).name}")
-        if code in ELSEWHERE:
+        if code in COORDINATOR_MOVED:
             self.client.coordinators.pop(self.group, None)
-        if code and code not in OUT and code not in RETRIABLE and code != ErrorCode.STALE_MEMBER_EPOCH:
+        if code and code not in MUST_REJOIN and code not in RETRIABLE and code != ErrorCode.STALE_MEMBER_EPOCH:
             raise Violation("GroupAnswers", f"{self.name}: {ErrorCode(code).name} for a {what}")
         return not code
 
-    def promised(self, asked_at: Instant) -> None:
-        """Note that a request sent at `asked_at` succeeded while the member had nothing to revoke, so the coordinator
+    def promised(self, sent_at: Instant) -> None:
+        """Note that a request sent at `sent_at` succeeded while the member had nothing to revoke, so the coordinator
         must keep the member for a timeout. In a cluster the coordinator may have been replaced without knowing it, so
         this promise counts only when that node has stored a commit."""
-        patience_ms = min(self.session_ms, self.rebalance_ms)
-        self.promise = (self.node, asked_at + (patience_ms - patience_ms // DRIFT_SHARE) * MS)
+        timeout_ms = min(self.session_ms, self.rebalance_ms)
+        self.promise = (self.node, sent_at + (timeout_ms - timeout_ms // DRIFT_SHARE) * MS)
         if self.client.plan.options["alone"]:
             self.holders.renewed(self.name, self.promise[1])
         if self.client.final:
@@ -122,15 +123,17 @@ class Process(ABC):
         """Commit offsets for the owned partitions. If `late` is set, imitate a delayed request instead: commit for lost
         partitions, in the earlier epoch."""
         late, self.late = self.late, None
-        epoch, places = late or (self.epoch, self.held)
-        if not places or not self.epoch:
+        epoch, partitions = late or (self.epoch, self.held)
+        if not partitions or not self.epoch:
             return
-        lost = places if late else self.holders.overtaken(self.name, epoch)
-        who = words.Membership(self.group, self.id, epoch, self.instance)
-        response = yield from self.ask(words.commit(who, dict.fromkeys(places, 0)), version=9)
+        lost = partitions if late else self.holders.overtaken(self.name, epoch)
+        membership = messages.Membership(self.group, self.id, epoch, self.instance)
+        response = yield from self.request(messages.commit(membership, dict.fromkeys(partitions, 0)), version=9)
         if response is None:
             return
-        code = next((it.error_code for topic in response.topics for it in topic.partitions if it.error_code), 0)
+        code = next(
+            (entry.error_code for topic in response.topics for entry in topic.partitions if entry.error_code), 0
+        )
         if self.accepted(code, "commit"):
             self.holders.committed(self.name, epoch, lost)
             if self.promise[0] == self.node:
@@ -156,18 +159,18 @@ class EpochProcess(Process):
 
     @abstractmethod
     def _request(self) -> Any:
-        """The next heartbeat."""
+        """Build the next heartbeat."""
 
     @abstractmethod
-    def _from(self, epoch: int, **fields: Any) -> Any:
-        """A heartbeat of this member."""
+    def _heartbeat(self, epoch: int, **fields: Any) -> Any:
+        """Build a heartbeat of this member with this epoch and these fields."""
 
     @abstractmethod
-    def _read_assignment(self, answer: Any) -> None:
+    def _read_assignment(self, response: Any) -> None:
         """Set `assigned`, if the response has an assignment."""
 
     def _revoking(self) -> list[NamedPartition]:
-        return [place for place in self.held if place not in self.assigned]
+        return [partition for partition in self.held if partition not in self.assigned]
 
     def _is_revoking(self) -> bool:
         return bool(self._revoking())
@@ -176,7 +179,7 @@ class EpochProcess(Process):
         self.released = (self.epoch, self._revoking())
         self.holders.released(self.name, self._revoking())
 
-    def beat(self) -> Step:
+    def step(self) -> Step:
         world = self.client.world
         if self._is_revoking() and world.now < self.revoke_at and not self.client.final:
             world.count(SLOW_REVOCATIONS)
@@ -186,37 +189,39 @@ class EpochProcess(Process):
             self.delays.hold((yield from self.client.coordinator(self.group)), self._request(), self.heartbeat_version)
             self.sent = {}
         sent_at = world.now
-        response = yield from self.ask(self._request())
+        response = yield from self.request(self._request())
         if response is not None and self.happens("loses"):
             world.count(LOST_RESPONSES)
         elif response is not None and self.accepted(response.error_code, "heartbeat"):
-            self._take(response, sent_at)
+            self._on_response(response, sent_at)
             if self.delays.held and self.delays.held[0][0].to == self.node and self.happens("delivers"):
                 self.delays.deliver()
             return
-        elif response is not None and response.error_code in OUT:
+        elif response is not None and response.error_code in MUST_REJOIN:
             if not self.epoch and response.error_code == ErrorCode.FENCED_MEMBER_EPOCH:
                 raise Violation("FencedRejoins", f"{self.id} may not join again with epoch 0")
             self.drop()
             self.epoch, self.assigned, self.released = 0, [], (0, [])
         self.sent = {}
 
-    def _take(self, answer: Any, asked_at: Instant) -> None:
+    def _on_response(self, response: Any, sent_at: Instant) -> None:
         client, was_revoking = self.client, self._is_revoking()
-        self.epoch = answer.member_epoch
-        self._read_assignment(answer)
-        epoch, places = self.released
+        self.epoch = response.member_epoch
+        self._read_assignment(response)
+        epoch, partitions = self.released
         if 0 < epoch < self.epoch:
-            gone = [place for place in places if place not in self.assigned and place not in self.held]
+            gone = [
+                partition for partition in partitions if partition not in self.assigned and partition not in self.held
+            ]
             self.late, self.released = (epoch, gone), (0, [])
-        self.holders.given(Grant(self.name, self.epoch, asked_at), self.assigned)
+        self.holders.given(Grant(self.name, self.epoch, sent_at), self.assigned)
         if not self._is_revoking():
-            self.promised(asked_at)
+            self.promised(sent_at)
         elif not was_revoking and self.happens("dawdles"):
             self.revoke_at = client.world.now + between(client.rng, 0, 3 * self.rebalance_ms // 2) * MS
 
     def leave(self) -> Step:
-        yield from self.ask(self._from(PAUSED if self.instance else LEAVING))
+        yield from self.request(self._heartbeat(PAUSED if self.instance else LEAVING))
 
 
 class ConsumerProcess(EpochProcess):
@@ -231,7 +236,7 @@ class ConsumerProcess(EpochProcess):
         self.topics: tuple[str, ...] = TOPICS
 
     def _request(self) -> ConsumerGroupHeartbeatRequest:
-        ids, held = self.client.guide.ids, self.held
+        ids, held = self.client.metadata.ids, self.held
         owned = [(ids[name], tuple([index for topic, index in held if topic == name])) for name in TOPICS]
         by_regex = self.by_regex and self.topics == TOPICS
         fields: dict[str, Any] = {
@@ -240,29 +245,29 @@ class ConsumerProcess(EpochProcess):
             "subscribed_topic_regex": EVERY_TOPIC if by_regex else "",
             "server_assignor": self.assignor,
             "topic_partitions": tuple(
-                ConsumerGroupHeartbeatRequestTopicPartitions(topic_id=topic_id, partitions=its)
-                for topic_id, its in owned
-                if its
+                ConsumerGroupHeartbeatRequestTopicPartitions(topic_id=topic_id, partitions=indexes)
+                for topic_id, indexes in owned
+                if indexes
             ),
         }
         changed = {name: value for name, value in fields.items() if self.sent.get(name) != value}
         self.sent = fields
-        return self._from(self.epoch, **changed)
+        return self._heartbeat(self.epoch, **changed)
 
-    def _from(self, epoch: int, **fields: Any) -> ConsumerGroupHeartbeatRequest:
+    def _heartbeat(self, epoch: int, **fields: Any) -> ConsumerGroupHeartbeatRequest:
         return ConsumerGroupHeartbeatRequest(
             group_id=GROUP, member_id=self.id, member_epoch=epoch, instance_id=self.instance, **fields
         )
 
-    def _read_assignment(self, answer: Any) -> None:
-        if answer.assignment is not None:
-            names, topics = self.client.guide.names, answer.assignment.topic_partitions
-            self.assigned = [(names[bytes(it.topic_id)], index) for it in topics for index in it.partitions]
+    def _read_assignment(self, response: Any) -> None:
+        if response.assignment is not None:
+            names, topics = self.client.metadata.names, response.assignment.topic_partitions
+            self.assigned = [(names[bytes(entry.topic_id)], index) for entry in topics for index in entry.partitions]
 
-    def beat(self) -> Step:
+    def step(self) -> Step:
         if self.client.final or self.happens("resubscribes"):
             self.topics = TOPICS if self.client.final else chosen(self.client.rng, (TOPICS, TOPICS[:1], TOPICS[1:]))
-        yield from super().beat()
+        yield from super().step()
 
 
 class ClassicProcess(Process):
@@ -271,62 +276,62 @@ class ClassicProcess(Process):
     def _from(self, kind: Any, **fields: Any) -> Any:
         return kind(group_id=GROUP, member_id=self.id, group_instance_id=self.instance, **fields)
 
-    def _goes_on(self, answer: Any, what: str) -> bool:
-        if answer is None or self.accepted(answer.error_code, what):
-            return answer is not None
-        if answer.error_code in OUT:
+    def _may_continue(self, response: Any, what: str) -> bool:
+        if response is None or self.accepted(response.error_code, what):
+            return response is not None
+        if response.error_code in MUST_REJOIN:
             self.drop()
             self.epoch = 0
-        if answer.error_code in (*EVICTED, ErrorCode.FENCED_INSTANCE_ID):
+        if response.error_code in (*EVICTED, ErrorCode.FENCED_INSTANCE_ID):
             self.id = ""
         return False
 
-    def beat(self) -> Step:
+    def step(self) -> Step:
         sent_at, before = self.client.world.now, (self.id, self.epoch, self.held)
         if self.epoch:
-            response = yield from self.ask(self._from(HeartbeatRequest, generation_id=self.epoch))
-            if self._goes_on(response, "classic heartbeat"):
+            response = yield from self.request(self._from(HeartbeatRequest, generation_id=self.epoch))
+            if self._may_continue(response, "classic heartbeat"):
                 self.promised(sent_at)
         if not self.epoch:
             yield from self._join()
             if self.id == before[0] and 0 < before[1] < self.epoch:
-                self.late = (before[1], [place for place in before[2] if place not in self.held])
+                self.late = (before[1], [partition for partition in before[2] if partition not in self.held])
 
     def _join(self) -> Step:
-        protocols = (JoinGroupRequestProtocol(name="range", metadata=words.subscription(TOPICS)),)
+        protocols = (JoinGroupRequestProtocol(name="range", metadata=messages.subscription(TOPICS)),)
         timeouts = {"session_timeout_ms": self.session_ms, "rebalance_timeout_ms": self.rebalance_ms}
-        joined = yield from self.ask(
+        joined = yield from self.request(
             self._from(JoinGroupRequest, protocol_type="consumer", protocols=protocols, **timeouts)
         )
         if joined is not None and joined.error_code in (ErrorCode.NONE, ErrorCode.MEMBER_ID_REQUIRED):
             self.id = joined.member_id
-        if (joined is not None and joined.error_code == ErrorCode.MEMBER_ID_REQUIRED) or not self._goes_on(
+        if (joined is not None and joined.error_code == ErrorCode.MEMBER_ID_REQUIRED) or not self._may_continue(
             joined, "join"
         ):
             return
         members = [] if joined.skip_assignment else sorted([member.member_id for member in joined.members])
         shares = tuple(
             SyncGroupRequestAssignment(
-                member_id=member, assignment=words.assignment(self.holders.places[at :: len(members)])
+                member_id=member, assignment=messages.assignment(self.holders.partitions[at :: len(members)])
             )
             for at, member in enumerate(members)
         )
         sent_at = self.client.world.now
-        response = yield from self.ask(
+        response = yield from self.request(
             self._from(SyncGroupRequest, generation_id=joined.generation_id, assignments=shares)
         )
-        if self._goes_on(response, "sync"):
+        if self._may_continue(response, "sync"):
             self.epoch = joined.generation_id
-            self.holders.given(Grant(self.name, self.epoch, sent_at), words.assigned(response.assignment))
+            self.holders.given(Grant(self.name, self.epoch, sent_at), messages.assigned(response.assignment))
             self.promised(sent_at)
 
     def leave(self) -> Step:
         if self.id and self.instance is None:
-            yield from self.ask(LeaveGroupRequest(group_id=GROUP, members=(MemberIdentity(member_id=self.id),)))
+            yield from self.request(LeaveGroupRequest(group_id=GROUP, members=(MemberIdentity(member_id=self.id),)))
 
 
 def migrant(client: Client, holders: Holders) -> Program:
-    """A consumer whose processes each choose a protocol."""
+    """Run a consumer that is restarted again and again, each time with a randomly chosen protocol."""
 
     def start() -> Process:
         is_classic = client.rng.random() < float(client.plan.options["classic"])
@@ -350,8 +355,8 @@ def processes(client: Client, holders: Holders, topics: tuple[str, ...], start: 
 
 def _live(client: Client, process: Process) -> Step:
     while not process.holders.converged and not process.happens("stops"):
-        yield from process.beat()
-        client.doing = f"waiting for {process.group} to converge, with {process.held} in epoch {process.epoch}"
+        yield from process.step()
+        client.activity = f"waiting for {process.group} to converge, with {process.held} in epoch {process.epoch}"
         if process.happens("stalls"):
             yield Sleep(between(client.rng, 0, 2 * process.session_ms))
         yield from process.commit()

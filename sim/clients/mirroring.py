@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any
 
-from odradek.core.features.mirroring.client.interface import Ask, AskingMachine, NoResponse, Side
+from odradek.core.features.mirroring.client.interface import NoResponse, ScriptMachine, ScriptRequest, Side
 from odradek.core.types import MS, Instant, Now
 from odradek.core.wire.mirrors import CLIENT_IDS
 from odradek.core.wire.registry import APIS
@@ -25,7 +25,7 @@ class MirrorProcess:
     """This is a simulated process that runs one machine, until the machine has ended or `kill` is called."""
 
     def __init__(
-        self, world: World, net: Net, name: str, machine: AskingMachine, brokers: Mapping[Side, tuple[str, ...]]
+        self, world: World, net: Net, name: str, machine: ScriptMachine, brokers: Mapping[Side, tuple[str, ...]]
     ) -> None:
         self.world = world
         self.net = net
@@ -49,10 +49,10 @@ class MirrorProcess:
         for lane in self._lanes.values():
             lane.close()
 
-    def ended(self, ask: Ask, response: Any) -> None:
+    def ended(self, request: ScriptRequest, response: Any) -> None:
         """Pass the response to a request to the machine, or `NoResponse` if none will ever come."""
         if self.alive:
-            self.machine.answered(ask, response, self.now)
+            self.machine.on_response(request, response, self.now)
             self._arm(self.world.now)
 
     def _step(self) -> None:
@@ -71,40 +71,40 @@ class MirrorProcess:
             self._armed = at
             self.world.at(at, self.name, self._step)
 
-    def _lane(self, ask: Ask) -> "MirrorLane":
-        key = (ask.side, ask.node, ask.lane)
+    def _lane(self, request: ScriptRequest) -> "MirrorLane":
+        key = (request.side, request.node, request.lane)
         if key not in self._lanes or self._lanes[key].closed:
-            to = self.rng.choice(self.brokers[ask.side]) if ask.address is None else ask.address.host
+            to = self.rng.choice(self.brokers[request.side]) if request.address is None else request.address.host
             self._lanes[key] = MirrorLane(self, to)
         return self._lanes[key]
 
 
 class MirrorLane:
-    """This is one connection of a mirror process. It implements `channel.Asker`."""
+    """This is one connection of a mirror process. It implements `channel.ChannelOwner`."""
 
     def __init__(self, process: MirrorProcess, to: str) -> None:
         self.process = process
         self.name = process.name
         self.client_id = CLIENT_IDS[0]
-        self.channel = Channel(self, to, deaf=False)
-        self.asks: dict[int, Ask] = {}
+        self.channel = Channel(self, to, ignores_responses=False)
+        self.pending: dict[int, ScriptRequest] = {}
         """The requests that have no response yet, by their numbers."""
         self.count = 0
         self.closed = False
         process.net.dial(self.name, to, PORT, self.channel, self._dialled)
 
-    def send(self, ask: Ask) -> None:
+    def send(self, request: ScriptRequest) -> None:
         """Send a request as soon as the connection is open."""
         self.count += 1
-        self.asks[self.count] = ask
-        self.process.world.after(ask.timeout_ms * MS, self.name, partial(self._expire, self.count))
+        self.pending[self.count] = request
+        self.process.world.after(request.timeout_ms * MS, self.name, partial(self._expire, self.count))
         if self.channel.conn is not None:
             self._write(self.count)
 
     def _write(self, number: int) -> None:
-        request = self.asks[number]
+        request = self.pending[number]
         highest = APIS[request.body.__wire__.key].settled
-        self.channel.ask(
+        self.channel.send_request(
             number, request.body, highest if request.highest is None else min(highest, request.highest), True
         )
 
@@ -112,25 +112,25 @@ class MirrorLane:
         self.channel.conn = conn
         if conn is None or self.closed:
             self.close()
-        for number in self.asks:
+        for number in self.pending:
             self._write(number)
 
     def _expire(self, number: int) -> None:
-        if number in self.asks:
+        if number in self.pending:
             self.close()
 
-    def answered(self, place: int, body: Any) -> None:
-        """A response arrived."""
-        self.process.ended(self.asks.pop(place), body)
+    def on_response(self, number: int, body: Any) -> None:
+        """Pass the response to the request with this number to the process."""
+        self.process.ended(self.pending.pop(number), body)
 
     def broke(self, channel: Channel) -> None:
-        """The connection has ended."""
+        """Fail the pending requests, because the connection has ended."""
         self.close()
 
     def close(self) -> None:
         """Close the connection, and fail its pending requests."""
         self.closed = True
         self.channel.close()
-        pending, self.asks = self.asks, {}
+        pending, self.pending = self.pending, {}
         for request in pending.values():
             self.process.ended(request, NoResponse(f"the connection to {self.channel.to} has ended"))

@@ -16,80 +16,82 @@ from odradek.core.wire.placement import (
     ReassignableTopic,
 )
 from odradek.sim.checkers.model import NamedPartition
-from odradek.sim.clients.client import RETRIABLE, Client, Program, Sleep, Wish
+from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program, Sleep
 from odradek.sim.plans.plan import REPLICAS_MAX
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import between, chosen
+from odradek.sim.world.randomness import between, chosen
 
 PREFERRED: Final = 0
 GAP_MS_MAX: Final = 3000
 """The longest pause between two reassignments. Some of them end before the next begins, and some do not."""
 
-NOT_NOW: Final = RETRIABLE | {ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, ErrorCode.INVALID_REPLICA_ASSIGNMENT}
+EXPECTED_ERRORS: Final = RETRIABLE | {ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, ErrorCode.INVALID_REPLICA_ASSIGNMENT}
 """Expected errors of a move: there is nothing to cancel, or only new replicas are in sync."""
 
 
 def mover(client: Client) -> Program:
     """Perform `ops` moves, then restore the number of replicas.  With `elects` it moves only leadership, of all
     partitions."""
-    places: list[NamedPartition] = [
+    partitions: list[NamedPartition] = [
         (topic, index) for topic, count in client.plan.options["topics"] for index in range(count)
     ]
     while client.plan.options.get("elects") and client.more() and not client.final:
         yield client.gap()
-        yield from _moved(client, {place: _drawn(client, REPLICAS_MAX) for place in places})
-        yield from client.one(ElectLeadersRequest(election_type=PREFERRED, topic_partitions=None))
+        yield from _reassign(client, {partition: _random_replicas(client, REPLICAS_MAX) for partition in partitions})
+        yield from client.request(ElectLeadersRequest(election_type=PREFERRED, topic_partitions=None))
     while client.more() and not client.final:
-        client.doing = f"{client.left} moves left of {client.plan.ops}"
+        client.activity = f"{client.left} moves left of {client.plan.ops}"
         yield Sleep(between(client.rng, 0, GAP_MS_MAX))
-        place = chosen(client.rng, places)
+        place = chosen(client.rng, partitions)
         match between(client.rng, 0, 9):
             case 0:
-                yield from _moved(client, {place: None})
+                yield from _reassign(client, {place: None})
             case 1 | 2:
-                yield from client.one(ElectLeadersRequest(election_type=PREFERRED, topic_partitions=None))
+                yield from client.request(ElectLeadersRequest(election_type=PREFERRED, topic_partitions=None))
             case _:
-                yield from _moved(client, {place: _drawn(client, between(client.rng, 2, REPLICAS_MAX))})
+                yield from _reassign(client, {place: _random_replicas(client, between(client.rng, 2, REPLICAS_MAX))})
         client.world.count("client operations")
-    client.doing = "bringing replicas home"
-    home = {place: _drawn(client, REPLICAS_MAX) for place in places}
+    client.activity = "bringing replicas home"
+    home = {partition: _random_replicas(client, REPLICAS_MAX) for partition in partitions}
     while home:
-        settled = yield from _moved(client, home)
-        home = {place: nodes for place, nodes in home.items() if place not in settled}
+        settled = yield from _reassign(client, home)
+        home = {partition: nodes for partition, nodes in home.items() if partition not in settled}
         yield client.pause()
-    while (yield from _under_way(client)):
+    while (yield from _in_progress(client)):
         yield client.pause()
 
 
-def _drawn(client: Client, count: int) -> tuple[int, ...]:
+def _random_replicas(client: Client, count: int) -> tuple[int, ...]:
     """Return the ids of `count` random nodes in random order, or of all nodes if there are fewer."""
     nodes = range(1, len(client.nodes) + 1)
     return tuple(client.rng.sample(nodes, min(count, len(nodes))))
 
 
-def _moved(
+def _reassign(
     client: Client, wanted: Mapping[NamedPartition, tuple[int, ...] | None]
-) -> Generator[Wish, Any, list[NamedPartition]]:
+) -> Generator[ClientOperation, Any, list[NamedPartition]]:
     """Request these replicas; None cancels.  Returns the partitions for which this succeeded, or that need no move."""
     topics = tuple(
         ReassignableTopic(name=topic, partitions=(ReassignablePartition(partition_index=index, replicas=nodes),))
         for (topic, index), nodes in wanted.items()
     )
-    response = yield from client.one(AlterPartitionReassignmentsRequest(topics=topics, timeout_ms=5000))
+    response = yield from client.request(AlterPartitionReassignmentsRequest(topics=topics, timeout_ms=5000))
     if response is None or response.error_code:
         return []
     settled = []
-    for place, result in zip(wanted, response.responses, strict=True):
+    for partition, result in zip(wanted, response.responses, strict=True):
         code = result.partitions[0].error_code
         client.world.count("partitions moved", code == 0)
         if code in (0, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION):
-            settled.append(place)
-        elif code not in NOT_NOW:
-            raise Violation("ReassignmentGranted", f"{place} to {wanted[place]}: {result.partitions[0].error_message}")
+            settled.append(partition)
+        elif code not in EXPECTED_ERRORS:
+            raise Violation(
+                "ReassignmentGranted", f"{partition} to {wanted[partition]}: {result.partitions[0].error_message}"
+            )
     return settled
 
 
-def _under_way(client: Client) -> Generator[Wish, Any, bool]:
+def _in_progress(client: Client) -> Generator[ClientOperation, Any, bool]:
     """Whether a reassignment is reported as in progress."""
-    response = yield from client.one(ListPartitionReassignmentsRequest(topics=None))
+    response = yield from client.request(ListPartitionReassignmentsRequest(topics=None))
     return response is None or response.error_code != 0 or bool(response.topics)

@@ -17,8 +17,8 @@ from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.wire import configs, placement, topics
 from odradek.sim.checkers.model import Payload
-from odradek.sim.clients import words
-from odradek.sim.clients.client import RETRIABLE, Client, Program, Sleep, Wish
+from odradek.sim.clients import messages
+from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program, Sleep
 from odradek.sim.clients.contents import codes
 from odradek.sim.world import Violation
 from odradek.sim.world.host import Host
@@ -30,13 +30,13 @@ RATE, THROTTLED = "{}.replication.throttled.rate", "{}.replication.throttled.rep
 SEGMENT_BYTES: Final = 1024
 PAYLOAD_BYTES: Final = 700
 """With this payload a segment holds one batch, so a fetch returns one batch."""
-LOOK_MS: Final = 100
-PATIENCE_MS: Final = 10_000
+POLL_MS: Final = 100
+WAIT_MS_MAX: Final = 10_000
 APPLIED_MS: Final = 300
 """A broker may act on its metadata some steps after it has them."""
 ABANDONED: Final = "scenes of operators that were abandoned"
 
-Answer = Generator[Wish, Any, Any]
+Exchange = Generator[ClientOperation, Any, Any]
 Settings = Mapping[str, str | None]
 """The value None removes a setting."""
 
@@ -63,13 +63,13 @@ def number_of(node: str) -> int:
     return int(node.removeprefix("n"))
 
 
-def altered(client: Client, kind: int, name: str, settings: Settings) -> Generator[Wish, Any, bool]:
+def altered(client: Client, kind: int, name: str, settings: Settings) -> Generator[ClientOperation, Any, bool]:
     """Try once to apply valid settings to a topic, or to the node with this name. Returns whether they were
     acknowledged."""
     if kind == BROKER_RESOURCE and not (yield from client.reached(name)):
         return False
     at, name = (name, str(number_of(name))) if kind == BROKER_RESOURCE else ("", name)
-    response = yield from client.one(alteration(kind, name, settings), at=at)
+    response = yield from client.request(alteration(kind, name, settings), at=at)
     if response is not None and codes(response) & {ErrorCode.INVALID_CONFIG, ErrorCode.INVALID_REQUEST}:
         raise Violation("SettingsAccepted", f"{settings} for {name}: {response.responses[0].error_message}")
     return response is not None and not codes(response)
@@ -86,26 +86,26 @@ class Operator:
         living = [name for name in client.nodes if hosts[name].ready]
         self.nodes = client.rng.sample(living, len(living))
         """The brokers that are alive, in any order."""
-        self.topic_id = words.NO_ID
-        self.made: dict[tuple[int, str], dict[str, str | None]] = {}
+        self.topic_id = messages.NO_ID
+        self.requested_settings: dict[tuple[int, str], dict[str, str | None]] = {}
         """The settings that were requested, by resource."""
         self.sent = 0
 
-    def ask(self, node: str, request: Any, version: int | None = None) -> Answer:
+    def request(self, node: str, request: Any, version: int | None = None) -> Exchange:
         """Send a request to a node, and return the response. Raises Abandoned if no response comes."""
         if not (yield from self.client.reached(node)):
             raise Abandoned
-        if (response := (yield from self.client.one(request, version=version, at=node))) is None:
+        if (response := (yield from self.client.request(request, version=version, at=node))) is None:
             raise Abandoned
         self.client.advances += 1  # Each wait of a scene has a bound of its own.
         return response
 
-    def until(self, reached: Callable[[], object], ms: int = PATIENCE_MS) -> Program:
+    def until(self, reached: Callable[[], object], ms: int = WAIT_MS_MAX) -> Program:
         """Wait until `reached()` is true. Raises Abandoned if that takes longer than `ms`."""
-        for _ in range(ms // LOOK_MS):
+        for _ in range(ms // POLL_MS):
             if reached():
                 return
-            yield Sleep(LOOK_MS)
+            yield Sleep(POLL_MS)
         raise Abandoned
 
     def replica(self, node: str) -> Leader | Follower | None:
@@ -133,18 +133,20 @@ class Operator:
         else:
             ids = tuple(map(number_of, replicas))
             topic.assignments = (topics.CreatableReplicaAssignment(partition_index=0, broker_ids=ids),)
-        response = yield from self.ask(self.nodes[0], topics.CreateTopicsRequest(topics=(topic,), timeout_ms=5000))
+        response = yield from self.request(self.nodes[0], topics.CreateTopicsRequest(topics=(topic,), timeout_ms=5000))
         if codes(response):
             raise Abandoned
         self.topic_id = bytes(response.topics[0].topic_id)
         yield from self.until(lambda: isinstance(replicas, int) or all(map(self.replica, replicas)))
 
-    def produce(self, acks: int, timeout_ms: int = 5000) -> Answer:
-        """One batch, which fills a segment.  Returns the error code."""
+    def produce(self, acks: int, timeout_ms: int = 5000) -> Exchange:
+        """Produce one batch, which fills a segment, and return the error code."""
         self.sent += 1
         payload, wall = Payload(f"{self.topic}-{self.sent}", PAYLOAD_BYTES), self.hosts[self.nodes[0]].now.wall
-        request = words.produce((self.topic, 0), words.batch([payload], [wall], b""), acks, self.topic_id, timeout_ms)
-        return words.produced((yield from self.ask(self.nodes[0], request))).error_code
+        request = messages.produce(
+            (self.topic, 0), messages.batch([payload], [wall], b""), acks, self.topic_id, timeout_ms
+        )
+        return messages.produced((yield from self.request(self.nodes[0], request))).error_code
 
     def fill(self, batches: int) -> Program:
         """Produce this number of batches with acks=all. Raises Abandoned unless all of them are committed."""
@@ -154,18 +156,18 @@ class Operator:
 
     def set(self, kind: int, name: str, settings: Settings) -> Program:
         """Change settings, and wait until the brokers act on them."""
-        self.made.setdefault((kind, name), {}).update(settings)
+        self.requested_settings.setdefault((kind, name), {}).update(settings)
         if not (yield from altered(self.client, kind, name, settings)):
             raise Abandoned
-        yield from self.until(self.is_as_set)
+        yield from self.until(self.settings_applied)
         yield Sleep(APPLIED_MS)
 
-    def is_as_set(self) -> bool:
+    def settings_applied(self) -> bool:
         """Whether every broker has the settings.  A request that was forwarded twice may undo a later one."""
         for node in self.nodes:
             if (running := self.hosts[node].node) is None:
                 return False
-            for (kind, name), settings in self.made.items():
+            for (kind, name), settings in self.requested_settings.items():
                 known = running.broker.metadata.image.settings(
                     kind, str(number_of(name)) if kind == BROKER_RESOURCE else name
                 )
@@ -178,27 +180,30 @@ class Operator:
         part = placement.ReassignablePartition(partition_index=0, replicas=tuple(map(number_of, replicas)))
         reassignments = (placement.ReassignableTopic(name=self.topic, partitions=(part,)),)
         request = placement.AlterPartitionReassignmentsRequest(topics=reassignments, timeout_ms=5000)
-        if codes((yield from self.ask(self.nodes[0], request))):
+        if codes((yield from self.request(self.nodes[0], request))):
             raise Abandoned
         yield from self.until(lambda: len(self.leader.replicas) == len(replicas))
 
     def clear(self) -> Program:
         """Remove the topic, and the settings of brokers."""
         client = self.client
-        for (kind, name), settings in self.made.items():
+        for (kind, name), settings in self.requested_settings.items():
             while kind == BROKER_RESOURCE and not (yield from altered(client, kind, name, dict.fromkeys(settings))):
                 yield client.pause()
         request = topics.DeleteTopicsRequest(topics=(topics.DeleteTopicState(name=self.topic),), timeout_ms=5000)
         unsure = RETRIABLE - {ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
-        while (response := (yield from client.one(request))) is None or codes(response) & unsure:
+        while (response := (yield from client.request(request))) is None or codes(response) & unsure:
             yield client.pause()
 
 
 Scene = Callable[[Operator], Program]
 
 
-def staged(hosts: Mapping[str, Host], scenes: Mapping[str, Scene]) -> list[tuple[str, Callable[[Client], Program]]]:
-    """The programs for `Run.lasts`.  The name of a scene is that of its client and of its topic."""
+def scene_programs(
+    hosts: Mapping[str, Host], scenes: Mapping[str, Scene]
+) -> list[tuple[str, Callable[[Client], Program]]]:
+    """Return a program for each scene, for `Run.last_programs`. The name of a scene is also the name of its client and
+    of its topic."""
     return [(name, partial(_play, hosts, scene)) for name, scene in scenes.items()]
 
 

@@ -11,13 +11,13 @@ from typing import Any
 from odradek.core.errors import ErrorCode
 from odradek.core.types import MS, Instant, made
 from odradek.sim.checkers.model import Model, NamedPartition, Payload
-from odradek.sim.clients import words
-from odradek.sim.clients.client import Ask, Client, Program, Sleep, Wish
-from odradek.sim.world.chance import between, chosen
+from odradek.sim.clients import messages
+from odradek.sim.clients.client import Client, ClientOperation, Program, SendRequests, Sleep
 from odradek.sim.world.host import EPOCH_WALL_MS
+from odradek.sim.world.randomness import between, chosen
 
 STEADY_PAUSE_MS = 20
-REFUSED_FOR_SURE = frozenset(
+NOT_WRITTEN = frozenset(
     {
         ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
         ErrorCode.MESSAGE_TOO_LARGE,
@@ -33,17 +33,17 @@ REFUSED_FOR_SURE = frozenset(
 class Outgoing:
     """This is a batch that a producer sends to one partition, together with its outcome."""
 
-    __slots__ = ("base", "data", "payloads", "place", "producer", "sequence", "texts")
+    __slots__ = ("base", "data", "partition", "payloads", "producer", "sequence", "texts")
 
     def __init__(
         self,
-        place: NamedPartition,
+        partition: NamedPartition,
         payloads: list[Payload],
         data: bytes,
         sequence: int,
         producer: tuple[int, int] = (-1, -1),
     ) -> None:
-        self.place = place
+        self.partition = partition
         self.payloads = payloads
         self.data = data
         self.sequence = sequence
@@ -61,42 +61,43 @@ class Producing:
     def __init__(self, client: Client, model: Model) -> None:
         self.client = client
         self.model = model
-        self.made = 0
+        self.generated = 0
         """The number of records generated so far, which makes the text of each record unique."""
         self.process = client.history.process()
         options = client.plan.options
-        self.places: list[NamedPartition] = [
+        self.partitions: list[NamedPartition] = [
             (topic, index) for topic, count in options["topics"] for index in range(count)
         ]
         self.records_max = int(options["records_max"])
         self.pad_max = int(options["pad_max"])
         self.acks = int(options["acks"])
         self.by_id = bool(options.get("by_id", False))
-        """Names topics by id (KIP-516)."""
-        self.patience_ms = int(options.get("patience_ms", 10_000))
+        """Whether requests name topics by id (KIP-516)."""
+        self.timeout_ms = int(options.get("patience_ms", 10_000))
         """The request timeout.  After a power cut the connection is not reset, so only this ends the wait."""
-        client.guide.care(self.places)
+        client.metadata.track(self.partitions)
         self.codec = int(options["codec"])
         self.spread_ms = int(options.get("spread_ms", 0))
-        """Records of one batch are made at different times, up to this long before it is sent, and in no order."""
+        """The maximum age of a record when its batch is sent. The timestamps within a batch are random, and in no
+        order."""
 
-    def where(self) -> NamedPartition:
+    def choose_partition(self) -> NamedPartition:
         """Choose the partition of the next batch at random."""
-        return chosen(self.client.rng, self.places)
+        return chosen(self.client.rng, self.partitions)
 
-    def draw(self, place: NamedPartition) -> list[Payload]:
+    def draw(self, partition: NamedPartition) -> list[Payload]:
         """Generate the payloads of the next batch for a partition, and report them to the model as sent."""
         rng = self.client.rng
         count = between(rng, 1, self.records_max)
         payloads, times, time_ms = [], {}, self.time_ms
         for _ in range(count):
-            self.made += 1
-            text = f"{self.client.name}-{self.made}"
+            self.generated += 1
+            text = f"{self.client.name}-{self.generated}"
             payloads.append(made(Payload, (text, between(rng, 0, self.pad_max))))
             times[text] = time_ms - (between(rng, 0, self.spread_ms) if self.spread_ms else 0)
         if len(set(times.values())) > 1:
             self.client.world.count("batches whose records differ in time")
-        self.model.send(place, times)
+        self.model.send(partition, times)
         return payloads
 
     @property
@@ -106,16 +107,16 @@ class Producing:
 
     def batch(self, payloads: list[Payload], **more: Any) -> bytes:
         times = [self.model.sent[payload.text][1] for payload in payloads]
-        return words.batch(payloads, times, self.client.name.encode(), compression=self.codec, **more)
+        return messages.batch(payloads, times, self.client.name.encode(), compression=self.codec, **more)
 
-    def request(self, one: Outgoing) -> Any:
+    def request(self, batch: Outgoing) -> Any:
         """The Produce request for a batch."""
-        topic_id = self.client.guide.ids.get(one.place[0], words.NO_ID) if self.by_id else words.NO_ID
-        return words.produce(one.place, one.data, self.acks, topic_id)
+        topic_id = self.client.metadata.ids.get(batch.partition[0], messages.NO_ID) if self.by_id else messages.NO_ID
+        return messages.produce(batch.partition, batch.data, self.acks, topic_id)
 
     @property
     def version(self) -> int | None:
-        return None if self.by_id else words.BY_NAME
+        return None if self.by_id else messages.BY_NAME
 
     def invoke(self, batches: list[Outgoing]) -> None:
         """Record in the history that these batches are being sent. Partitions that are not judged are left out."""
@@ -141,29 +142,29 @@ class Producing:
         if kind == "info":
             self.process = self.client.history.process()
 
-    def _judged(self, one: Outgoing) -> bool:
-        return self.model.places[one.place].judged
+    def _judged(self, batch: Outgoing) -> bool:
+        return self.model.partitions[batch.partition].judged
 
-    def _key(self, one: Outgoing) -> int:
-        return self.client.history.key(*one.place)
+    def _key(self, batch: Outgoing) -> int:
+        return self.client.history.key(*batch.partition)
 
 
 def plain(client: Client, model: Model) -> Program:
     """Run a producer that sends each batch once. A batch without a response has an unknown outcome."""
     producing = Producing(client, model)
     while client.more():
-        client.doing = f"{client.left} left of {client.plan.ops}"
+        client.activity = f"{client.left} left of {client.plan.ops}"
         yield client.gap()
-        yield from _send_once(producing, producing.where())
+        yield from _send_once(producing, producing.choose_partition())
 
 
 def steady(client: Client, model: Model, acked: Callable[[NamedPartition, Instant], None]) -> Program:
-    """Writes to one partition continuously, and so notices every delay.  `acked(place, sent)` is called for each
-    acknowledged record, with the time at which the client first wanted to send it."""
+    """Run a producer that writes to one partition continuously, and so notices every delay. `acked(partition, sent)` is
+    called for each acknowledged record, with the time at which the client first wanted to send it."""
     producing = Producing(client, model)
-    partition = producing.places[int(client.plan.options["at"])]
+    partition = producing.partitions[int(client.plan.options["at"])]
     while client.more():
-        client.doing = f"{client.left} left of {client.plan.ops}"
+        client.activity = f"{client.left} left of {client.plan.ops}"
         yield client.gap()
         sent = client.world.now
         while not (yield from _send_once(producing, partition)):
@@ -172,30 +173,32 @@ def steady(client: Client, model: Model, acked: Callable[[NamedPartition, Instan
         acked(partition, sent)
 
 
-def _send_once(producing: Producing, place: NamedPartition) -> Generator[Wish, Any, bool]:
+def _send_once(producing: Producing, partition: NamedPartition) -> Generator[ClientOperation, Any, bool]:
     """Send one batch to the leader of a partition, and return whether it was acknowledged."""
     client, model = producing.client, producing.model
-    node = yield from client.leader(place)
-    payloads = producing.draw(place)
-    batch = Outgoing(place, payloads, producing.batch(payloads), -1)
+    node = yield from client.leader(partition)
+    payloads = producing.draw(partition)
+    batch = Outgoing(partition, payloads, producing.batch(payloads), -1)
     producing.invoke([batch])
-    since = model.moment(place)
+    since = model.moment(partition)
     requests = ((node, producing.request(batch)),)
-    (response,) = yield Ask(requests, producing.patience_ms, producing.version, answered=producing.acks != 0)
+    (response,) = yield SendRequests(
+        requests, producing.timeout_ms, producing.version, expects_responses=producing.acks != 0
+    )
     client.world.count("client operations")
     if response is None:
         producing.complete("info", [batch])
         return False
-    result = words.produced(response)
+    result = messages.produced(response)
     if result.error_code == 0:
         committed = producing.acks == -1
         batch.base = result.base_offset
-        model.ack(place, batch.base, batch.texts, since=since, committed=committed, once=False)
+        model.ack(partition, batch.base, batch.texts, since=since, committed=committed, once=False)
         # Under acks=1 the leader alone had it: a power cut may lose it.
         batch.base = batch.base if committed else -1
         producing.complete("ok" if committed else "info", [batch])
         return True
     client.world.count(f"produce refused: {ErrorCode(result.error_code).name}")
-    client.guide.forget(place)
-    producing.complete("fail" if result.error_code in REFUSED_FOR_SURE else "info", [batch])
+    client.metadata.forget(partition)
+    producing.complete("fail" if result.error_code in NOT_WRITTEN else "info", [batch])
     return False

@@ -24,15 +24,15 @@ from odradek.core.wire.quorum import (
     DescribeQuorumRequestTopicData,
     RemoveRaftVoterRequest,
 )
-from odradek.sim.clients.client import RETRIABLE, Client, Program, Wish
+from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program
 from odradek.sim.plans.plan import QUORUM_PORT
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import chosen
+from odradek.sim.world.randomness import chosen
 
-NOT_NOW: Final = RETRIABLE | {ErrorCode.DUPLICATE_VOTER, ErrorCode.VOTER_NOT_FOUND}
+EXPECTED_ERRORS: Final = RETRIABLE | {ErrorCode.DUPLICATE_VOTER, ErrorCode.VOTER_NOT_FOUND}
 """Expected errors of a change: another node must be asked, or the change was already made."""
 
-WHOLE: Final = DescribeQuorumRequest(
+DESCRIBE_QUORUM: Final = DescribeQuorumRequest(
     topics=(
         DescribeQuorumRequestTopicData(
             topic_name="__cluster_metadata", partitions=(DescribeQuorumRequestPartitionData(),)
@@ -40,12 +40,12 @@ WHOLE: Final = DescribeQuorumRequest(
     )
 )
 
-LOOK_MS: Final = 1500
+DESCRIBE_MS: Final = 1500
 CHANGE_MS: Final = 5000
 """The timeout of a request."""
 
 Voters = dict[int, bytes]
-"""By node id, the disk with which it votes."""
+"""The directory id of each voter, by its node id."""
 
 
 class Registrar:
@@ -56,11 +56,11 @@ class Registrar:
         self.disks = disks
         """Returns the current directory id of each machine, by its name."""
         self.ids = {name: number for number, name in enumerate(client.nodes, 1)}
-        self.asked: dict[tuple[int, bytes], None] = {}
+        self.requested_voters: dict[tuple[int, bytes], None] = {}
         """All voters whose addition was ever requested."""
         self.leader = ""
         """The reported leader, if the client talks to controllers directly."""
-        self.doubts = 0
+        self.removals_in_doubt = 0
         """The number of removals of voters that were not confirmed, and may still take effect."""
 
     @property
@@ -68,23 +68,23 @@ class Registrar:
         """The current directory id of each node, by node id."""
         return {self.ids[name]: disk for name, disk in self.disks().items()}
 
-    def answer_to(self, body: Any, timeout_ms: int) -> Generator[Wish, Any, Any]:
+    def request(self, body: Any, timeout_ms: int) -> Generator[ClientOperation, Any, Any]:
         """Send a request to a broker or, with `direct`, to a controller. Returns the response, or None if none came."""
         client = self.client
         if not client.plan.options["direct"]:
-            return (yield from client.one(body, timeout_ms))
+            return (yield from client.request(body, timeout_ms))
         node, self.leader = self.leader or chosen(client.rng, client.nodes), ""
         if not (yield from client.reached(node)):
             yield client.pause()
             return None
-        response = yield from client.one(body, timeout_ms, at=node)
+        response = yield from client.request(body, timeout_ms, at=node)
         if response is not None and response.error_code != ErrorCode.NOT_LEADER_OR_FOLLOWER:
             self.leader = node
         return response
 
-    def look(self) -> Generator[Wish, Any, Voters | None]:
-        """The voters; None if no node reports them."""
-        response = yield from self.answer_to(WHOLE, LOOK_MS)
+    def describe(self) -> Generator[ClientOperation, Any, Voters | None]:
+        """Return the current voters, or None if the node does not report them."""
+        response = yield from self.request(DESCRIBE_QUORUM, DESCRIBE_MS)
         part = None if response is None or response.error_code else response.topics[0].partitions[0]
         if part is not None and part.error_code:
             self.leader = dict(enumerate(self.client.nodes, 1)).get(part.leader_id, "")
@@ -92,7 +92,7 @@ class Registrar:
             return None
         return {voter.replica_id: bytes(voter.replica_directory_id) for voter in part.current_voters}
 
-    def change(self, voters: Voters) -> Generator[Wish, Any, None]:
+    def change(self, voters: Voters) -> Generator[ClientOperation, Any, None]:
         """Remove a lost voter, add a missing one, or else remove one that the quorum can spare."""
         living, rng = self.living, self.client.rng
         lost = [node for node, disk in voters.items() if living[node] != disk]
@@ -110,12 +110,12 @@ class Registrar:
         if self.client.world.now < self.client.plan.options["free_ms"] * MS:
             return False
         living = self.living
-        ghosts = {node for node, disk in self.asked if living[node] != disk}
-        return len(voters) > 1 and (not ghosts or len(voters) - 1 - self.doubts > len(ghosts))
+        lost_voters = {node for node, disk in self.requested_voters if living[node] != disk}
+        return len(voters) > 1 and (not lost_voters or len(voters) - 1 - self.removals_in_doubt > len(lost_voters))
 
-    def add(self, node: int) -> Generator[Wish, Any, None]:
+    def add(self, node: int) -> Generator[ClientOperation, Any, None]:
         name, disk = self.client.nodes[node - 1], self.living[node]
-        self.asked[node, disk] = None
+        self.requested_voters[node, disk] = None
         listeners = [AddRaftVoterRequestListener(name="CONTROLLER", host=name, port=QUORUM_PORT)]
         if self.client.rng.random() < 0.5:  # Its address changed: the voter will report that (UpdateRaftVoter).
             listeners.append(AddRaftVoterRequestListener(name="FORMER", host=name, port=QUORUM_PORT + 1))
@@ -126,22 +126,22 @@ class Registrar:
             listeners=tuple(listeners),
             ack_when_committed=self.client.rng.random() < 0.5,
         )
-        yield from self.ask(request, f"node {node} is to vote", "voters added")
+        yield from self.request_change(request, f"node {node} is to vote", "voters added")
 
-    def remove(self, node: int, disk: bytes) -> Generator[Wish, Any, None]:
+    def remove(self, node: int, disk: bytes) -> Generator[ClientOperation, Any, None]:
         request = RemoveRaftVoterRequest(cluster_id=None, voter_id=node, voter_directory_id=disk)
-        sure = yield from self.ask(request, f"node {node} is to vote no more", "voters removed")
-        self.doubts += not sure
+        confirmed = yield from self.request_change(request, f"node {node} is to vote no more", "voters removed")
+        self.removals_in_doubt += not confirmed
 
-    def ask(self, request: Any, what: str, done: str) -> Generator[Wish, Any, bool]:
+    def request_change(self, request: Any, what: str, done: str) -> Generator[ClientOperation, Any, bool]:
         """Request a change of the voters, and return whether it was confirmed. `what` describes the change, and `done`
         names the counter of successes."""
-        self.client.doing = what
-        response = yield from self.answer_to(request, CHANGE_MS)
+        self.client.activity = what
+        response = yield from self.request(request, CHANGE_MS)
         if response is None:
             return False
         self.client.world.count(done, response.error_code == 0)
-        if response.error_code and response.error_code not in NOT_NOW:
+        if response.error_code and response.error_code not in EXPECTED_ERRORS:
             why = f"{ErrorCode(response.error_code).name} {response.error_message}"
             raise Violation("VoterChangeGranted", f"{what}: {why}")
         return bool(response.error_code == 0)
@@ -151,16 +151,16 @@ def registrar(client: Client, disks: Callable[[], Mapping[str, bytes]]) -> Progr
     """Describe the quorum `ops` times, mostly followed by a change; then make every node a voter."""
     admin = Registrar(client, disks)
     while client.more() and not client.final:
-        voters = yield from admin.look()
+        voters = yield from admin.describe()
         if voters is not None:
             yield from admin.change(voters)
         client.world.count("client operations")
         yield client.gap()
     while True:
-        voters = yield from admin.look()
+        voters = yield from admin.describe()
         if voters == admin.living:
             return
         if voters is not None:
             yield from admin.change(voters)
-        client.doing = f"waiting for all nodes to vote: {sorted(voters or ())} do"
+        client.activity = f"waiting for all nodes to vote: {sorted(voters or ())} do"
         yield client.pause()

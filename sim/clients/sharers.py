@@ -17,13 +17,13 @@ from odradek.core.wire import configs, share_offsets
 from odradek.core.wire import share as wire
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic
 from odradek.sim.checkers.model import NamedPartition
-from odradek.sim.clients import words
-from odradek.sim.clients.client import ELSEWHERE, RETRIABLE, Client, Program, Sleep, Wish
+from odradek.sim.clients import messages
+from odradek.sim.clients.client import COORDINATOR_MOVED, RETRIABLE, Client, ClientOperation, Program, Sleep
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import between, chosen
+from odradek.sim.world.randomness import between, chosen
 
 GROUP: Final = "queue"
-LETTERS: Final = "dlq.queue"
+DEAD_LETTERS: Final = "dlq.queue"
 """The dead-letter topic of the group."""
 
 KINDS: Final = {"accept": 1, "release": 2, "reject": 3, "renew": 4}
@@ -32,9 +32,9 @@ JOIN_AGAIN: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH,
 
 DRAINED: Final = "share groups that were read to their end"
 LATE: Final = "acknowledgements after the end of their locks"
-AGAIN: Final = "records delivered again"
+REDELIVERED: Final = "records delivered again"
 
-Act = Generator[Wish, Any, None]
+Step = Generator[ClientOperation, Any, None]
 Acks = dict[NamedPartition, dict[int, str]]
 
 
@@ -42,8 +42,8 @@ class SharedQueue:
     """This is the state that all share group members of one run have in common. Its methods are the programs of the
     clients."""
 
-    def __init__(self, places: list[NamedPartition], limit: int, settings: dict[str, str]) -> None:
-        self.places = places
+    def __init__(self, partitions: list[NamedPartition], limit: int, settings: dict[str, str]) -> None:
+        self.partitions = partitions
         self.limit = limit
         self.drained = False
         self.settings = settings
@@ -52,16 +52,16 @@ class SharedQueue:
         self.accepted: Callable[[NamedPartition, list[int]], None] = lambda partition, offsets: None
         """Called with the partition and the offsets whenever a broker has confirmed that records were accepted."""
 
-    def configured(self, client: Client) -> Act:
+    def configured(self, client: Client) -> Step:
         """Wait until every broker that runs knows the settings of the group."""
         entry = configs.IncrementalAlterConfigsRequestAlterableConfig
         changes = tuple([entry(name=name, config_operation=0, value=value) for name, value in self.settings.items()])
         resource = configs.IncrementalAlterConfigsRequestAlterConfigsResource(
             resource_type=32, resource_name=GROUP, configs=changes
         )
-        client.doing = "setting the settings of the share group"
+        client.activity = "setting the settings of the share group"
         while self.unaware is None:
-            response = yield from client.one(configs.IncrementalAlterConfigsRequest(resources=(resource,)))
+            response = yield from client.request(configs.IncrementalAlterConfigsRequest(resources=(resource,)))
             if response is None or response.responses[0].error_code:
                 yield client.pause()
             elif self.unaware is None:
@@ -71,7 +71,7 @@ class SharedQueue:
             node = chosen(client.rng, self.unaware)
             knows = client.final
             if (yield from client.reached(node)):
-                response = yield from client.one(configs.DescribeConfigsRequest(resources=resources), at=node)
+                response = yield from client.request(configs.DescribeConfigsRequest(resources=resources), at=node)
                 shown = (
                     {} if response is None else {config.name: config.value for config in response.results[0].configs}
                 )
@@ -89,18 +89,19 @@ class SharedQueue:
             yield from sharer.work()
             client.world.count("client operations")
             if sharer.happens("crashes"):
-                client.hang_up()
+                client.disconnect_all()
                 sharer = Sharer(client, self)
             elif sharer.happens("stalls"):
                 yield Sleep(between(client.rng, 1000, 4000))
             yield client.gap()
 
     def opener(self, client: Client) -> Program:
-        """Wait for an assignment.  Then `__share_group_state` exists, which needs all its brokers."""
+        """Wait for an assignment, which makes sure that `__share_group_state` exists. That topic can be created only
+        while all its brokers run."""
         yield from self.configured(client)
         sharer = Sharer(client, self)
         while not sharer.assigned:
-            yield from sharer.beat()
+            yield from sharer.heartbeat()
             yield client.pause()
 
     def drainer(self, client: Client, ms_max: int | None = None) -> Program:
@@ -119,37 +120,38 @@ class SharedQueue:
                 if not any(offsets for held in sharer.held.values() for offsets in held.values()):
                     break
         self.drained = True
-        letters = (yield from self._letters(client)) if LETTERS in self.settings.values() else None
+        letters = (yield from self._dead_letters(client)) if DEAD_LETTERS in self.settings.values() else None
         client.history.add(
             "ok", client.history.process(), "share-end", starts, group=GROUP, limit=self.limit, letters=letters
         )
         client.world.count(DRAINED)
 
-    def _starts(self, client: Client) -> Generator[Wish, Any, dict[str, int] | None]:
+    def _starts(self, client: Client) -> Generator[ClientOperation, Any, dict[str, int] | None]:
         node = yield from client.coordinator(GROUP)
         groups = (share_offsets.DescribeShareGroupOffsetsRequestGroup(group_id=GROUP),)
-        response = yield from client.one(share_offsets.DescribeShareGroupOffsetsRequest(groups=groups), at=node)
+        response = yield from client.request(share_offsets.DescribeShareGroupOffsetsRequest(groups=groups), at=node)
         topics = () if response is None else response.groups[0].topics
-        shown = {(topic.topic_name, it.partition_index): it for topic in topics for it in topic.partitions}
+        shown = {(topic.topic_name, item.partition_index): item for topic in topics for item in topic.partitions}
         if any(
-            partition not in shown or shown[partition].error_code or shown[partition].lag for partition in self.places
+            partition not in shown or shown[partition].error_code or shown[partition].lag
+            for partition in self.partitions
         ):
             return None
-        return {str(client.history.key(*partition)): shown[partition].start_offset for partition in self.places}
+        return {str(client.history.key(*partition)): shown[partition].start_offset for partition in self.partitions}
 
-    def _letters(self, client: Client) -> Generator[Wish, Any, dict[str, list[int]]]:
+    def _dead_letters(self, client: Client) -> Generator[ClientOperation, Any, dict[str, list[int]]]:
         dead_letters: dict[str, list[int]] = {}
         offset = 0
         while True:
-            node = yield from client.leader((LETTERS, 0))
+            node = yield from client.leader((DEAD_LETTERS, 0))
             partitions = (FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=1 << 20),)
-            request = FetchRequest(max_bytes=1 << 20, topics=(FetchTopic(topic=LETTERS, partitions=partitions),))
-            response = yield from client.one(request, version=words.BY_NAME, at=node)
+            request = FetchRequest(max_bytes=1 << 20, topics=(FetchTopic(topic=DEAD_LETTERS, partitions=partitions),))
+            response = yield from client.request(request, version=messages.BY_NAME, at=node)
             if response is None or (data := response.responses[0].partitions[0]).error_code:
-                client.guide.forget((LETTERS, 0))
+                client.metadata.forget((DEAD_LETTERS, 0))
                 yield client.pause()
                 continue
-            for record, _ in words.fetched(data.records, offset):
+            for record, _ in messages.fetched(data.records, offset):
                 topic, index, at = [(value or b"").decode() for _, value in record.headers[:3]]
                 dead_letters.setdefault(str(client.history.key(topic, int(index))), []).append(int(at))
                 offset = record.offset + 1
@@ -164,53 +166,57 @@ class Sharer:
         self.client = client
         self.queue = queue
         self.id = f"{client.name}-{client.history.process()}"
-        self.epoch = self.beat_at = 0
+        self.epoch = self.heartbeat_at = 0
         self.assigned: list[NamedPartition] = []
         self.sessions: dict[str, tuple[object, int, list[NamedPartition]]] = {}
         """For each node: the connection of the share session, the next session epoch, and the session's partitions."""
         self.held: dict[str, dict[NamedPartition, dict[int, None]]] = {}
         """For each node and partition, the offsets that the member has acquired and not yet acknowledged."""
 
-    def happens(self, mishap: str) -> bool:
-        """Draw whether the mishap with this option name happens now. No mishap happens after the faults have ended."""
-        return not self.client.final and self.client.rng.random() < self.client.plan.options[mishap]
+    def happens(self, option: str) -> bool:
+        """Decide at random whether a mishap occurs now. `option` names its probability in the plan. None occurs after
+        the faults have ended."""
+        return not self.client.final and self.client.rng.random() < self.client.plan.options[option]
 
-    def work(self) -> Act:
+    def work(self) -> Step:
         """Send a heartbeat if one is due, and then one request to the leader of an assigned partition."""
         client = self.client
-        if client.world.now >= self.beat_at or not self.assigned:
-            yield from self.beat()
+        if client.world.now >= self.heartbeat_at or not self.assigned:
+            yield from self.heartbeat()
         if not self.assigned:
             yield client.pause()
             return
         node = yield from client.leader(chosen(client.rng, self.assigned))
-        places = [
+        partitions = [
             partition
             for partition in self.assigned
-            if (lead := client.guide.leads.get(partition)) and lead.node == node
+            if (lead := client.metadata.leaders.get(partition)) and lead.node == node
         ]
-        client.doing = f"fetching {places} from {node} for its share group"
-        yield from self._exchange(node, places)
+        client.activity = f"fetching {partitions} from {node} for its share group"
+        yield from self._exchange(node, partitions)
 
-    def beat(self) -> Act:
+    def heartbeat(self) -> Step:
         """Send one heartbeat, and apply the response."""
-        client, topic = self.client, self.queue.places[0][0]
+        client, topic = self.client, self.queue.partitions[0][0]
         node = yield from client.coordinator(GROUP)
-        client.doing = "sending a heartbeat to its share group"
+        client.activity = "sending a heartbeat to its share group"
         names = None if self.epoch and self.assigned else (topic,)
         request = wire.ShareGroupHeartbeatRequest(
             group_id=GROUP, member_id=self.id, member_epoch=self.epoch, subscribed_topic_names=names
         )
-        response = yield from client.one(request, at=node)
-        if response is None or response.error_code in ELSEWHERE:
+        response = yield from client.request(request, at=node)
+        if response is None or response.error_code in COORDINATOR_MOVED:
             client.coordinators.pop(GROUP, None)
         elif response.error_code in JOIN_AGAIN:
             self.epoch, self.assigned = 0, []
         elif not response.error_code:
-            self.epoch, self.beat_at = response.member_epoch, client.world.now + response.heartbeat_interval_ms * MS
+            self.epoch, self.heartbeat_at = (
+                response.member_epoch,
+                client.world.now + response.heartbeat_interval_ms * MS,
+            )
             if response.assignment is not None:
                 self.assigned = [
-                    (topic, index) for it in response.assignment.topic_partitions for index in it.partitions
+                    (topic, index) for item in response.assignment.topic_partitions for index in item.partitions
                 ]
             elif names is not None:
                 raise Violation("GroupAnswers", f"{self.id} sent a full heartbeat, and got no assignment")
@@ -231,7 +237,7 @@ class Sharer:
                     acks.setdefault(partition, {})[offset] = "renew"
         return acks
 
-    def _exchange(self, node: str, places: list[NamedPartition]) -> Act:
+    def _exchange(self, node: str, partitions: list[NamedPartition]) -> Step:
         client, channel = self.client, self.client.channels.get(node)
         known, epoch, wanted = self.sessions.pop(node, (None, 0, []))
         if known is not channel:
@@ -239,23 +245,23 @@ class Sharer:
         fetches = not epoch or not self.happens("only_acks")
         closes = not fetches and self.happens("closes")
         acks = self._decide(node, renews=not fetches) if epoch else {}
-        request = self._request(-1 if closes else epoch, acks, places if fetches else None, wanted)
+        request = self._request(-1 if closes else epoch, acks, partitions if fetches else None, wanted)
 
-        poll, ack_processes = client.history.process(), {place: client.history.process() for place in acks}
+        poll, ack_processes = client.history.process(), {partition: client.history.process() for partition in acks}
         for place, process in ack_processes.items():
             acknowledged = [[offset, kind] for offset, kind in acks[place].items() if kind != "renew"]
             self._note("invoke", process, "share-ack", {str(client.history.key(*place)): acknowledged})
         if fetches:
             self._note("invoke", poll, "share-poll", None)
-        response = yield from client.one(request, at=node)
+        response = yield from client.request(request, at=node)
         refused = response is not None and response.error_code
         results = (
             {}
             if response is None
             else {
-                (client.guide.names[bytes(topic.topic_id)], it.partition_index): it
+                (client.metadata.names[bytes(topic.topic_id)], item.partition_index): item
                 for topic in response.responses
-                for it in topic.partitions
+                for item in topic.partitions
             }
         )
         for place, process in ack_processes.items():
@@ -263,23 +269,25 @@ class Sharer:
                 "fail" if refused else self._outcome(place, acks[place], results.get(place)), process, "share-ack", None
             )
         if fetches:
-            acquired = self._take(node, results)
+            acquired = self._record_acquired(node, results)
             self._note("info" if response is None else "ok", poll, "share-poll", acquired)
 
         if refused and refused not in NO_SESSION:
             _expect(refused, type(request).__name__)
         if response is not None and not refused and not closes:
-            self.sessions[node] = (channel, epoch + 1, places if fetches else wanted)
-        for place in places if response is None else [place for place, it in results.items() if it.error_code]:
-            client.guide.forget(place)
+            self.sessions[node] = (channel, epoch + 1, partitions if fetches else wanted)
+        for place in (
+            partitions if response is None else [partition for partition, item in results.items() if item.error_code]
+        ):
+            client.metadata.forget(place)
 
     def _request(
-        self, epoch: int, acks: Acks, places: list[NamedPartition] | None, wanted: list[NamedPartition]
+        self, epoch: int, acks: Acks, partitions: list[NamedPartition] | None, wanted: list[NamedPartition]
     ) -> Any:
         client, rng = self.client, self.client.rng
-        topic_id = client.guide.ids[self.queue.places[0][0]]
+        topic_id = client.metadata.ids[self.queue.partitions[0][0]]
         ids: dict[str, Any] = {"group_id": GROUP, "member_id": self.id, "share_session_epoch": epoch}
-        if places is None:
+        if partitions is None:
             batch, entry = wire.ShareAcknowledgeRequestAcknowledgementBatch, wire.AcknowledgePartition
             acked = [entry(partition_index=at[1], acknowledgement_batches=_batches(batch, acks[at])) for at in acks]
             topic = wire.AcknowledgeTopic(topic_id=topic_id, partitions=tuple(acked))
@@ -289,10 +297,10 @@ class Sharer:
                 partition_index=partition[1],
                 acknowledgement_batches=_batches(wire.ShareFetchRequestAcknowledgementBatch, acks.get(partition, {})),
             )
-            for partition in sorted({*acks, *places})
+            for partition in sorted({*acks, *partitions})
             if partition in acks or partition not in wanted
         ]
-        forgotten = tuple([partition[1] for partition in sorted({*acks, *wanted}) if partition not in places])
+        forgotten = tuple([partition[1] for partition in sorted({*acks, *wanted}) if partition not in partitions])
         return wire.ShareFetchRequest(
             max_wait_ms=50 if client.final else chosen(rng, (0, 100, 500)),
             min_bytes=chosen(rng, (1, 1, 400)),
@@ -304,14 +312,14 @@ class Sharer:
             **ids,
         )
 
-    def _outcome(self, place: NamedPartition, acks: dict[int, str], result: Any) -> str:
+    def _outcome(self, partition: NamedPartition, acks: dict[int, str], result: Any) -> str:
         code = (
             ErrorCode.REQUEST_TIMED_OUT
             if result is None
             else getattr(result, "acknowledge_error_code", result.error_code)
         )
         if not code:
-            self.queue.accepted(place, [offset for offset, kind in acks.items() if kind == "accept"])
+            self.queue.accepted(partition, [offset for offset, kind in acks.items() if kind == "accept"])
             return "ok"
         if code in (ErrorCode.INVALID_RECORD_STATE, ErrorCode.INVALID_REQUEST):
             self.client.world.count(LATE)
@@ -319,20 +327,20 @@ class Sharer:
         _expect(code, "an acknowledgement")
         return "info"
 
-    def _take(self, node: str, results: dict[NamedPartition, Any]) -> dict[str, list[list[int]]]:
+    def _record_acquired(self, node: str, results: dict[NamedPartition, Any]) -> dict[str, list[list[int]]]:
         acquired = {}
         for partition, data in results.items():
             _expect(data.error_code, "ShareFetch")
             pairs = [
-                [at, it.delivery_count]
-                for it in data.acquired_records
-                for at in range(it.first_offset, it.last_offset + 1)
+                [at, item.delivery_count]
+                for item in data.acquired_records
+                for at in range(item.first_offset, item.last_offset + 1)
             ]
-            present = {record.offset for record, _ in words.fetched(data.records, 0)}
+            present = {record.offset for record, _ in messages.fetched(data.records, 0)}
             if missing := [offset for offset, _ in pairs if offset not in present]:
                 raise Violation("AcquiredIsSent", f"{self.id} acquired {missing} of {partition} without their records")
             self.held[node].setdefault(partition, {}).update(dict.fromkeys([offset for offset, _ in pairs]))
-            self.client.world.count(AGAIN, sum([count > 1 for _, count in pairs]))
+            self.client.world.count(REDELIVERED, sum([count > 1 for _, count in pairs]))
             acquired[str(self.client.history.key(*partition))] = pairs
         return acquired
 

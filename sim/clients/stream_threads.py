@@ -41,7 +41,11 @@ TOPOLOGY: Final = StreamsGroupHeartbeatRequestTopology(
 
 def _task_ids(tasks: list[NamedPartition]) -> tuple[StreamsGroupHeartbeatRequestTaskIds, ...]:
     lists = [(name, tuple([index for topic, index in tasks if topic == name])) for name in SOURCES]
-    return tuple(StreamsGroupHeartbeatRequestTaskIds(subtopology_id=name, partitions=its) for name, its in lists if its)
+    return tuple(
+        StreamsGroupHeartbeatRequestTaskIds(subtopology_id=name, partitions=indexes)
+        for name, indexes in lists
+        if indexes
+    )
 
 
 def _tasks(task_ids: Iterable[Any]) -> list[NamedPartition]:
@@ -71,17 +75,17 @@ class StreamThread(EpochProcess):
         if not self.sent or not self.epoch:
             changed |= tasks | {"rebalance_timeout_ms": self.rebalance_ms, "process_id": self.process_id}
         self.sent = tasks
-        return self._from(self.epoch, topology=None if self.epoch else TOPOLOGY, **changed)
+        return self._heartbeat(self.epoch, topology=None if self.epoch else TOPOLOGY, **changed)
 
-    def _from(self, epoch: int, **fields: Any) -> StreamsGroupHeartbeatRequest:
+    def _heartbeat(self, epoch: int, **fields: Any) -> StreamsGroupHeartbeatRequest:
         return StreamsGroupHeartbeatRequest(
             group_id=GROUP, member_id=self.id, member_epoch=epoch, instance_id=self.instance, **fields
         )
 
-    def _read_assignment(self, answer: Any) -> None:
-        if answer.active_tasks is None:
+    def _read_assignment(self, response: Any) -> None:
+        if response.active_tasks is None:
             return
-        self.assigned, self.assigned_standbys = _tasks(answer.active_tasks), _tasks(answer.standby_tasks)
+        self.assigned, self.assigned_standbys = _tasks(response.active_tasks), _tasks(response.standby_tasks)
         if any(task in self.assigned for task in self.standbys):
             self.client.world.count(PROMOTED)
         self.standbys = sorted({*self.standbys, *self.assigned_standbys} - {*self.assigned})

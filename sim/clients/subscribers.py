@@ -17,26 +17,26 @@ from odradek.core.wire.consumer_groups import ConsumerGroupHeartbeatRequestTopic
 from odradek.core.wire.groups import DescribeGroupsRequest
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestTaskIds
-from odradek.sim.clients import malformed, words
+from odradek.sim.clients import malformed, messages
 from odradek.sim.clients.admins import creation
-from odradek.sim.clients.client import RETRIABLE, Client, Program, Sleep, Wish
+from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program, Sleep
 from odradek.sim.clients.contents import codes
 from odradek.sim.clients.malformed import CONSUMER, STREAMS, first_heartbeat
-from odradek.sim.clients.zombies import Answer, SceneOver
+from odradek.sim.clients.zombies import Exchange, SceneOver
 from odradek.sim.plans.plan import TopicPlan
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import between, chosen
+from odradek.sim.world.randomness import between, chosen
 
 PLAYED: Final = "scenes of subscribers played to their end"
 LATE_TOPIC: Final = "subscribed-before"
-BEAT_MS: Final = 400
+HEARTBEAT_MS: Final = 400
 SESSION_MS: Final = 1000
 FORGOTTEN_MS: Final = SESSION_MS + 7000
 """The time after which an unused member id must have expired. It allows for a node that pauses for six seconds."""
 FINAL_ATTEMPTS: Final = 2
 BATCHED_LEAVE_SINCE: Final = 3
-NEVER: Final = frozenset({one.code for one in malformed.MALFORMED})
-"""No correct heartbeat gets these errors."""
+MALFORMED_ERRORS: Final = frozenset({one.code for one in malformed.MALFORMED})
+"""The errors of malformed heartbeats, which a correct heartbeat must never get."""
 
 Scene = Callable[[], Program]
 Partitions = list[tuple[bytes, int]]
@@ -52,17 +52,17 @@ class Subscriber:
         self.held: Partitions = []
         self.previous_epoch = 0
 
-    def take(self, told: Any) -> None:
+    def on_response(self, response: Any) -> None:
         """Apply a heartbeat response. Each request has all fields, so each response must have the assignment."""
         request = self.request
-        if told.assignment is None:
+        if response.assignment is None:
             raise Violation("GroupAnswers", f"{request.group_id}: a full heartbeat got no assignment")
-        if told.member_epoch != request.member_epoch:
+        if response.member_epoch != request.member_epoch:
             self.previous_epoch = request.member_epoch
-        topics, entry = told.assignment.topic_partitions, ConsumerGroupHeartbeatRequestTopicPartitions
-        self.held = [(bytes(it.topic_id), index) for it in topics for index in it.partitions]
-        request.member_id, request.member_epoch = told.member_id, told.member_epoch
-        request.topic_partitions = tuple(entry(topic_id=it.topic_id, partitions=it.partitions) for it in topics)
+        topics, entry = response.assignment.topic_partitions, ConsumerGroupHeartbeatRequestTopicPartitions
+        self.held = [(bytes(item.topic_id), index) for item in topics for index in item.partitions]
+        request.member_id, request.member_epoch = response.member_id, response.member_epoch
+        request.topic_partitions = tuple(entry(topic_id=item.topic_id, partitions=item.partitions) for item in topics)
 
 
 class Scenes:
@@ -95,10 +95,10 @@ class Scenes:
             if client.final:
                 return
 
-    def _ask(self, body: Any, version: int | None = None) -> Answer:
+    def _request(self, body: Any, version: int | None = None) -> Exchange:
         client = self.client
         response = (
-            (yield from client.one(body, 10_000, version, self.node))
+            (yield from client.request(body, 10_000, version, self.node))
             if (yield from client.reached(self.node))
             else None
         )
@@ -106,29 +106,32 @@ class Scenes:
             raise SceneOver
         return response
 
-    def _done(self, body: Any, version: int | None = None) -> Answer:
-        response = yield from self._ask(body, version)
-        if wrong := sorted(codes(response) & NEVER):
+    def _done(self, body: Any, version: int | None = None) -> Exchange:
+        response = yield from self._request(body, version)
+        if wrong := sorted(codes(response) & MALFORMED_ERRORS):
             raise Violation("GroupAnswers", f"{ErrorCode(wrong[0]).name} for {body}")
         if codes(response):
             raise SceneOver
         return response
 
     def _refused(self, rule: str, why: str, body: Any, version: int | None = None) -> Program:
-        if not codes((yield from self._ask(body, version))):
+        if not codes((yield from self._request(body, version))):
             raise Violation(rule, f"{self.group}: {type(body).__name__} succeeded {why}")
 
-    def _shown(self, names: Sequence[str]) -> Generator[Wish, Any, dict[str, Partitions]]:
+    def _partitions_of(self, names: Sequence[str]) -> Generator[ClientOperation, Any, dict[str, Partitions]]:
         """Return the partitions of those named topics that the node knows and that the client may describe."""
         client, topics = self.client, tuple(MetadataRequestTopic(name=name) for name in names)
         if not (yield from client.reached(self.node)):
             raise SceneOver
-        response = yield from client.one(MetadataRequest(topics=topics, allow_auto_topic_creation=False), at=self.node)
+        response = yield from client.request(
+            MetadataRequest(topics=topics, allow_auto_topic_creation=False), at=self.node
+        )
         if response is None:
             raise SceneOver
         known = [topic for topic in response.topics if topic.partitions]
         return {
-            it.name: [(bytes(it.topic_id), partition.partition_index) for partition in it.partitions] for it in known
+            item.name: [(bytes(item.topic_id), partition.partition_index) for partition in item.partitions]
+            for item in known
         }
 
     # Assignments -------------------------------------------------------------------------------------------------
@@ -140,51 +143,53 @@ class Scenes:
         """Wait until the members share the partitions of these topics evenly."""
         while True:
             for member in members:
-                member.take((yield from self._done(member.request, member.version)))
-            shown = yield from self._shown(names)
+                member.on_response((yield from self._done(member.request, member.version)))
+            shown = yield from self._partitions_of(names)
             held, sizes = (
-                sorted([it for subscriber in members for it in subscriber.held]),
+                sorted([item for subscriber in members for item in subscriber.held]),
                 [len(subscriber.held) for subscriber in members],
             )
-            whole = held == sorted([it for those in shown.values() for it in those])
+            whole = held == sorted([item for partitions in shown.values() for item in partitions])
             if whole and max(sizes) - min(sizes) <= 1:
                 return
-            self.client.doing = f"waiting in {self.group} for all of {list(shown)}, with {sizes} partitions"
-            yield Sleep(BEAT_MS)
+            self.client.activity = f"waiting in {self.group} for all of {list(shown)}, with {sizes} partitions"
+            yield Sleep(HEARTBEAT_MS)
 
     def second_member(self) -> Program:
-        """A member that joins gets its share."""
+        """Check that a second member that joins gets its share of the partitions."""
         members = [self._subscriber(name, self.topics) for name in "ab"]
         yield from self._settle(members[:1], self.topics)
         yield from self._settle(members, self.topics)
 
     def new_topic(self) -> Program:
-        """A single member gets a topic that is created after it has subscribed, as soon as its node knows it."""
+        """Check that a single member gets a topic that is created after it has subscribed, as soon as its node knows
+        the topic."""
         names = (self.topics[0], LATE_TOPIC)
         member = self._subscriber("a", names)
         yield from self._settle([member], names)
-        response = yield from self._ask(creation(self.client, TopicPlan(name=LATE_TOPIC, partitions=1, config={})))
+        response = yield from self._request(creation(self.client, TopicPlan(name=LATE_TOPIC, partitions=1, config={})))
         if codes(response):
             return
-        while LATE_TOPIC not in (shown := (yield from self._shown(names))):
-            yield Sleep(BEAT_MS)
-        member.take((yield from self._done(member.request, member.version)))
+        while LATE_TOPIC not in (shown := (yield from self._partitions_of(names))):
+            yield Sleep(HEARTBEAT_MS)
+        member.on_response((yield from self._done(member.request, member.version)))
         if shown[LATE_TOPIC][0] not in member.held:
             raise Violation("GroupAnswers", f"the only member of {self.group} does not get its new topic")
 
     def new_subscription(self) -> Program:
-        """A member gets its new topics.  Then its previous epoch is refused, if it claims the old ones."""
+        """Check that a member that changes its subscription gets the new topics, and that a heartbeat with its previous
+        epoch and its old partitions is rejected."""
         member = self._subscriber("a", self.topics[:1])
         yield from self._settle([member], self.topics[:1])
         request, lost = member.request, member.request.topic_partitions
         request.subscribed_topic_names = self.topics[1:]
         yield from self._settle([member], self.topics[1:])
-        yield from self._explained(member)
+        yield from self._check_history(member)
         if lost and member.previous_epoch:
             request.member_epoch, request.topic_partitions = member.previous_epoch, lost
             yield from self._refused("MemberEpochFence", "in the previous epoch, with lost partitions", request)
 
-    def _explained(self, member: Subscriber) -> Program:
+    def _check_history(self, member: Subscriber) -> Program:
         """Check the group's history, if it begins with the join of the only member: it must show which partitions the
         member reads, and why the other partitions are not read."""
         self.client.client_id = HISTORY_QUERY
@@ -196,39 +201,39 @@ class Scenes:
         texts = [text for _, text, _ in history["events"]]
         if events.JOINED not in texts or history["dropped"] or set(texts) & set(events.REMOVALS):
             return
-        whys = [fields["why"] for _, text, fields in history["events"] if text == events.REBALANCE]
+        reasons = [fields["why"] for _, text, fields in history["events"] if text == events.REBALANCE]
         read = [row for row in history["partitions"] if row[2:4] == [member.request.member_id, None]]
         if len(read) != len(member.held) or any(
-            row not in read and row[8] not in whys for row in history["partitions"]
+            row not in read and row[8] not in reasons for row in history["partitions"]
         ):
             raise Violation("HistoryExplains", f"{self.group} reads {len(member.held)} partitions, but shows {history}")
 
     def pattern(self) -> Program:
-        """An expression gives a member the matching topics that it may describe."""
+        """Check that a regular expression gives a member the matching topics that it may describe."""
         names = self.topics[:2]
         subscription = {"subscribed_topic_names": (), "subscribed_topic_regex": "|".join(names)}
         yield from self._settle([Subscriber(self.group, "a", 1, **subscription)], names)
 
     def tasks(self) -> Program:
-        """A subtopology has a task for each partition of its largest source topic."""
+        """Check that a subtopology has a task for each partition of its largest source topic."""
         request = first_heartbeat(STREAMS, self.group, {"topology": malformed.topology(*self.topics)})
         held: list[int] = []
         while True:
             response = yield from self._done(request)
             if response.active_tasks is not None:
-                held = sorted([index for it in response.active_tasks for index in it.partitions])
+                held = sorted([index for item in response.active_tasks for index in item.partitions])
             owned = (StreamsGroupHeartbeatRequestTaskIds(subtopology_id="0", partitions=tuple(held)),)
             request.member_epoch, request.topology, request.active_tasks = response.member_epoch, None, owned
-            shown = yield from self._shown(self.topics)
+            shown = yield from self._partitions_of(self.topics)
             if len(shown) < len(self.topics) or held == list(range(max(map(len, shown.values())))):
                 return
-            self.client.doing = f"waiting in {self.group} for the tasks of {self.topics}, with {held}"
-            yield Sleep(2 * BEAT_MS)
+            self.client.activity = f"waiting in {self.group} for the tasks of {self.topics}, with {held}"
+            yield Sleep(2 * HEARTBEAT_MS)
 
     # Refusals ----------------------------------------------------------------------------------------------------
 
     def bad_heartbeats(self) -> Program:
-        """A few malformed heartbeats.  Large ones take time, so they are rare."""
+        """Send a few malformed heartbeats. Oversized ones take time, so they are rare."""
         rng = self.client.rng
         large = [chosen(rng, malformed.OVERSIZED)] if rng.random() < 0.3 and not self.client.final else []
         return self.rejected([*rng.sample(malformed.MALFORMED, 8), *large])
@@ -236,30 +241,30 @@ class Scenes:
     def rejected(self, requests: Sequence[malformed.Malformed]) -> Program:
         """Send each malformed heartbeat, and check that it gets its expected error."""
         for heartbeat in requests:
-            response = yield from self._ask(first_heartbeat(heartbeat.kind, self.group, heartbeat.fields))
+            response = yield from self._request(first_heartbeat(heartbeat.kind, self.group, heartbeat.fields))
             if response.error_code != heartbeat.code:
                 what = f"{heartbeat.kind.__name__} with {str(heartbeat.fields)[:200]}"
                 raise Violation(
                     "GroupAnswers", f"{ErrorCode(response.error_code).name}, not {heartbeat.code.name}, for {what}"
                 )
 
-    def _classic_id(self, session_ms: int) -> Generator[Wish, Any, membership.JoinGroupRequest]:
-        """Ask for a member id; returns the request that joins with it."""
+    def _classic_id(self, session_ms: int) -> Generator[ClientOperation, Any, membership.JoinGroupRequest]:
+        """Request a member id, and return the JoinGroup request that joins with it."""
         request = membership.JoinGroupRequest(
             group_id=self.group,
             session_timeout_ms=session_ms,
             rebalance_timeout_ms=session_ms,
             protocol_type="consumer",
-            protocols=(membership.JoinGroupRequestProtocol(name="range", metadata=words.subscription(self.topics)),),
+            protocols=(membership.JoinGroupRequestProtocol(name="range", metadata=messages.subscription(self.topics)),),
         )
-        response = yield from self._ask(request)
+        response = yield from self._request(request)
         if response.error_code != ErrorCode.MEMBER_ID_REQUIRED:
             raise SceneOver
         request.member_id = response.member_id
         return request
 
     def unused_id(self) -> Program:
-        """A member id that is not used within the session timeout expires."""
+        """Check that a member id expires if it is not used within the session timeout."""
         request = yield from self._classic_id(SESSION_MS)
         until = self.client.world.now + FORGOTTEN_MS * MS
         while self.client.world.now < until:
@@ -267,20 +272,20 @@ class Scenes:
                 return
             yield Sleep(SESSION_MS)
         # A node that was paused answers this first, and then has time for its timers.
-        yield from self._ask(membership.HeartbeatRequest(group_id=self.group, member_id="nobody"))
+        yield from self._request(membership.HeartbeatRequest(group_id=self.group, member_id="nobody"))
         yield Sleep(SESSION_MS)
         yield from self._refused("UnusedIdExpires", "with a member id that has expired", request)
 
     def classic_leave(self) -> Program:
-        """A classic member of a consumer group is gone after a LeaveGroup of any version."""
+        """Check that a LeaveGroup of any version removes a classic member from a consumer group."""
         other = self._subscriber("a", self.topics)
-        other.take((yield from self._done(other.request, other.version)))
+        other.on_response((yield from self._done(other.request, other.version)))
         joined = yield from self._done((yield from self._classic_id(5 * SESSION_MS)))
-        who = {"group_id": self.group, "member_id": joined.member_id}
+        identity = {"group_id": self.group, "member_id": joined.member_id}
         version, listed = between(self.client.rng, 0, 5), (membership.MemberIdentity(member_id=joined.member_id),)
-        leaving = who if version < BATCHED_LEAVE_SINCE else {"group_id": self.group, "members": listed}
+        leaving = identity if version < BATCHED_LEAVE_SINCE else {"group_id": self.group, "members": listed}
         yield from self._done(membership.LeaveGroupRequest(**leaving), version)
-        response = yield from self._ask(membership.HeartbeatRequest(**who, generation_id=joined.generation_id))
+        response = yield from self._request(membership.HeartbeatRequest(**identity, generation_id=joined.generation_id))
         # A classic group answers before it has stored the change.
         yield from self._done(other.request, other.version)
         if response.error_code != ErrorCode.UNKNOWN_MEMBER_ID:

@@ -16,20 +16,20 @@ from odradek.core.records.build import Record, build
 from odradek.core.types import MS
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.sim.checkers.model import NamedPartition
-from odradek.sim.clients import words
-from odradek.sim.clients.client import RETRIABLE, Client, Program, Sleep, Wish
+from odradek.sim.clients import messages
+from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program, Sleep
 from odradek.sim.clients.operators import alteration
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import between, chosen
 from odradek.sim.world.host import EPOCH_WALL_MS
+from odradek.sim.world.randomness import between, chosen
 
 TABLE: Final = ("table", 0)
-"""No fault within the budget may lose a record of this partition."""
+"""The partition of the compacted topic. No fault within the budget may lose one of its records."""
 
 WINDOW: Final = ("window", 0)
-"""The topic of this partition also has retention, and may have any durability."""
+"""The partition of a compacted topic that also has retention, and may have any durability."""
 
-PATIENCE_MS: Final = 3000
+REQUEST_TIMEOUT_MS: Final = 3000
 
 
 class Tables:
@@ -46,15 +46,15 @@ class Tables:
         """Run a producer that sends each batch once."""
         while client.more():
             yield client.gap()
-            place, process = chosen(client.rng, (TABLE, WINDOW)), client.history.process()
-            records, batch = self._batch(client, place, process)
-            base = yield from self._produce(client, place, batch)
-            self._completed(client, place, process, records, base)
+            partition, process = chosen(client.rng, (TABLE, WINDOW)), client.history.process()
+            records, batch = self._batch(client, partition, process)
+            base = yield from self._produce(client, partition, batch)
+            self._completed(client, partition, process, records, base)
 
-    def duties(self, client: Client) -> Program:
+    def idempotent_writer(self, client: Client) -> Program:
         """Run an idempotent producer. It sometimes repeats a batch much later, when compaction may have emptied it."""
         request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0)
-        while (response := (yield from client.one(request, PATIENCE_MS, 5))) is None or response.error_code:
+        while (response := (yield from client.request(request, REQUEST_TIMEOUT_MS, 5))) is None or response.error_code:
             yield client.pause()
         process, sequence = client.history.process(), 0
         while client.more():
@@ -71,7 +71,9 @@ class Tables:
                 if again not in (None, base) and not self.beyond:
                     raise Violation("NoDuplicate", f"{client.name}: a batch at offset {base} got offset {again} too")
 
-    def _batch(self, client: Client, place: NamedPartition, process: int, **more: Any) -> tuple[list[Record], bytes]:
+    def _batch(
+        self, client: Client, partition: NamedPartition, process: int, **more: Any
+    ) -> tuple[list[Record], bytes]:
         rng, options, records = client.rng, client.plan.options, []
         for index in range(between(rng, 1, 3)):
             name = f"{client.name}.{len(self.sent)}"
@@ -83,105 +85,111 @@ class Tables:
         sends = [
             [
                 "send",
-                client.history.key(*place),
+                client.history.key(*partition),
                 _name(record),
                 {"key": repr(record.key), "tombstone": record.value is None},
             ]
             for record in records
         ]
-        self._record(client, place, "invoke", process, "send", sends)
+        self._record(client, partition, "invoke", process, "send", sends)
         return records, bytes(build(records, compression=options["codec"], **more))
 
-    def _produce(self, client: Client, place: NamedPartition, batch: bytes) -> Generator[Wish, Any, int | None]:
-        node = yield from client.leader(place)
-        response = yield from client.one(words.produce(place, batch, -1), PATIENCE_MS, words.BY_NAME, node)
-        code = ErrorCode.REQUEST_TIMED_OUT if response is None else words.produced(response).error_code
-        client.doing = f"writing to {place}: {ErrorCode(code).name}"
+    def _produce(
+        self, client: Client, partition: NamedPartition, batch: bytes
+    ) -> Generator[ClientOperation, Any, int | None]:
+        node = yield from client.leader(partition)
+        response = yield from client.request(
+            messages.produce(partition, batch, -1), REQUEST_TIMEOUT_MS, messages.BY_NAME, node
+        )
+        code = ErrorCode.REQUEST_TIMED_OUT if response is None else messages.produced(response).error_code
+        client.activity = f"writing to {partition}: {ErrorCode(code).name}"
         if not code:
-            return int(words.produced(response).base_offset)
+            return int(messages.produced(response).base_offset)
         if code not in RETRIABLE and not self.beyond:
-            raise Violation("RetryIsAnswered", f"{client.name} {client.doing}")
-        client.guide.forget(place)
+            raise Violation("RetryIsAnswered", f"{client.name} {client.activity}")
+        client.metadata.forget(partition)
         return None
 
     def _completed(
-        self, client: Client, place: NamedPartition, process: int, records: list[Record], base: int | None
+        self, client: Client, partition: NamedPartition, process: int, records: list[Record], base: int | None
     ) -> None:
         if base is None:
-            self._record(client, place, "info", process, "send", None)
+            self._record(client, partition, "info", process, "send", None)
             return
-        if place == TABLE:
+        if partition == TABLE:
             self.end = max(self.end, base + len(records))
-        sends = [["send", client.history.key(*place), [base + record.offset, _name(record)]] for record in records]
-        self._record(client, place, "ok", process, "send", sends)
+        sends = [["send", client.history.key(*partition), [base + record.offset, _name(record)]] for record in records]
+        self._record(client, partition, "ok", process, "send", sends)
 
     def reader(self, client: Client) -> Program:
         """Reads a little from any offset of any replica (KIP-392), or looks for a timestamp."""
         rng = client.rng
         while client.more():
             yield client.gap()
-            place, node = chosen(rng, (TABLE, TABLE, WINDOW)), chosen(rng, client.nodes)
+            partition, node = chosen(rng, (TABLE, TABLE, WINDOW)), chosen(rng, client.nodes)
             if not (yield from client.reached(node)):
                 continue
             if rng.random() < 0.2:
                 time_ms = EPOCH_WALL_MS + between(rng, 0, client.world.now // MS)
-                yield from client.one(words.list_offsets([place], time_ms), PATIENCE_MS, at=node)
+                yield from client.request(messages.list_offsets([partition], time_ms), REQUEST_TIMEOUT_MS, at=node)
                 continue
             offset = between(rng, 0, self.end)
-            process = self._seek(client, place, offset)
+            process = self._seek(client, partition, offset)
             for _ in range(between(rng, 1, 3)):
-                offset, _ = yield from self._poll(client, place, process, node, offset, chosen(rng, (1, 500, 1 << 20)))
+                offset, _ = yield from self._poll(
+                    client, partition, process, node, offset, chosen(rng, (1, 500, 1 << 20))
+                )
 
     def auditor(self, client: Client, nodes: Sequence[str]) -> Program:
         """Reads the whole of TABLE from each of these nodes."""
         for node in nodes:
-            process, offset, high = self._seek(client, TABLE, 0), 0, -1
-            while not self.end <= high <= offset:
-                client.doing = f"reading {TABLE} at {node}, offset {offset} of {self.end}"
+            process, offset, high_watermark = self._seek(client, TABLE, 0), 0, -1
+            while not self.end <= high_watermark <= offset:
+                client.activity = f"reading {TABLE} at {node}, offset {offset} of {self.end}"
                 yield client.gap()
                 if (yield from client.reached(node)):
-                    offset, high = yield from self._poll(client, TABLE, process, node, offset, 1 << 20)
+                    offset, high_watermark = yield from self._poll(client, TABLE, process, node, offset, 1 << 20)
                     client.has_read(node, offset)
 
-    def _seek(self, client: Client, place: NamedPartition, offset: int) -> int:
+    def _seek(self, client: Client, partition: NamedPartition, offset: int) -> int:
         process = client.history.process()
         for kind in ("invoke", "ok"):
-            self._record(client, place, kind, process, "seek", {str(client.history.key(*place)): offset})
+            self._record(client, partition, kind, process, "seek", {str(client.history.key(*partition)): offset})
         return process
 
     def _poll(
-        self, client: Client, place: NamedPartition, process: int, node: str, offset: int, size: int
-    ) -> Generator[Wish, Any, tuple[int, int]]:
-        """Returns the offset after the last record, and the high watermark."""
-        self._record(client, place, "invoke", process, "poll", [["poll"]])
-        request = words.fetch([(place, words.Stand(offset))], words.Wants(100, 1, size))
-        response = yield from client.one(request, PATIENCE_MS, words.BY_NAME, node)
+        self, client: Client, partition: NamedPartition, process: int, node: str, offset: int, size: int
+    ) -> Generator[ClientOperation, Any, tuple[int, int]]:
+        """Fetch once from a node, and return the offset after the last record and the high watermark."""
+        self._record(client, partition, "invoke", process, "poll", [["poll"]])
+        request = messages.fetch([(partition, messages.FetchPosition(offset))], messages.FetchLimits(100, 1, size))
+        response = yield from client.request(request, REQUEST_TIMEOUT_MS, messages.BY_NAME, node)
         part = response.responses[0].partitions[0] if response is not None and response.responses else None
         served = part is not None and not part.error_code
-        records = self._checked(place, bytes(part.records), offset) if part is not None and served else []
-        read = {str(client.history.key(*place)): [[record.offset, _name(record)] for record in records]}
-        self._record(client, place, "ok", process, "poll", [["poll", read]])
+        records = self._checked(partition, bytes(part.records), offset) if part is not None and served else []
+        read = {str(client.history.key(*partition)): [[record.offset, _name(record)] for record in records]}
+        self._record(client, partition, "ok", process, "poll", [["poll", read]])
         client.world.count("reads that began at a removed record", bool(records) and records[0].offset > offset)
         return (records[-1].offset + 1 if records else offset), (
             part.high_watermark if part is not None and served else -1
         )
 
-    def _checked(self, place: NamedPartition, data: bytes, offset: int) -> list[Record]:
+    def _checked(self, partition: NamedPartition, data: bytes, offset: int) -> list[Record]:
         try:
-            records = [record for record, _ in words.fetched(data, offset)]
-        except words.Torn as torn:
+            records = [record for record, _ in messages.fetched(data, offset)]
+        except messages.CorruptBatch as torn:
             if self.beyond:
                 return []
-            raise Violation("NeverWrongData", f"{place}: {torn}") from None
-        for one in records:
-            if one[1:] != self.sent[_name(one)][1:]:
-                raise Violation("NeverWrongData", f"{place} has {one}, sent was {self.sent[_name(one)]}")
+            raise Violation("NeverWrongData", f"{partition}: {torn}") from None
+        for stored in records:
+            if stored[1:] != self.sent[_name(stored)][1:]:
+                raise Violation("NeverWrongData", f"{partition} has {stored}, sent was {self.sent[_name(stored)]}")
         if records and not all(header.count for _, header in scan(data)):
-            raise Violation("NoEmptyBatchForConsumers", f"{place} from offset {offset}")
+            raise Violation("NoEmptyBatchForConsumers", f"{partition} from offset {offset}")
         return records
 
-    def _record(self, client: Client, place: NamedPartition, kind: str, process: int, f: str, value: Any) -> None:
-        if place == TABLE and not self.beyond:
+    def _record(self, client: Client, partition: NamedPartition, kind: str, process: int, f: str, value: Any) -> None:
+        if partition == TABLE and not self.beyond:
             client.history.add(kind, process, f, value)
 
 
@@ -196,7 +204,7 @@ def tuner(client: Client) -> Program:
 
 def set_topic(client: Client, topic: str, name: str, value: str) -> Program:
     """Try once to change a setting of a topic."""
-    yield from client.one(alteration(TOPIC_RESOURCE, topic, {name: value}), PATIENCE_MS)
+    yield from client.request(alteration(TOPIC_RESOURCE, topic, {name: value}), REQUEST_TIMEOUT_MS)
 
 
 def _name(record: Record) -> str:

@@ -20,26 +20,26 @@ from odradek.core.errors import ErrorCode
 from odradek.core.types import MS
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.transactions import AddOffsetsToTxnRequest, EndTxnRequest
-from odradek.sim.checkers.atomicity import GROUP, SIDE, Atomicity, Standing, Txn
+from odradek.sim.checkers.atomicity import GROUP, SIDE, Atomicity, Txn, TxnStatus
 from odradek.sim.checkers.model import NamedPartition, Payload
-from odradek.sim.clients import txn_words, words
-from odradek.sim.clients.client import ELSEWHERE, RETRIABLE, Client, Sleep, Wish
+from odradek.sim.clients import messages, txn_messages
+from odradek.sim.clients.client import COORDINATOR_MOVED, RETRIABLE, Client, ClientOperation, Sleep
 from odradek.sim.clients.delays import Delays
 from odradek.sim.clients.members import NOT_COMMITTED
-from odradek.sim.clients.txn_words import DIALECTS, Holder
-from odradek.sim.world.chance import between
+from odradek.sim.clients.txn_messages import DIALECTS, ProducerIdentity
 from odradek.sim.world.host import EPOCH_WALL_MS
+from odradek.sim.world.randomness import between
 
 TRANSACTION: Final = 1
 """The key type of FindCoordinator."""
 
-PATIENCE_MS: Final = 3000
+REQUEST_TIMEOUT_MS: Final = 3000
 KEYS: Final = 3
-NO_MEMBER: Final = words.Membership(GROUP, "", -1)
+NO_MEMBER: Final = messages.Membership(GROUP, "", -1)
 
-AGAIN: Final = RETRIABLE | {ErrorCode.CONCURRENT_TRANSACTIONS, ErrorCode.OPERATION_NOT_ATTEMPTED}
+RETRIABLE_IN_TXN: Final = RETRIABLE | {ErrorCode.CONCURRENT_TRANSACTIONS, ErrorCode.OPERATION_NOT_ATTEMPTED}
 """Errors after which the producer retries the request."""
-OVER: Final = NOT_COMMITTED | {
+ENDS_TXN: Final = NOT_COMMITTED | {
     ErrorCode.PRODUCER_FENCED,
     ErrorCode.INVALID_PRODUCER_EPOCH,
     ErrorCode.INVALID_PRODUCER_ID_MAPPING,
@@ -48,7 +48,7 @@ OVER: Final = NOT_COMMITTED | {
 }
 """Errors that end a transaction."""
 
-Succeeds = Generator[Wish, Any, bool]
+Succeeds = Generator[ClientOperation, Any, bool]
 
 
 class Transacting:
@@ -60,11 +60,11 @@ class Transacting:
         self.options = client.plan.options
         self.dialect = DIALECTS[self.options.get("dialect", "v2")]
         self.timeout_ms = int(self.options.get("timeout_ms", 30_000))
-        self.who = Holder(transactional_id)
+        self.identity = ProducerIdentity(transactional_id)
         """The transactional id, with the current producer id and epoch."""
         self.ready = False
-        """Whether the next transaction may use `who`."""
-        self.since = 0
+        """Whether the next transaction may use `identity`."""
+        self.initialized_at = 0
         """When the last InitProducerId succeeded."""
         self.sequences: dict[NamedPartition, int] = {}
         self.delays = Delays(client)
@@ -75,23 +75,23 @@ class Transacting:
         """A name for the next transaction."""
         return f"{self.client.name}.{len(self.atomicity.txns)}"
 
-    def initialize(self) -> Generator[Wish, Any, None]:
+    def initialize(self) -> Generator[ClientOperation, Any, None]:
         """Get a new epoch if one is needed: as the same producer (KIP-360), or else as a new one."""
         while not self.ready:
-            fresh = Holder(self.who.transactional_id)
-            who, sent_at = self.who if self.dialect.init >= 3 else fresh, self.client.world.now
-            request = InitProducerIdRequest(**who._asdict(), transaction_timeout_ms=self.timeout_ms)
-            response = yield from self._ask(who.transactional_id, request, self.dialect.init)
+            fresh = ProducerIdentity(self.identity.transactional_id)
+            identity, sent_at = self.identity if self.dialect.init >= 3 else fresh, self.client.world.now
+            request = InitProducerIdRequest(**identity._asdict(), transaction_timeout_ms=self.timeout_ms)
+            response = yield from self._request(identity.transactional_id, request, self.dialect.init)
             if response is None:
-                self.who = fresh
+                self.identity = fresh
                 yield self.client.pause()
                 continue
             self._continue_as(response)
-            self.ready, self.since = True, self.client.world.now
+            self.ready, self.initialized_at = True, self.client.world.now
             sessions = self.atomicity.sessions
-            sessions[who.transactional_id] = max(sent_at, sessions.get(who.transactional_id, 0))
+            sessions[identity.transactional_id] = max(sent_at, sessions.get(identity.transactional_id, 0))
 
-    def perform(self, txn: Txn, member: words.Membership = NO_MEMBER) -> Succeeds:
+    def perform(self, txn: Txn, member: messages.Membership = NO_MEMBER) -> Succeeds:
         """Write a transaction and end it. Returns whether it is known to be committed."""
         client = self.client
         process = client.history.process()
@@ -100,89 +100,94 @@ class Transacting:
         written = yield from self._write(txn, member)
         if self._happens("dies"):
             self.atomicity.aborted(txn)
-            self.who, self.ready = Holder(self.who.transactional_id), False
+            self.identity, self.ready = ProducerIdentity(self.identity.transactional_id), False
             client.world.count("transactions abandoned")
         elif written and not self._happens("aborts"):
             yield from self._commit(txn)
         else:
             self.atomicity.aborted(txn)
             yield from self._end(commit=False)
-            self.ready &= written or self.dialect.second or bool(self.options.get("careless"))
-        self._record({Standing.COMMITTED: "ok", Standing.ABORTED: "fail"}.get(txn.standing, "info"), process, txn)
-        client.world.count(f"transactions {txn.standing.value}, version {1 + self.dialect.second}")
-        return self.ready and txn.standing is Standing.COMMITTED
+            self.ready &= written or self.dialect.is_v2 or bool(self.options.get("careless"))
+        self._record({TxnStatus.COMMITTED: "ok", TxnStatus.ABORTED: "fail"}.get(txn.status, "info"), process, txn)
+        client.world.count(f"transactions {txn.status.value}, version {1 + self.dialect.is_v2}")
+        return self.ready and txn.status is TxnStatus.COMMITTED
 
-    def _write(self, txn: Txn, member: words.Membership) -> Succeeds:
-        transactional_id, dialect = self.who.transactional_id, self.dialect
-        for place, texts in txn.records.items():
-            adding = txn_words.add_partitions(self.who, [place])
-            if not dialect.second and not (yield from self._ask(transactional_id, adding, dialect.add, gives_up=True)):
+    def _write(self, txn: Txn, member: messages.Membership) -> Succeeds:
+        transactional_id, dialect = self.identity.transactional_id, self.dialect
+        for partition, texts in txn.records.items():
+            adding = txn_messages.add_partitions(self.identity, [partition])
+            if not dialect.is_v2 and not (
+                yield from self._request(transactional_id, adding, dialect.add, gives_up=True)
+            ):
                 return False
             cut = between(self.client.rng, 1, len(texts))
-            for some in filter(None, (texts[:cut], texts[cut:])):
-                if not (yield from self._produce(txn, place, some)):
+            for chunk in filter(None, (texts[:cut], texts[cut:])):
+                if not (yield from self._produce(txn, partition, chunk)):
                     return False
         if not txn.offsets:
             return True
-        request = AddOffsetsToTxnRequest(**self.who._asdict(), group_id=GROUP)
-        if not dialect.second and not (yield from self._ask(transactional_id, request, dialect.add, gives_up=True)):
+        request = AddOffsetsToTxnRequest(**self.identity._asdict(), group_id=GROUP)
+        if not dialect.is_v2 and not (yield from self._request(transactional_id, request, dialect.add, gives_up=True)):
             return False
-        commit = txn_words.commit(self.who, member, txn.offsets)
-        txn.offsets_acked = bool((yield from self._ask(GROUP, commit, dialect.offsets, gives_up=True)))
+        commit = txn_messages.commit(self.identity, member, txn.offsets)
+        txn.offsets_acked = bool((yield from self._request(GROUP, commit, dialect.offsets, gives_up=True)))
         return txn.offsets_acked
 
-    def _produce(self, txn: Txn, place: NamedPartition, texts: list[str]) -> Succeeds:
-        client, sequence = self.client, self.sequences.get(place, 0)
-        self.sequences[place] = sequence + len(texts)
-        batch = words.batch(
+    def _produce(self, txn: Txn, partition: NamedPartition, texts: list[str]) -> Succeeds:
+        client, sequence = self.client, self.sequences.get(partition, 0)
+        self.sequences[partition] = sequence + len(texts)
+        batch = messages.batch(
             [Payload(text, 0) for text in texts],
             [EPOCH_WALL_MS + client.world.now // MS] * len(texts),
             b"k%d" % between(client.rng, 1, KEYS),
-            producer_id=self.who.producer_id,
-            producer_epoch=self.who.producer_epoch,
+            producer_id=self.identity.producer_id,
+            producer_epoch=self.identity.producer_epoch,
             base_sequence=sequence,
             transactional=True,
         )
-        request = words.produce(place, batch, -1)
-        request.transactional_id = self.who.transactional_id
-        response = yield from self._ask(place, request, self.dialect.produce, gives_up=True)
+        request = messages.produce(partition, batch, -1)
+        request.transactional_id = self.identity.transactional_id
+        response = yield from self._request(partition, request, self.dialect.produce, gives_up=True)
         if response is not None:
-            txn.acked |= {(place, text): at for at, text in enumerate(texts, words.produced(response).base_offset)}
+            txn.acked |= {
+                (partition, text): at for at, text in enumerate(texts, messages.produced(response).base_offset)
+            }
         return response is not None
 
-    def _commit(self, txn: Txn) -> Generator[Wish, Any, None]:
+    def _commit(self, txn: Txn) -> Generator[ClientOperation, Any, None]:
         yield from self._stall()
-        if self.atomicity.sessions[self.who.transactional_id] > self.since:
-            self.atomicity.doom(txn, "EpochFence", "a newer producer had its transactional id")
-        txn.standing = Standing.ASKED
+        if self.atomicity.sessions[self.identity.transactional_id] > self.initialized_at:
+            self.atomicity.forbid_commit(txn, "EpochFence", "a newer producer had its transactional id")
+        txn.status = TxnStatus.ASKED
         if (yield from self._end(commit=True)):
             self.atomicity.committed(txn)
         elif self.attempts == 1:
             self.atomicity.aborted(txn)
 
     def _end(self, commit: bool) -> Succeeds:
-        request = EndTxnRequest(**self.who._asdict(), committed=commit)
+        request = EndTxnRequest(**self.identity._asdict(), committed=commit)
         if self.atomicity.witness is not None:
-            self.atomicity.witness.ends(*self.who[1:], commit, self.dialect.second)
-        response = yield from self._ask(self.who.transactional_id, request, self.dialect.end)
+            self.atomicity.witness.ends(*self.identity[1:], commit, self.dialect.is_v2)
+        response = yield from self._request(self.identity.transactional_id, request, self.dialect.end)
         self.ready = response is not None
-        if self.ready and self.dialect.second:
+        if self.ready and self.dialect.is_v2:
             self._continue_as(response)
         return self.ready
 
-    def _continue_as(self, answer: Any) -> None:
-        self.who = Holder(self.who.transactional_id, answer.producer_id, answer.producer_epoch)
+    def _continue_as(self, response: Any) -> None:
+        self.identity = ProducerIdentity(self.identity.transactional_id, response.producer_id, response.producer_epoch)
         self.sequences = {}
         if self.atomicity.witness is not None:
-            self.atomicity.witness.told(*self.who)
+            self.atomicity.witness.initialized(*self.identity)
 
     # Requests --------------------------------------------------------------------------------------------------------
 
-    def _ask(
+    def _request(
         self, to: NamedPartition | str, body: Any, version: int, gives_up: bool = False
-    ) -> Generator[Wish, Any, Any]:
-        """Repeat a request until it succeeds: to the leader of a partition, or to a coordinator.  Returns None after an
-        error that ends the transaction.  `gives_up`: sometimes also when no response came."""
+    ) -> Generator[ClientOperation, Any, Any]:
+        """Send a request to the leader of a partition or to a coordinator, and retry until it succeeds. Returns the
+        response, or None after an error that ends the transaction. With `gives_up`, it sometimes also returns None when
+        no response came."""
         client, what = self.client, type(body).__name__.removesuffix("Request")
         if gives_up:
             yield from self._stall()
@@ -190,23 +195,23 @@ class Transacting:
         while True:
             self.attempts += 1
             response = yield from self._attempt(to, body, version)
-            code = txn_words.error_of(response) if response is not None else ErrorCode.REQUEST_TIMED_OUT
+            code = txn_messages.error_of(response) if response is not None else ErrorCode.REQUEST_TIMED_OUT
             if code == 0:
                 client.world.count("operations acknowledged")
                 return response
-            client.doing = f"{what} of {self.who}: {ErrorCode(code).name}"
+            client.activity = f"{what} of {self.identity}: {ErrorCode(code).name}"
             client.world.count(f"{what} in a transaction: {ErrorCode(code).name}")
-            if code not in AGAIN and code not in OVER and not self.options.get("careless"):
-                self.atomicity.broken("TxnAnswers", f"{client.name}: {client.doing}")
-            if code not in AGAIN or (response is None and gives_up and self._happens("gives_up")):
+            if code not in RETRIABLE_IN_TXN and code not in ENDS_TXN and not self.options.get("careless"):
+                self.atomicity.broken("TxnAnswers", f"{client.name}: {client.activity}")
+            if code not in RETRIABLE_IN_TXN or (response is None and gives_up and self._happens("gives_up")):
                 return None
             if not isinstance(to, str):
-                client.guide.forget(to)
-            elif code in ELSEWHERE or response is None:
+                client.metadata.forget(to)
+            elif code in COORDINATOR_MOVED or response is None:
                 client.coordinators.pop(to, None)
-            yield client.pause() if self.attempts < 20 else Sleep(PATIENCE_MS)
+            yield client.pause() if self.attempts < 20 else Sleep(REQUEST_TIMEOUT_MS)
 
-    def _attempt(self, to: NamedPartition | str, body: Any, version: int) -> Generator[Wish, Any, Any]:
+    def _attempt(self, to: NamedPartition | str, body: Any, version: int) -> Generator[ClientOperation, Any, Any]:
         client = self.client
         if self.delays.held and self._happens("delivers"):
             self.delays.deliver()
@@ -219,9 +224,9 @@ class Transacting:
         if self._happens("delays") and type(body).__name__.startswith(self.options.get("delayed", "")):
             self.delays.hold(node, body, version)
             return None
-        return (yield from client.one(body, PATIENCE_MS, version, node))
+        return (yield from client.request(body, REQUEST_TIMEOUT_MS, version, node))
 
-    def _stall(self) -> Generator[Wish, Any, None]:
+    def _stall(self) -> Generator[ClientOperation, Any, None]:
         if self._happens("stalls"):
             yield Sleep(between(self.client.rng, 0, int(self.options.get("stall_ms", 2 * self.timeout_ms))))
 
@@ -232,10 +237,10 @@ class Transacting:
         """Write an entry for the history checker."""
         history = self.client.history
         value = [
-            ["send", history.key(*place), text if kind == "invoke" else [txn.acked.get((place, text)), text]]
-            for place, texts in txn.records.items()
+            ["send", history.key(*partition), text if kind == "invoke" else [txn.acked.get((partition, text)), text]]
+            for partition, texts in txn.records.items()
             for text in texts
-            if place[0] != SIDE
+            if partition[0] != SIDE
         ]
         if value and self.atomicity.in_history:
             history.add(kind, process, "txn", value)

@@ -20,7 +20,7 @@ from odradek.sim.report.terminal import printing
 VALID, UNREADABLE, INVALID = 0, 1, 2
 LINE_BYTES_MAX = 64 * 1024 * 1024
 
-SCHOOL = """\
+EPILOG = """\
 A history is what clients saw: JSON, one entry on each line, in the order things happened.  An operation is two entries,
 its invocation and its completion; `type` of a completion is ok (it happened), fail (it certainly did not), or info
 (the outcome is unknown; the client continues as another process).
@@ -55,19 +55,19 @@ class Arguments(argparse.ArgumentParser):
 def main(argv: Sequence[str] | None = None) -> int:
     """Judge one file, print the report, return the exit code."""
     parser = arguments()
-    wanted = parser.parse_args(argv)
-    if wanted.sample is not None:
-        return write_sample(wanted.sample, wanted.seed)
-    if wanted.file is None:
+    options = parser.parse_args(argv)
+    if options.sample is not None:
+        return write_sample(options.sample, options.seed)
+    if options.file is None:
         parser.error("which file? (- for standard input; --help explains)")
     began, cpu = time.perf_counter(), time.process_time()
     try:
-        verdict = judge(lines(wanted.file), Terms(examples_max=max(1, wanted.examples)), overruled=overruled(wanted))
+        verdict = judge(lines(options.file), Terms(examples_max=max(1, options.examples)), overrides=overrides(options))
     except (OSError, Malformed) as why:
-        print(f"{wanted.file}: {why}", file=sys.stderr)
+        print(f"{options.file}: {why}", file=sys.stderr)
         return UNREADABLE
-    print(json.dumps(verdict.as_json()) if wanted.json else verdict.text())
-    if wanted.figures:
+    print(json.dumps(verdict.as_json()) if options.json else verdict.text())
+    if options.figures:
         spent = {"seconds": time.perf_counter() - began, "cpu_seconds": time.process_time() - cpu}
         print(json.dumps(spent | {"peak_mib": peak_mib()}), file=sys.stderr)
     return VALID if verdict.valid else INVALID
@@ -77,7 +77,7 @@ def arguments() -> Arguments:
     parser = Arguments(
         prog="python -m odradek.sim.history",
         description="Check a history of Kafka clients by rules that are independent of the broker.",
-        epilog=SCHOOL,
+        epilog=EPILOG,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     add = parser.add_argument
@@ -103,10 +103,10 @@ class Classes(argparse.Action):
         parser.exit(VALID)
 
 
-def overruled(wanted: argparse.Namespace) -> dict[str, bool]:
+def overrides(options: argparse.Namespace) -> dict[str, bool]:
     """The terms set on the command line; they override those in the history."""
-    insisted = {"complete": False} if wanted.incomplete else {}
-    return insisted | {name: True for name in ("gapless", "ww_deps") if getattr(wanted, name)}
+    terms = {"complete": False} if options.incomplete else {}
+    return terms | {name: True for name in ("gapless", "ww_deps") if getattr(options, name)}
 
 
 def lines(path: str) -> Iterator[Any]:

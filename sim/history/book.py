@@ -70,7 +70,7 @@ class EndSeen(NamedTuple):
 
 
 class Owned(NamedTuple):
-    """A member was given a key in a generation."""
+    """This is the record that a group member was assigned a key in a generation."""
 
     group: str
     generation: int
@@ -229,7 +229,8 @@ class Book:
         return self.read_offset[self.run_end[first] : self.run_end[last]]
 
     def runs(self, op: int) -> Iterator[tuple[int, int, int]]:
-        """(key, start, end) of each key the operation read, into read_vid and read_offset."""
+        """Yield (key, start, end) for each key that the operation read. `start` and `end` are indexes into `read_vid`
+        and `read_offset`."""
         for run in range(self.run_of_op[op], self.run_of_op[op + 1]):
             yield self.run_key[run], self.run_end[run], self.run_end[run + 1]
 

@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from odradek.sim.history.book import INFO, Book
 from odradek.sim.history.findings import Findings
 from odradek.sim.history.graph import components, shortest_cycle
-from odradek.sim.history.leg import Leg
+from odradek.sim.history.leg import IsolationView
 
 WW_ALLOWED = "write-write edges were asked for, and Kafka does not isolate writes"
 Edges = dict[int, list[int]]
@@ -28,33 +28,35 @@ LEVELS = (
     ("G0-realtime", ("ww", "process", "realtime")),
     ("G1c-realtime", ("ww", "wr", "process", "realtime")),
 )
-"""Class → the edges that are enough for it, the most severe class first."""
+"""Each class of cycle with the kinds of edges that are enough for it, the most severe class first."""
 
 REASONS = {"ww": "which wrote behind it", "process": "the next of that process", "realtime": "which began later"}
 
 
-def check_cycles(leg: Leg, findings: Findings, *, ww_deps: bool) -> None:
+def check_cycles(view: IsolationView, findings: Findings, *, ww_deps: bool) -> None:
     """Report one shortest cycle of each component, under the most severe class that its edges allow."""
-    for window in _windows(leg, ww_deps):
-        graph = _Graph(leg, window, ww_deps)
+    for window in _windows(view, ww_deps):
+        graph = _Graph(view, window, ww_deps)
         for component in components(window, graph.merged(graph.kinds, set(window))):
-            _report(leg, graph, component, findings, ww_deps)
+            _report(view, graph, component, findings, ww_deps)
 
 
-def _report(leg: Leg, graph: "_Graph", component: list[int], findings: Findings, ww_deps: bool) -> None:
+def _report(view: IsolationView, graph: "_Graph", component: list[int], findings: Findings, ww_deps: bool) -> None:
     inside = set(component)
     for error, kinds in LEVELS:
         edges = graph.merged(kinds, inside)
         smaller = components(component, edges)
-        for one in smaller:
+        for subcomponent in smaller:
             if not findings.wants(error):
-                findings.add(error, f"cycle among operations {one[0]} ...", lines=leg.book.op_lines(*one[:16]))
+                findings.add(
+                    error, f"cycle among operations {subcomponent[0]} ...", lines=view.book.op_lines(*subcomponent[:16])
+                )
                 continue
-            cycle = shortest_cycle(one, lambda vertex, edges=edges: edges.get(vertex, []))  # type: ignore[misc]
+            cycle = shortest_cycle(subcomponent, lambda vertex, edges=edges: edges.get(vertex, []))  # type: ignore[misc]
             steps = [graph.step_text(a, b, kinds) for a, b in zip(cycle, [*cycle[1:], cycle[0]], strict=True)]
             allowed = WW_ALLOWED if ww_deps and error.startswith("G1c") else ""
             text = "".join([f"{len(cycle)} operations, each before the next", *(f"\n  {step}" for step in steps)])
-            findings.add(error, text, lines=leg.book.op_lines(*cycle), allowed=allowed, steps=steps)
+            findings.add(error, text, lines=view.book.op_lines(*cycle), allowed=allowed, steps=steps)
         if smaller:
             return
 
@@ -63,19 +65,20 @@ def _line(book: Book, op: int) -> int:
     return book.invoked[op] if book.run_of_op[op] == book.run_of_op[op + 1] else book.completed[op]
 
 
-def _dependencies(leg: Leg, op: int) -> Iterator[int]:
-    """Operations whose values this one read; at read_uncommitted a transaction's values prove nothing about its end."""
-    book, writer = leg.book, leg.book.value_writer
-    if leg.judged[op]:
+def _dependencies(view: IsolationView, op: int) -> Iterator[int]:
+    """Yield the operations whose values this operation read. At read_uncommitted, values of transactions are left out,
+    because they prove nothing about the transaction's end."""
+    book, writer = view.book, view.book.value_writer
+    if view.judged[op]:
         for vid in book.reads(op):
             other = writer[vid]
-            if other >= 0 and other != op and not (leg.uncommitted and book.transactional[other]):
+            if other >= 0 and other != op and not (view.uncommitted and book.transactional[other]):
                 yield other
 
 
-def _overwrites(leg: Leg) -> Iterator[tuple[int, int]]:
-    writer = leg.book.value_writer
-    for order in leg.order:
+def _overwrites(view: IsolationView) -> Iterator[tuple[int, int]]:
+    writer = view.book.value_writer
+    for order in view.order:
         before = -1
         for vid in order:
             op = writer[vid]
@@ -85,18 +88,18 @@ def _overwrites(leg: Leg) -> Iterator[tuple[int, int]]:
                 before = op
 
 
-def _windows(leg: Leg, ww_deps: bool) -> list[list[int]]:
-    """The operations of each stretch of lines that backward edges span."""
-    book = leg.book
+def _windows(view: IsolationView, ww_deps: bool) -> list[list[int]]:
+    """Return the operations of each window, which is a range of lines that backward edges span."""
+    book = view.book
     spans: list[tuple[int, int]] = []
     lines = [_line(book, op) for op in range(book.ops)]
     for op, line in enumerate(lines):
         if book.run_of_op[op] < book.run_of_op[op + 1]:
-            latest = max((lines[other] for other in _dependencies(leg, op)), default=0)
+            latest = max((lines[other] for other in _dependencies(view, op)), default=0)
             if latest > line:
                 spans.append((line, latest))
     if ww_deps:
-        spans += [(lines[b], lines[a]) for a, b in _overwrites(leg) if lines[b] < lines[a]]
+        spans += [(lines[b], lines[a]) for a, b in _overwrites(view) if lines[b] < lines[a]]
     if not spans:
         return []
     spans.sort()
@@ -119,16 +122,16 @@ def _windows(leg: Leg, ww_deps: bool) -> list[list[int]]:
 class _Graph:
     """The edges among the operations of one window, by kind."""
 
-    def __init__(self, leg: Leg, window: list[int], ww_deps: bool) -> None:
-        self.leg, self.book = leg, leg.book
+    def __init__(self, view: IsolationView, window: list[int], ww_deps: bool) -> None:
+        self.leg, self.book = view, view.book
         self.kinds: dict[str, Edges] = {"wr": {}, "process": {}, "realtime": {}}
         inside = set(window)
         for op in window:
-            for other in sorted(set(_dependencies(leg, op)) & inside):
+            for other in sorted(set(_dependencies(view, op)) & inside):
                 self._edge("wr", other, op)
         if ww_deps:
             self.kinds["ww"] = {}
-            for a, b in _overwrites(leg):
+            for a, b in _overwrites(view):
                 if a in inside and b in inside:
                     self._edge("ww", a, b)
         self._time(window)
@@ -137,8 +140,8 @@ class _Graph:
         self.kinds[kind].setdefault(before, []).append(after)
 
     def _time(self, window: list[int]) -> None:
-        """Process edges, and realtime edges without those that others imply.  What an info operation does may happen
-        after its completion, so no realtime edge leaves one."""
+        """Add the process edges, and the realtime edges that no others imply. An info operation may take effect after
+        its completion, so no realtime edge leaves it."""
         book = self.book
         last: dict[int, int] = {}
         ended: list[int] = []
@@ -158,18 +161,18 @@ class _Graph:
         """The edges of some kinds as one graph, among some operations."""
         chosen = [self.kinds[kind] for kind in kinds if kind in self.kinds]
         edges: Edges = {}
-        for some in chosen:
-            for op, following in some.items():
+        for edges_of_kind in chosen:
+            for op, following in edges_of_kind.items():
                 if op in inside:
                     edges.setdefault(op, []).extend(other for other in following if other in inside)
         return edges
 
     def step_text(self, before: int, after: int, kinds: tuple[str, ...]) -> str:
-        """Why one operation comes before another, by the first kind of edge that says so."""
+        """Describe why one operation comes before another, by the first kind of edge that connects them."""
         book = self.book
         kind = next(kind for kind in kinds if after in self.kinds.get(kind, {}).get(before, ()))
-        told = f"{book.op_text(before)} --{kind}--> {book.op_text(after)}"
+        edge_text = f"{book.op_text(before)} --{kind}--> {book.op_text(after)}"
         if kind == "wr":
             vid = next(vid for vid in book.reads(after) if book.value_writer[vid] == before)
-            return f"{told}: which read its {book.values[vid]!r} of key {book.key_names[book.value_key[vid]]}"
-        return f"{told}: {REASONS[kind]}"
+            return f"{edge_text}: which read its {book.values[vid]!r} of key {book.key_names[book.value_key[vid]]}"
+        return f"{edge_text}: {REASONS[kind]}"

@@ -13,9 +13,9 @@ ALLOWED = {
     "G0-process": "Kafka does not isolate writes",
     "G0-realtime": "Kafka does not isolate writes",
 }
-"""Class → why it is allowed."""
+"""The classes of findings that are always allowed, each with the reason."""
 
-OF_DEPOSED = dict.fromkeys(
+ALLOWED_IF_DEPOSED = dict.fromkeys(
     ("committed-offset-regressed", "end-offset-below-ack", "end-offset-regressed"),
     "a leader that was cut off does not know of its successor",
 )
@@ -115,7 +115,7 @@ class Findings:
 
     def __init__(self, examples_max: int, deposed: bool = False) -> None:
         self.examples_max = examples_max
-        self.always = ALLOWED | (OF_DEPOSED if deposed else {})
+        self.always = ALLOWED | (ALLOWED_IF_DEPOSED if deposed else {})
         self.errors: dict[str, int] = {}
         self.allowed: dict[str, int] = {}
         self.kept: list[Finding] = []
@@ -137,9 +137,9 @@ class Findings:
     ) -> None:
         """Add one finding.  The same text again (the other isolation level saw it too) is not counted twice."""
         assert error in CLASSES
-        if (story := hash((error, text))) in self.known:
+        if (fingerprint := hash((error, text))) in self.known:
             return
-        self.known.add(story)
+        self.known.add(fingerprint)
         allowed = self.always.get(error, allowed)
         counts = self.allowed if allowed else self.errors
         counts[error] = counts.get(error, 0) + 1

@@ -52,20 +52,20 @@ def shortest_cycle(component: list[int], successors: Callable[[int], Iterable[in
     inside = set(component)
     best: list[int] = []
     for start in component[:starts_max]:
-        came: dict[int, int] = {}
-        wave = [start]
-        while wave and start not in came:
+        parents: dict[int, int] = {}
+        frontier = [start]
+        while frontier and start not in parents:
             following: list[int] = []
-            for vertex in wave:
+            for vertex in frontier:
                 for other in successors(vertex):
-                    if other in inside and other not in came:
-                        came[other] = vertex
+                    if other in inside and other not in parents:
+                        parents[other] = vertex
                         following.append(other)
-            wave = following
-        assert start in came, "a component has a cycle through each of its vertices"
+            frontier = following
+        assert start in parents, "a component has a cycle through each of its vertices"
         cycle = [start]
-        while came[cycle[-1]] != start:
-            cycle.append(came[cycle[-1]])
+        while parents[cycle[-1]] != start:
+            cycle.append(parents[cycle[-1]])
         cycle = [start, *reversed(cycle[1:])]
         if not best or len(cycle) < len(best):
             best = cycle

@@ -11,8 +11,9 @@ from odradek.sim.history.reader import NEVER
 
 
 def check_committed(book: Book, findings: Findings) -> None:
-    """A committed offset is a register per group and key.  A fetch may return what a commit wrote that was not surely
-    overwritten before the fetch began: never what failed commits alone wrote, never less than it was."""
+    """Check the committed offsets as one register for each group and key. A fetch may return the value of any commit
+    that was not certainly overwritten before the fetch began. It must never return what only failed commits wrote, nor
+    an older value."""
     registers: dict[tuple[str, int], _Register] = {}
     for commit in sorted(book.commits, key=lambda attempt: attempt.invoked):
         registers.setdefault((commit.group, commit.key), _Register()).add(commit)
@@ -26,26 +27,26 @@ def check_committed(book: Book, findings: Findings) -> None:
 def _judge_fetch(book: Book, register: "_Register", fetched: Fetched, findings: Findings) -> None:
     key = book.key_names[fetched.key]
     candidates = [written for written in register.wrote.get(fetched.offset, []) if written.invoked < fetched.completed]
-    sure = [candidate for candidate in candidates if candidate.type != FAIL]
+    not_failed = [candidate for candidate in candidates if candidate.type != FAIL]
     fetch = f"offset {fetched.offset} fetched at lines {fetched.invoked}-{fetched.completed}"
-    story = f"group {fetched.group!r} key {key}: {fetch}"
+    text = f"group {fetched.group!r} key {key}: {fetch}"
     error = ""
     if fetched.offset is not None and not candidates:
-        error, story = "committed-offset-phantom", f"{story}, never committed"
-    elif fetched.offset is not None and not sure:
+        error, text = "committed-offset-phantom", f"{text}, never committed"
+    elif fetched.offset is not None and not not_failed:
         error = "committed-offset-aborted"
-        story = f"{story}, committed only by the failed commit of line {candidates[0].invoked}"
+        text = f"{text}, committed only by the failed commit of line {candidates[0].invoked}"
     else:
         newest = register.newest(fetched.invoked)
-        ends = [attempt.completed if attempt.type == OK else NEVER for attempt in sure] or [0]
+        ends = [attempt.completed if attempt.type == OK else NEVER for attempt in not_failed] or [0]
         if newest is not None and max(ends) < newest.invoked:
             error = "committed-offset-regressed"
-            story = f"{story}, though {newest.offset} had been committed by lines {newest.invoked}-{newest.completed}"
+            text = f"{text}, though {newest.offset} had been committed by lines {newest.invoked}-{newest.completed}"
     if error:
         lines = tuple(sorted({fetched.invoked, fetched.completed, *(listed.invoked for listed in candidates[:4])}))
-        findings.add(error, story, key=key, lines=lines, group=fetched.group, offset=fetched.offset)
-    elif len(sure) == 1:
-        register.witnessed(sure[0], fetched)
+        findings.add(error, text, key=key, lines=lines, group=fetched.group, offset=fetched.offset)
+    elif len(not_failed) == 1:
+        register.witnessed(not_failed[0], fetched)
 
 
 class _Register:
@@ -67,8 +68,9 @@ class _Register:
             self._end(completed, commit)
 
     def witnessed(self, commit: Commit, fetched: Fetched) -> None:
-        """A fetch saw the commit: whatever its outcome said, it had happened when that fetch ended.  Fetches come in
-        the order they ended, but after all commits were entered, so the place is searched."""
+        """Record that a fetch saw this commit, so the commit had happened when the fetch ended, whatever its reported
+        outcome. Fetches arrive in the order of their ends, but after all commits were entered, so the position must be
+        searched."""
         if commit.type == OK and commit.completed <= fetched.completed:
             return
         at = bisect_left(self.ended, fetched.completed)
@@ -82,7 +84,7 @@ class _Register:
             self.latest[later] = commit
 
     def newest(self, line: int) -> Commit | None:
-        """Of the commits surely done before the line, the one that began last."""
+        """Return the commit that began last among those that certainly ended before this line, or None."""
         at = bisect_left(self.ended, line)
         return self.latest[at - 1] if at else None
 
@@ -93,8 +95,9 @@ class _Register:
 
 
 def check_zombies(book: Book, findings: Findings) -> None:
-    """zombie-commit: accepted with a generation older than one that had already committed or been given keys before it
-    began.  Under KIP-848 members of one group differ in epoch, so there each member is compared with itself."""
+    """Check the rule zombie-commit: no commit is accepted in a generation older than one that had committed or was
+    assigned keys before the commit began. Under KIP-848 the members of one group differ in epoch, so there each member
+    is compared only with itself."""
     events: list[tuple[int, int, Commit | None, tuple[str, int, str], int]] = []
     for commit in book.commits:
         if commit.type == OK and commit.generation >= 0:
@@ -125,7 +128,7 @@ def check_zombies(book: Book, findings: Findings) -> None:
 
 
 def check_exclusive(book: Book, findings: Findings) -> None:
-    """group-exclusivity: within one generation a key has one owner."""
+    """Check the rule group-exclusivity: within one generation, a key has one owner."""
     owners: dict[tuple[str, int, int, int], tuple[str, int]] = {}
     for owned in book.owned:
         scope = (owned.group, owned.incarnation, owned.generation, owned.key)

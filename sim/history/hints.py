@@ -6,12 +6,13 @@ Invariant: the reported lag is a lower bound of a reader's true lag.
 from array import array
 
 from odradek.sim.history.book import OK, SEND, UNKNOWN, Book
-from odradek.sim.history.leg import Leg
+from odradek.sim.history.leg import IsolationView
 
 
-def lag_max_ns(leg: Leg) -> dict[str, int]:
-    """Per key the longest time a value had been acked when a poll began that stopped reading just before it."""
-    book = leg.book
+def lag_max_ns(view: IsolationView) -> dict[str, int]:
+    """Return the greatest lag for each key: how long a value had been acknowledged when a poll began that stopped
+    reading just before it."""
+    book = view.book
     acked = array("q", [UNKNOWN]) * len(book.values)
     for op, type_ in enumerate(book.types):
         if type_ == OK:
@@ -19,12 +20,12 @@ def lag_max_ns(leg: Leg) -> dict[str, int]:
                 acked[vid] = book.ended_ns[op]
     longest: dict[str, int] = {}
     for op, kind in enumerate(book.kinds):
-        if kind == SEND or book.types[op] != OK or book.began_ns[op] < 0 or not leg.judged[op]:
+        if kind == SEND or book.types[op] != OK or book.began_ns[op] < 0 or not view.judged[op]:
             continue
         for kid, _, end in book.runs(op):
-            following = leg.index[book.read_vid[end - 1]] + 1
-            if 0 < following < len(leg.order[kid]) and acked[leg.order[kid][following]] >= 0:
-                lag, key = book.began_ns[op] - acked[leg.order[kid][following]], book.key_names[kid]
+            following = view.index[book.read_vid[end - 1]] + 1
+            if 0 < following < len(view.order[kid]) and acked[view.order[kid][following]] >= 0:
+                lag, key = book.began_ns[op] - acked[view.order[kid][following]], book.key_names[kid]
                 if lag > longest.get(key, 0):
                     longest[key] = lag
     return longest

@@ -12,34 +12,35 @@ from odradek.sim.history.ends import check_ends
 from odradek.sim.history.findings import Findings, Verdict
 from odradek.sim.history.groups import check_committed, check_exclusive, check_zombies
 from odradek.sim.history.hints import consumed_twice, lag_max_ns
-from odradek.sim.history.leg import Leg, check_order
+from odradek.sim.history.leg import IsolationView, check_order
 from odradek.sim.history.losses import check_lost, check_torn, check_unseen, check_vanished
-from odradek.sim.history.points import check_aborted_reads, check_acks, check_fields, check_own_reads, check_strangers
+from odradek.sim.history.points import check_aborted_reads, check_acks, check_fields, check_own_reads, check_phantoms
 from odradek.sim.history.reader import Reader
-from odradek.sim.history.tables import check_resurrected, removable, rows
+from odradek.sim.history.tables import check_resurrected, removable, versions_by_key
 from odradek.sim.history.terms import Terms, stated
 from odradek.sim.history.walks import Walks
 
 
 def judge(
-    entries: Iterable[Mapping[str, Any]], terms: Terms | None = None, *, overruled: Mapping[str, Any] | None = None
+    entries: Iterable[Mapping[str, Any]], terms: Terms | None = None, *, overrides: Mapping[str, Any] | None = None
 ) -> Verdict:
-    """Judge a history (see reader.py for the entries).  Raises Malformed if it is not one.  A config entry in the
-    history changes the terms given here, and what is overruled (of the same form) changes both."""
+    """Check a history, whose entries `reader.py` describes, and return the verdict. Raises Malformed if it is not a
+    history. A config entry in the history changes the terms given here, and `overrides`, which has the same form,
+    changes both."""
     reader = Reader(terms or Terms())
     for entry in entries:
         reader.add(entry)
-    return judge_book(reader.finish(), stated(reader.terms, overruled or {}))
+    return judge_book(reader.finish(), stated(reader.terms, overrides or {}))
 
 
 def judge_book(book: Book, terms: Terms) -> Verdict:
     """Judge what a Reader has read."""
     findings = Findings(terms.examples_max, terms.deposed)
     information = _information(book)
-    for leg in legs(book):
-        _judge_leg(leg, terms, findings)
-        if leg.primary:
-            information["lag_max_ns"] = lag_max_ns(leg)
+    for view in views(book):
+        _judge_view(view, terms, findings)
+        if view.primary:
+            information["lag_max_ns"] = lag_max_ns(view)
             information["consumed_twice"] = consumed_twice(book)
     check_committed(book, findings)
     check_zombies(book, findings)
@@ -50,32 +51,33 @@ def judge_book(book: Book, terms: Terms) -> Verdict:
     return findings.verdict(information)
 
 
-def legs(book: Book) -> Iterable[Leg]:
-    """One leg for each isolation level at which anything was polled, read_committed first and by default."""
+def views(book: Book) -> Iterable[IsolationView]:
+    """Yield a view for each isolation level at which anything was polled. The view for read_committed comes first, and
+    is the default."""
     polled = {bool(book.uncommitted[op]) for op in range(book.ops) if book.run_of_op[op] < book.run_of_op[op + 1]}
     for uncommitted in sorted(polled or {False}):
-        yield Leg(book, uncommitted=uncommitted, mixed=len(polled) > 1)
+        yield IsolationView(book, uncommitted=uncommitted, mixed=len(polled) > 1)
 
 
-def _judge_leg(leg: Leg, terms: Terms, findings: Findings) -> None:
-    table = rows(leg.book, terms)
-    leg.removable.update(removable(leg, table))
-    check_order(leg, findings)
-    check_strangers(leg, findings)
-    check_aborted_reads(leg, findings)
-    check_own_reads(leg, findings)
-    check_lost(leg, findings)
+def _judge_view(view: IsolationView, terms: Terms, findings: Findings) -> None:
+    table = versions_by_key(view.book, terms)
+    view.removable.update(removable(view, table))
+    check_order(view, findings)
+    check_phantoms(view, findings)
+    check_aborted_reads(view, findings)
+    check_own_reads(view, findings)
+    check_lost(view, findings)
     if terms.complete:
-        check_torn(leg, findings)
-        check_resurrected(leg, table, findings)
-    if leg.primary:
-        check_acks(leg, findings)
-        check_fields(leg, findings)
-        check_vanished(leg, findings, complete=terms.complete)
+        check_torn(view, findings)
+        check_resurrected(view, table, findings)
+    if view.primary:
+        check_acks(view, findings)
+        check_fields(view, findings)
+        check_vanished(view, findings, complete=terms.complete)
         if terms.complete:
-            check_unseen(leg, findings)
-    Walks(leg, terms, findings).run()
-    check_cycles(leg, findings, ww_deps=terms.ww_deps)
+            check_unseen(view, findings)
+    Walks(view, terms, findings).run()
+    check_cycles(view, findings, ww_deps=terms.ww_deps)
 
 
 def _information(book: Book) -> dict[str, Any]:

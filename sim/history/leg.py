@@ -1,7 +1,7 @@
-"""A leg is one isolation level's view of a history: which reads count, and the version order that they imply.
+"""An isolation view shows a history at one isolation level: which reads count, and the version order that they imply.
 
-A history may contain polls at both levels. The read_committed leg is built from committed sends and read_committed
-polls. The read_uncommitted leg checks read_uncommitted polls against everything that any client saw, so its order
+A history may contain polls at both levels. The read_committed view is built from committed sends and read_committed
+polls. The read_uncommitted view checks read_uncommitted polls against everything that any client saw, so its order
 includes aborted data. This module also checks rule 1: one value at each offset, and one offset for each value.
 
 Invariant: every offset of a key in `offsets` has one value in `order`. If several were seen, the one with the lowest
@@ -15,11 +15,11 @@ from odradek.sim.history.book import INFO, OK, UNKNOWN, Book
 from odradek.sim.history.findings import Findings
 
 SHOWN_MAX = 8
-"""Values of one offset, or offsets of one value, that a finding lists."""
+"""The most values of one offset, or offsets of one value, that a finding lists."""
 
 
-class Leg:
-    """A leg holds the order of the values of each key, as seen at one isolation level."""
+class IsolationView:
+    """An isolation view holds the order of the values of each key, as seen at one isolation level."""
 
     def __init__(self, book: Book, *, uncommitted: bool, mixed: bool) -> None:
         self.book = book
@@ -126,28 +126,30 @@ class Leg:
             self.conflicts.append((kid, offset, [chosen, vid]))
 
 
-def check_order(leg: Leg, findings: Findings) -> None:
-    """Rule 1 itself: one value at an offset, one offset for a value."""
-    book = leg.book
-    witnesses = Witnesses(leg, [vid for _, _, vids in leg.conflicts for vid in vids] + list(leg.more))
-    for kid, offset, vids in leg.conflicts:
+def check_order(view: IsolationView, findings: Findings) -> None:
+    """Check rule 1: each offset has one value, and each value has one offset."""
+    book = view.book
+    witnesses = Witnesses(view, [vid for _, _, vids in view.conflicts for vid in vids] + list(view.more))
+    for kid, offset, vids in view.conflicts:
         key = book.key_names[kid]
-        stories = [f"\n  {book.values[vid]!r}: {witnesses.story(vid, offset)}" for vid in vids[:SHOWN_MAX]]
+        descriptions = [f"\n  {book.values[vid]!r}: {witnesses.describe(vid, offset)}" for vid in vids[:SHOWN_MAX]]
         findings.add(
             "inconsistent-offsets",
-            f"key {key} offset {offset} held {len(vids)} values:{''.join(stories)}",
+            f"key {key} offset {offset} held {len(vids)} values:{''.join(descriptions)}",
             key=key,
             lines=witnesses.lines(vids[:SHOWN_MAX]),
             offset=offset,
-            index=bisect_left(leg.offsets[kid], offset),
+            index=bisect_left(view.offsets[kid], offset),
             values=[book.values[vid] for vid in vids[:SHOWN_MAX]],
         )
-    for vid, offsets in sorted(leg.more.items()):
+    for vid, offsets in sorted(view.more.items()):
         key, value = book.key_names[book.value_key[vid]], book.values[vid]
-        stories = [f"\n  offset {offset}: {witnesses.story(vid, offset)}" for offset in sorted(offsets)[:SHOWN_MAX]]
+        descriptions = [
+            f"\n  offset {offset}: {witnesses.describe(vid, offset)}" for offset in sorted(offsets)[:SHOWN_MAX]
+        ]
         findings.add(
             "duplicate",
-            f"key {key} value {value!r} held {len(offsets)} offsets:{''.join(stories)}",
+            f"key {key} value {value!r} held {len(offsets)} offsets:{''.join(descriptions)}",
             key=key,
             lines=witnesses.lines([vid]),
             value=value,
@@ -166,12 +168,12 @@ class Witnesses:
     sightings_max = 64
     """The most reads kept for one value, besides the first by an ok operation. A broken history may have millions."""
 
-    def __init__(self, leg: Leg, wanted: list[int]) -> None:
-        self.book = leg.book
+    def __init__(self, view: IsolationView, wanted: list[int]) -> None:
+        self.book = view.book
         self.seen: dict[int, list[tuple[int, int]]] = {vid: [] for vid in wanted}  # value → (operation, offset)
         if not wanted:
             return
-        for op, counted in enumerate(leg.counted):
+        for op, counted in enumerate(view.counted):
             if counted:
                 for vid, offset in zip(self.book.reads(op), self.book.read_offsets(op), strict=True):
                     sightings = self.seen.get(vid)
@@ -185,12 +187,12 @@ class Witnesses:
     def readers(self, vid: int, type_: int | None = None) -> list[int]:
         return [op for op, _ in self.seen[vid] if type_ is None or self.book.types[op] == type_]
 
-    def writer_story(self, vid: int) -> str:
+    def describe_writer(self, vid: int) -> str:
         op = self.book.value_writer[vid]
         return f"sent by {self.book.op_text(op)}" if op >= 0 else "never sent"
 
-    def story(self, vid: int, offset: int) -> str:
-        """The operations that saw the value at the offset."""
+    def describe(self, vid: int, offset: int) -> str:
+        """Describe the operations that saw the value at the offset."""
         reader_texts = [self.book.op_text(op) for op, at in self.seen[vid] if at == offset]
         parts = [f"read by {text}" for text in reader_texts[: self.examples_max]]
         if len(reader_texts) > self.examples_max:

@@ -7,97 +7,100 @@ Invariant: only values of operations that must have committed are reported as mi
 
 from odradek.sim.history.book import INFO, OK, UNKNOWN
 from odradek.sim.history.findings import Findings
-from odradek.sim.history.leg import Leg, Witnesses
+from odradek.sim.history.leg import IsolationView, Witnesses
 
 
-def check_lost(leg: Leg, findings: Findings) -> None:
-    """lost-write: some later value was read, this one never.  Later means behind the greatest of earliest places, so
-    that a value that turned up twice cannot make others look lost."""
-    book = leg.book
-    displaced: list[list[int]] = [[] for _ in leg.order]  # values that are not in the order: another has their offset
-    for kid, _, vids in leg.conflicts:
-        displaced[kid] += [vid for vid in vids if leg.index[vid] < 0]
-    for kid, order in enumerate(leg.order):
+def check_lost(view: IsolationView, findings: Findings) -> None:
+    """Check the rule lost-write: a committed value was never read, although a later value was. "Later" is measured by
+    the greatest first position of any value that was read, so that a duplicated value cannot make others look lost."""
+    book = view.book
+    displaced: list[list[int]] = [[] for _ in view.order]  # values that are not in the order: another has their offset
+    for kid, _, vids in view.conflicts:
+        displaced[kid] += [vid for vid in vids if view.index[vid] < 0]
+    for kid, order in enumerate(view.order):
         bound, farthest = UNKNOWN, UNKNOWN
         for vid in order:
-            if leg.ok_read[vid] and leg.first(vid) > bound:
-                bound, farthest = leg.first(vid), vid
-        told = None
+            if view.ok_read[vid] and view.first(vid) > bound:
+                bound, farthest = view.first(vid), vid
+        witnesses = None
         for vid in order[: bound + 1] + displaced[kid]:
             writer = book.value_writer[vid]
-            if leg.ok_read[vid] or writer < 0 or leg.last(vid) > bound or not leg.committed(writer):
+            if view.ok_read[vid] or writer < 0 or view.last(vid) > bound or not view.committed(writer):
                 continue
-            if vid in leg.removable:
+            if vid in view.removable:
                 continue
-            told = told or Witnesses(leg, [farthest])
-            reader = told.readers(farthest, OK)[0]
-            key, value, place = book.key_names[kid], book.values[vid], leg.first(vid)
+            witnesses = witnesses or Witnesses(view, [farthest])
+            reader = witnesses.readers(farthest, OK)[0]
+            key, value, position = book.key_names[kid], book.values[vid], view.first(vid)
             findings.add(
                 "lost-write",
-                f"key {key} value {value!r} (offset {leg.at[vid]}, index {place}): sent by {book.op_text(writer)}, "
+                f"key {key} value {value!r} (offset {view.at[vid]}, index {position}): sent by {book.op_text(writer)}, "
                 f"never read, though {book.values[farthest]!r} (index {bound}) was, by {book.op_text(reader)}",
                 key=key,
                 lines=book.op_lines(writer, reader),
                 value=value,
-                index=place,
+                index=position,
                 max_read_index=bound,
                 max_read=book.values[farthest],
             )
 
 
-def check_unseen(leg: Leg, findings: Findings) -> None:
-    """unseen: acked, and never read by the end of a history that is said to be complete."""
-    book = leg.book
+def check_unseen(view: IsolationView, findings: Findings) -> None:
+    """Check the rule unseen: a value was acknowledged, and was never read by the end of a history that is declared
+    complete."""
+    book = view.book
     for vid, op in enumerate(book.value_writer):
-        if op >= 0 and book.types[op] == OK and not leg.ok_read[vid] and vid not in leg.removable:
+        if op >= 0 and book.types[op] == OK and not view.ok_read[vid] and vid not in view.removable:
             key, value = book.key_names[book.value_key[vid]], book.values[vid]
             text = f"key {key} value {value!r}: sent by {book.op_text(op)}, never read by any ok operation"
             findings.add("unseen", text, key=key, lines=book.op_lines(op), value=value)
 
 
-def check_vanished(leg: Leg, findings: Findings, *, complete: bool) -> None:
-    """vanished: read once, and not again by the final reading from the beginning.  Only a final phase can show it: a
-    lost tail leaves no later value behind that would trigger lost-write.  A reading that is not complete may have
-    stopped early: only what it read past is reported then."""
-    book = leg.book
+def check_vanished(view: IsolationView, findings: Findings, *, complete: bool) -> None:
+    """Check the rule vanished: a value was read once, and not again by the final reading from the beginning.
+
+    Only a final phase can show this, because a lost tail leaves no later value that would trigger lost-write. A reading
+    that is not complete may have stopped early, so then only the values that it read past are reported.
+    """
+    book = view.book
     if not book.final_keys:
         return
     again = bytearray(len(book.values))
     farthest = [UNKNOWN] * len(book.key_names)
     for op, type_ in enumerate(book.types):
-        if type_ == OK and leg.judged[op] and book.invoked[op] > book.final_line:
+        if type_ == OK and view.judged[op] and book.invoked[op] > book.final_line:
             for vid in book.reads(op):
                 again[vid] = 1
-                farthest[book.value_key[vid]] = max(farthest[book.value_key[vid]], leg.at[vid])
+                farthest[book.value_key[vid]] = max(farthest[book.value_key[vid]], view.at[vid])
     gone = [
         vid
         for vid, kid in enumerate(book.value_key)
-        if leg.ok_read[vid] and not again[vid] and kid in book.final_keys and book.value_line[vid]
-        if vid not in leg.removable
-        if complete or leg.at[vid] < farthest[kid]
+        if view.ok_read[vid] and not again[vid] and kid in book.final_keys and book.value_line[vid]
+        if vid not in view.removable
+        if complete or view.at[vid] < farthest[kid]
     ]
-    told = Witnesses(leg, gone)
+    witnesses = Witnesses(view, gone)
     for vid in gone:
-        key, value, reader = book.key_names[book.value_key[vid]], book.values[vid], told.readers(vid, OK)[0]
+        key, value, reader = book.key_names[book.value_key[vid]], book.values[vid], witnesses.readers(vid, OK)[0]
         seen = f"read by {book.op_text(reader)}"
-        text = f"key {key} value {value!r} (offset {leg.at[vid]}): {seen}, missing from the final reading"
-        findings.add("vanished", text, key=key, lines=told.lines([vid]), value=value, offset=leg.at[vid])
+        text = f"key {key} value {value!r} (offset {view.at[vid]}): {seen}, missing from the final reading"
+        findings.add("vanished", text, key=key, lines=witnesses.lines([vid]), value=value, offset=view.at[vid])
 
 
-def check_torn(leg: Leg, findings: Findings) -> None:
-    """torn-txn: a transaction is seen whole or not at all (KAFKA-17754).  Where the outcome was unknown, one value seen
-    means that it committed."""
-    if leg.uncommitted:
+def check_torn(view: IsolationView, findings: Findings) -> None:
+    """Check the rule torn-txn: a transaction is seen whole or not at all (KAFKA-17754). If its outcome was unknown, one
+    value that was seen means that it committed."""
+    if view.uncommitted:
         return
-    book = leg.book
+    book = view.book
     for op, type_ in enumerate(book.types):
         if type_ not in {OK, INFO} or not book.transactional[op]:
             continue
-        vids = [vid for vid in book.writes(op) if leg.ok_read[vid] or vid not in leg.removable]
-        seen = [vid for vid in vids if leg.ok_read[vid]]
+        vids = [vid for vid in book.writes(op) if view.ok_read[vid] or vid not in view.removable]
+        seen = [vid for vid in vids if view.ok_read[vid]]
         if not seen or len(seen) == len(vids):
             continue
-        missing = [(book.key_names[book.value_key[vid]], book.values[vid]) for vid in vids if not leg.ok_read[vid]]
+        missing = [(book.key_names[book.value_key[vid]], book.values[vid]) for vid in vids if not view.ok_read[vid]]
         there = [(book.key_names[book.value_key[vid]], book.values[vid]) for vid in seen]
         findings.add(
             "torn-txn",

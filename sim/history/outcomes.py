@@ -49,18 +49,23 @@ REFUSED_THIS_TIME = frozenset(
         "UNKNOWN_TOPIC_OR_PARTITION",
     }
 )
-"""This attempt had no effect.  If the client may have tried before, an earlier attempt may have had one.
+"""Errors which guarantee that this attempt had no effect. If the client may have tried before, an earlier attempt may
+have had one.
 
 Absent on purpose: NOT_LEADER_OR_FOLLOWER (KAFKA-13574: it may have been applied), NOT_ENOUGH_REPLICAS_AFTER_APPEND,
-REQUEST_TIMED_OUT, NETWORK_EXCEPTION, UNKNOWN_SERVER_ERROR, KAFKA_STORAGE_ERROR, and whatever EndTxn answers."""
+REQUEST_TIMED_OUT, NETWORK_EXCEPTION, UNKNOWN_SERVER_ERROR, KAFKA_STORAGE_ERROR, and any error of EndTxn.
+"""
 
 NEVER_SENT = frozenset({"QUEUE_FULL", "INVALID_ARGUMENT", "PARTITIONS_LOST", "PARTITIONS_REVOKED", "CLIENT_REFUSED"})
 """Errors of the client before anything was sent.  Timeouts are not here: the request may have been in flight."""
 
 
 def outcome(error: str | None, *, tried_once: bool = False) -> str:
-    """The completion of an operation that ended with this error (its protocol name in capitals, None or NONE: none).
-    `tried_once`: the answer is to the only attempt, as with a client that never retries on its own."""
+    """Return the completion type (ok, fail or info) of an operation that ended with this error.
+
+    `error` is the protocol's name in capitals; None or NONE means success. `tried_once` means that the response belongs
+    to the only attempt, as with a client that never retries by itself.
+    """
     if error is None or error == "NONE":
         return OK
     if error in ALWAYS_REFUSED or error in NEVER_SENT:

@@ -74,11 +74,11 @@ class Malformed(ValueError):
         self.line = line
 
 
-SHAPELESS = (TypeError, ValueError, KeyError, IndexError, AttributeError, OverflowError)
+MALFORMED_ERRORS = (TypeError, ValueError, KeyError, IndexError, AttributeError, OverflowError)
 """The exceptions that a malformed entry raises."""
 
 
-def _shapeless(line: int, why: Exception) -> Malformed:
+def _malformed(line: int, why: Exception) -> Malformed:
     return Malformed(line, f"not an entry of a history ({type(why).__name__}: {why})")
 
 
@@ -90,7 +90,8 @@ class Pending(NamedTuple):
 
 
 class Reader:
-    """Feed entries with `add`, then take the book from `finish`."""
+    """A reader turns the entries of a history into a `Book`. Pass each entry to `add`, then take the book from
+    `finish`."""
 
     def __init__(self, terms: Terms) -> None:
         self.terms = terms
@@ -107,21 +108,21 @@ class Reader:
             self._add(entry)
         except Malformed:
             raise
-        except SHAPELESS as why:
-            raise _shapeless(self.book.entries, why) from why
+        except MALFORMED_ERRORS as why:
+            raise _malformed(self.book.entries, why) from why
 
     def finish(self) -> Book:
         """The book, once every entry was added; what is still pending becomes info."""
         for process, pending in sorted(self.pending.items(), key=lambda item: item[1].line):
             try:
                 self._complete(process, pending, {"type": "info"}, INFO, NEVER)
-            except SHAPELESS as why:
-                raise _shapeless(pending.line, why) from why
+            except MALFORMED_ERRORS as why:
+                raise _malformed(pending.line, why) from why
         self.pending.clear()
         try:
             self.book.shares.finish()
-        except SHAPELESS as why:
-            raise _shapeless(self.book.entries, why) from why
+        except MALFORMED_ERRORS as why:
+            raise _malformed(self.book.entries, why) from why
         for vid, op, read in self.late_fields:
             self._compare_fields(vid, op, read)
         return self.book
@@ -210,8 +211,8 @@ class Reader:
         elif f == "fetch-offsets" and type_ == OK:
             group = str(merged(pending, entry)["group"])
             for key, offset in entry["value"].items():
-                told = None if offset is None or offset < 0 else int(offset)
-                self.book.fetched.append(Fetched(group, self.book.key(key), told, pending.line, line))
+                fetched_offset = None if offset is None or offset < 0 else int(offset)
+                self.book.fetched.append(Fetched(group, self.book.key(key), fetched_offset, pending.line, line))
         elif f == "end-offsets" and type_ == OK:
             stable = merged(pending, entry).get("isolation") == "read_committed"
             for key, seen in entry["value"].items():
@@ -240,8 +241,8 @@ class Reader:
             self._rebalances(op, entry["rebalance_log"], line, book.process_names[process])
         offsets = entry.get("offsets", pending.entry.get("offsets"))
         if offsets:
-            sure = TYPES[offsets["type"]] if "type" in offsets else type_
-            self._commit(offsets, pending, sure, line, book.process_names[process])
+            commit_type = TYPES[offsets["type"]] if "type" in offsets else type_
+            self._commit(offsets, pending, commit_type, line, book.process_names[process])
 
     def _writes(self, op: int, pending: Pending, mops: Any, line: int) -> list[Mapping[Any, Any]]:
         """Fill in the written values; give back what the polls read."""
@@ -344,7 +345,7 @@ class Reader:
 
 def merged(pending: Pending, entry: Mapping[str, Any]) -> dict[str, Any]:
     """An operation as one entry: the fields of the completion, with those of the invocation as defaults."""
-    return {**pending.entry, **{name: said for name, said in entry.items() if said is not None}}
+    return {**pending.entry, **{name: value for name, value in entry.items() if value is not None}}
 
 
 def canonical(fields: Any) -> str:

@@ -20,10 +20,10 @@ KINDS = {
     **{"send": 40, "poll": 40, "txn": 10, "assign": 4, "subscribe": 3},
     **{"commit": 6, "fetch-offsets": 3, "end-offsets": 3},
 }
-"""How often a client does what, in parts of their sum."""
+"""The relative frequency of each kind of operation."""
 
 STEPS_PER_KILL = 3000
-"""The broker dies occasionally; pending operations then have an unknown outcome."""
+"""The number of steps between two deaths of the broker. Pending operations then have an unknown outcome."""
 
 FINAL_READ_MAX = 500
 
@@ -61,10 +61,14 @@ class _Key:
         return self.end - 1
 
     def read(self, start: int, count: int) -> list[list[Any]]:
-        places = range(start, min(start + count, len(self.values)))
+        positions = range(start, min(start + count, len(self.values)))
         return [
-            [self.offsets[place], self.values[place], *([self.fields[place]] if place in self.fields else [])]
-            for place in places
+            [
+                self.offsets[position],
+                self.values[position],
+                *([self.fields[position]] if position in self.fields else []),
+            ]
+            for position in positions
         ]
 
 
@@ -73,7 +77,7 @@ class _Client:
 
     def __init__(self, process: int) -> None:
         self.process = process
-        self.places: dict[int, int] = {}  # key → place of the next record to read
+        self.positions: dict[int, int] = {}  # key → place of the next record to read
         self.joined: list[int] | None = None  # keys subscribed to and not given yet
         self.generation = -1
         self.f = ""
@@ -82,8 +86,8 @@ class _Client:
 
 
 class _Broker:
-    def __init__(self, chance: Random, keys: int, clients: int, read_max: int) -> None:
-        self.chance, self.read_max = chance, read_max
+    def __init__(self, randomness: Random, keys: int, clients: int, read_max: int) -> None:
+        self.randomness, self.read_max = randomness, read_max
         self.keys = [_Key() for _ in range(keys)]
         self.clients = [_Client(process) for process in range(clients)]
         self.processes = clients
@@ -94,13 +98,14 @@ class _Broker:
     # -- steps -------------------------------------------------------------------------------------------------------
 
     def step(self) -> list[Entry]:
-        """One client takes one step: invoke, happen, or complete.  Or all of them lose their broker."""
+        """Let one client invoke, perform or complete an operation, or occasionally kill the broker. Returns the new
+        entries."""
         self.steps += 1
         if self.steps % STEPS_PER_KILL == 0:
             return [self._cut_off(client) for client in self.clients if client.f]
-        client = self.chance.choice(self.clients)
+        client = self.randomness.choice(self.clients)
         if not client.f:
-            return [self._invoke(client, self.chance.choices(list(KINDS), list(KINDS.values()))[0])]
+            return [self._invoke(client, self.randomness.choices(list(KINDS), list(KINDS.values()))[0])]
         if not client.completion:
             self._happen(client)
             return []
@@ -113,14 +118,14 @@ class _Broker:
                 continue
             if not client.completion:
                 self._happen(client)
-            if self.chance.randrange(5):
+            if self.randomness.randrange(5):
                 yield self._complete(client)
             else:
                 client.f = ""
                 self._retire(client)
 
     def read_back(self) -> Iterator[Entry]:
-        """Every client dies; one of another name reads everything from the beginning."""
+        """Yield the final reading, in which a new client reads every key from the beginning."""
         reader = _Client(self.processes)
         everything = list(range(len(self.keys)))
         yield {
@@ -131,21 +136,21 @@ class _Broker:
             "seek_to_beginning": True,
         }
         yield {"type": "ok", "process": reader.process, "f": "assign", "value": everything}
-        reader.places = dict.fromkeys(everything, 0)
-        while any(place < len(self.keys[key].values) for key, place in reader.places.items()):
+        reader.positions = dict.fromkeys(everything, 0)
+        while any(position < len(self.keys[key].values) for key, position in reader.positions.items()):
             yield {"type": "invoke", "process": reader.process, "f": "poll", "value": [["poll"]]}
-            read = self._read(reader.places, FINAL_READ_MAX)
+            read = self._read(reader.positions, FINAL_READ_MAX)
             yield {"type": "ok", "process": reader.process, "f": "poll", "value": [["poll", read]]}
 
     def _cut_off(self, client: _Client) -> Entry:
-        """The client gets no response, whether or not its operation happened."""
+        """Complete the client's operation with an unknown outcome, whether or not it took effect."""
         offsets = client.completion.get("offsets")
         client.completion = {"type": "info"} | ({"offsets": offsets} if offsets else {})
         return self._complete(client)
 
     def _retire(self, client: _Client) -> None:
         client.process, self.processes = self.processes, self.processes + 1
-        client.places, client.joined, client.generation = {}, None, -1
+        client.positions, client.joined, client.generation = {}, None, -1
 
     def _complete(self, client: _Client) -> Entry:
         entry = {"process": client.process, "f": client.f, **client.completion}
@@ -157,18 +162,18 @@ class _Broker:
     # -- invocations -------------------------------------------------------------------------------------------------
 
     def _invoke(self, client: _Client, f: str) -> Entry:
-        if f == "commit" and not any(client.places.values()):
+        if f == "commit" and not any(client.positions.values()):
             f = "send"
         entry: Entry = {"type": "invoke", "process": client.process, "f": f}
-        some = [key for key in range(len(self.keys)) if self.chance.random() < 0.6]
+        some = [key for key in range(len(self.keys)) if self.randomness.random() < 0.6]
         if f in {"assign", "subscribe"}:
             entry["value"] = some
             if f == "assign":
-                entry["seek_to_beginning"] = self.chance.random() < 0.5
+                entry["seek_to_beginning"] = self.randomness.random() < 0.5
         elif f in {"send", "poll", "txn"}:
             entry["value"] = self._mops(client, f)
         elif f == "commit":
-            entry |= self._to_commit(client, client.places)
+            entry |= self._to_commit(client, client.positions)
         else:
             entry |= {"group": GROUP} if f == "fetch-offsets" else {}
         client.f, client.wanted = f, entry
@@ -179,18 +184,20 @@ class _Broker:
             return [["poll"]]
         keys = range(0, len(self.keys), 2) if f == "txn" else range(len(self.keys))
         mops: list[list[Any]] = []
-        for _ in range(self.chance.randint(1, 3)):
-            key = self.chance.choice(keys)
+        for _ in range(self.randomness.randint(1, 3)):
+            key = self.randomness.choice(keys)
             self.counter += 1
             fields = [{"timestamp": self.counter}] if self.counter % 8 == 0 else []
             mops.append(["send", key, drawn(str(key), str(client.process), self.counter), *fields])
         if f == "txn":
-            mops.insert(self.chance.randrange(len(mops) + 1), ["poll"])
+            mops.insert(self.randomness.randrange(len(mops) + 1), ["poll"])
         return mops
 
-    def _to_commit(self, client: _Client, places: dict[int, int]) -> Entry:
-        """The offsets behind what was read."""
-        offsets = {str(key): self.keys[key].offsets[place - 1] + 1 for key, place in places.items() if place}
+    def _to_commit(self, client: _Client, positions: dict[int, int]) -> Entry:
+        """Return the fields of a commit of the offsets after the records that the client has read."""
+        offsets = {
+            str(key): self.keys[key].offsets[position - 1] + 1 for key, position in positions.items() if position
+        }
         return {"value": offsets, "group": GROUP, "generation": client.generation, "member": f"m{client.process}"}
 
     # -- what happens ------------------------------------------------------------------------------------------------
@@ -213,8 +220,8 @@ class _Broker:
                 if self._takes_effect(entry["type"]):
                     self._keep(client.wanted["value"])
             case "fetch-offsets":
-                told = {str(key): self.committed.get(key, (None,))[0] for key in range(len(self.keys))}
-                entry |= {"type": "ok", "value": told}
+                offsets = {str(key): self.committed.get(key, (None,))[0] for key in range(len(self.keys))}
+                entry |= {"type": "ok", "value": offsets}
             case _:
                 entry |= {
                     "type": "ok",
@@ -223,12 +230,12 @@ class _Broker:
         client.completion = entry
 
     def _outcome(self) -> str:
-        if self.chance.randrange(ABORT_ONE_IN) == 0:
+        if self.randomness.randrange(ABORT_ONE_IN) == 0:
             return "fail"
-        return "info" if self.chance.randrange(UNKNOWN_ONE_IN) == 0 else "ok"
+        return "info" if self.randomness.randrange(UNKNOWN_ONE_IN) == 0 else "ok"
 
     def _takes_effect(self, type_: str) -> bool:
-        return type_ == "ok" or (type_ == "info" and self.chance.random() < 0.5)
+        return type_ == "ok" or (type_ == "info" and self.randomness.random() < 0.5)
 
     def _keep(self, offsets: dict[str, int]) -> None:
         for name, offset in offsets.items():
@@ -248,28 +255,28 @@ class _Broker:
         if client.joined is not None:
             self.generation += 1
             client.generation, given = self.generation, client.joined
-            client.places = {key: self.committed.get(key, (0, 0))[1] for key in given}
+            client.positions = {key: self.committed.get(key, (0, 0))[1] for key in given}
             client.joined = None
             event = {"keys": given, "group": GROUP, "generation": self.generation, "member": f"m{client.process}"}
             entry["rebalance_log"] = [event]
-        places = dict(client.places)
-        entry["value"] = [["poll", self._read(places, self.chance.randint(1, self.read_max))]]
+        positions = dict(client.positions)
+        entry["value"] = [["poll", self._read(positions, self.randomness.randint(1, self.read_max))]]
         if entry["type"] == "ok":
-            client.places = places
+            client.positions = positions
 
-    def _read(self, places: dict[int, int], count: int) -> Entry:
+    def _read(self, positions: dict[int, int], count: int) -> Entry:
         """Read the next records, and advance the positions."""
         found: Entry = {}
-        for key, place in places.items():
-            records = self.keys[key].read(place, count)
+        for key, position in positions.items():
+            records = self.keys[key].read(position, count)
             if records:
                 found[str(key)] = records
-                places[key] = place + len(records)
+                positions[key] = position + len(records)
         return found
 
     def _txn(self, client: _Client, entry: Entry) -> None:
-        places, committed = dict(client.places), self._takes_effect(entry["type"])
-        read = self._read(places, self.chance.randint(1, self.read_max))
+        positions, committed = dict(client.positions), self._takes_effect(entry["type"])
+        read = self._read(positions, self.randomness.randint(1, self.read_max))
         mops: list[list[Any]] = []
         touched: list[int] = []
         for mop in client.wanted["value"]:
@@ -285,11 +292,11 @@ class _Broker:
             self.keys[key].end += 1  # the marker
         entry["value"] = mops
         if read and client.generation < 0:
-            entry["offsets"] = self._to_commit(client, {int(name): places[int(name)] for name in read})
+            entry["offsets"] = self._to_commit(client, {int(name): positions[int(name)] for name in read})
             if committed:
                 self._keep(entry["offsets"]["value"])
         if entry["type"] == "ok":
-            client.places = places
+            client.positions = positions
 
     def _move(self, client: _Client, entry: Entry) -> None:
         if entry["type"] != "ok":
@@ -297,11 +304,11 @@ class _Broker:
             return
         keys = client.wanted["value"]
         if client.f == "subscribe":
-            client.joined, client.places = keys, {}
+            client.joined, client.positions = keys, {}
             return
         start = client.wanted["seek_to_beginning"]
         client.joined, client.generation = None, -1
-        client.places = {
-            key: 0 if start else client.places.get(key, self.chance.randint(0, len(self.keys[key].values)))
+        client.positions = {
+            key: 0 if start else client.positions.get(key, self.randomness.randint(0, len(self.keys[key].values)))
             for key in keys
         }

@@ -26,8 +26,8 @@ COUNT_REGRESSED: Final = "share-count-regressed"
 LOST: Final = "share-lost"
 WRONG_LETTER: Final = "share-letter-of-accepted"
 
-Which = tuple[str, str, int]
-"""Group, key and offset."""
+RecordId = tuple[str, str, int]
+"""The identity of a record in a share group: group, key and offset."""
 
 
 class ShareFinding(NamedTuple):
@@ -57,24 +57,25 @@ class Acknowledged(NamedTuple):
 
 
 class ShareBook:
-    """Feed entries with `add`, then call `finish`, and take the `findings`."""
+    """This class collects and checks the entries of share groups. Pass each entry to `add`, call `finish`, and then
+    take the `findings`."""
 
     def __init__(self) -> None:
         self.pending: dict[Any, tuple[int, Mapping[str, Any]]] = {}
-        self.delivered: dict[Which, list[Delivered]] = defaultdict(list)
-        self.acknowledged: dict[Which, list[Acknowledged]] = defaultdict(list)
+        self.delivered: dict[RecordId, list[Delivered]] = defaultdict(list)
+        self.acknowledged: dict[RecordId, list[Acknowledged]] = defaultdict(list)
         self.unseen: dict[str, list[tuple[str, int]]] = defaultdict(list)
         """By group: the members and the last lines of the polls that may have acquired anything."""
         self.ends: list[tuple[int, Mapping[str, Any]]] = []
         self.line = 0
 
     def add(self, line: int, entry: Mapping[str, Any]) -> None:
-        """Raises KeyError, TypeError or ValueError for an entry of another shape."""
+        """Add one entry. Raises KeyError, TypeError or ValueError if it is malformed."""
         self.line = line
         if entry["f"] == "share-end":
             starts = {str(key): int(start) for key, start in entry["value"].items()}
             letters = entry.get("letters")
-            letters = letters if letters is None else {str(key): frozenset(those) for key, those in letters.items()}
+            letters = letters if letters is None else {str(key): frozenset(offsets) for key, offsets in letters.items()}
             self.ends.append(
                 (
                     line,
@@ -86,42 +87,43 @@ class ShareBook:
         else:
             self._complete(*self.pending.pop(entry["process"]), entry["type"], entry.get("value"))
 
-    def _complete(self, invoked: int, asked: Mapping[str, Any], outcome: str, value: Any) -> None:
-        group, member, polls = asked["group"], asked["member"], asked["f"] == "share-poll"
+    def _complete(self, invoked: int, invocation: Mapping[str, Any], outcome: str, value: Any) -> None:
+        group, member, polls = invocation["group"], invocation["member"], invocation["f"] == "share-poll"
         if outcome == "fail":
             return
         if polls and outcome != "ok":
             self.unseen[group].append((member, self.line))
             return
-        for key, pairs in (value if polls else asked["value"]).items():
+        for key, pairs in (value if polls else invocation["value"]).items():
             for offset, what in pairs:
-                which = (group, str(key), int(offset))
+                record_id = (group, str(key), int(offset))
                 if polls:
-                    self.delivered[which].append(Delivered(member, int(what), invoked, self.line))
+                    self.delivered[record_id].append(Delivered(member, int(what), invoked, self.line))
                 else:
                     completed = self.line if outcome == "ok" else None
-                    self.acknowledged[which].append(Acknowledged(member, what, invoked, completed))
+                    self.acknowledged[record_id].append(Acknowledged(member, what, invoked, completed))
 
     def finish(self) -> None:
-        """What is still pending has an unknown outcome.  Raises like `add`."""
-        for invoked, asked in self.pending.values():
-            self._complete(invoked, asked, "info", None)
+        """Complete the pending operations with an unknown outcome. Raises the same errors as `add`."""
+        for invoked, invocation in self.pending.values():
+            self._complete(invoked, invocation, "info", None)
         self.pending.clear()
 
     def findings(self) -> Iterator[ShareFinding]:
-        """All that is wrong."""
-        for which, acks in self.acknowledged.items():
+        """Yield every violation of the rules."""
+        for record_id, acks in self.acknowledged.items():
             for ack in acks:
-                yield from self._after(which, ack)
+                yield from self._check_ack(record_id, ack)
         for line, end in self.ends:
             for key, start in end["value"].items():
                 letters = None if end["letters"] is None else end["letters"].get(key, frozenset())
                 for offset in range(start):
-                    yield from self._fate((end["group"], str(key), offset), end["limit"], letters, line)
+                    yield from self._check_finished((end["group"], str(key), offset), end["limit"], letters, line)
 
-    def _after(self, which: Which, ack: Acknowledged) -> Iterator[ShareFinding]:
-        """An acknowledgement that succeeds proves that its member has held the record since its last delivery."""
-        deliveries, name = self.delivered.get(which, []), _name(which)
+    def _check_ack(self, record_id: RecordId, ack: Acknowledged) -> Iterator[ShareFinding]:
+        """Check the deliveries of a record against one acknowledgement. If that succeeded, its member has held the
+        record since its last delivery."""
+        deliveries, name = self.delivered.get(record_id, []), _name(record_id)
         own = [
             delivered
             for delivered in deliveries
@@ -130,7 +132,9 @@ class ShareBook:
         if ack.completed is None or not own:
             return
         lost = [
-            at for member, at in self.unseen[which[0]] if member == ack.member and own[-1].completed < at < ack.invoked
+            at
+            for member, at in self.unseen[record_id[0]]
+            if member == ack.member and own[-1].completed < at < ack.invoked
         ]
         for delivery in deliveries:
             if delivery.invoked > ack.completed and ack.kind != "release":
@@ -149,28 +153,35 @@ class ShareBook:
                 )
         others = [
             earlier
-            for earlier in self.acknowledged[which]
+            for earlier in self.acknowledged[record_id]
             if earlier.completed is not None and earlier.invoked < ack.invoked
         ]
         if ack.kind != "release" and any(other_ack.kind != "release" for other_ack in others):
             yield ShareFinding(HELD_TWICE, ack.completed, f"{name} was finished twice")
 
-    def _fate(self, which: Which, limit: int, letters: frozenset[int] | None, line: int) -> Iterator[ShareFinding]:
-        """A record before the start offset was accepted, rejected, or delivered as often as the limit allows."""
-        deliveries, acks, name = self.delivered.get(which, []), self.acknowledged.get(which, []), _name(which)
+    def _check_finished(
+        self, record_id: RecordId, limit: int, letters: frozenset[int] | None, line: int
+    ) -> Iterator[ShareFinding]:
+        """Check that a record before the start offset was accepted, was rejected, or was delivered as often as the
+        limit allows."""
+        deliveries, acks, name = (
+            self.delivered.get(record_id, []),
+            self.acknowledged.get(record_id, []),
+            _name(record_id),
+        )
         most = max([delivery.deliveries for delivery in deliveries], default=0)
         if most > limit:
             yield ShareFinding(BEYOND_LIMIT, line, f"{name} was delivered {most} times, its limit is {limit}")
         accepts = [candidate for candidate in acks if candidate.kind == "accept"]
-        if letters is not None and which[2] in letters and any(accept.completed is not None for accept in accepts):
+        if letters is not None and record_id[2] in letters and any(accept.completed is not None for accept in accepts):
             yield ShareFinding(WRONG_LETTER, line, f"{name} was accepted, and has a dead letter")
         if accepts:
             return
-        if most + len(self.unseen[which[0]]) < limit and all(settled.kind != "reject" for settled in acks):
+        if most + len(self.unseen[record_id[0]]) < limit and all(settled.kind != "reject" for settled in acks):
             yield ShareFinding(LOST, line, f"{name} was archived after {most} deliveries, and nobody rejected it")
-        elif letters is not None and which[2] not in letters:
+        elif letters is not None and record_id[2] not in letters:
             yield ShareFinding(LOST, line, f"{name} was archived without a dead letter")
 
 
-def _name(which: Which) -> str:
-    return f"offset {which[2]} of key {which[1]} in group {which[0]}"
+def _name(record_id: RecordId) -> str:
+    return f"offset {record_id[2]} of key {record_id[1]} in group {record_id[0]}"

@@ -11,62 +11,64 @@ from collections.abc import Iterator
 
 from odradek.sim.history.book import INFO, OK, Book
 from odradek.sim.history.findings import Findings
-from odradek.sim.history.leg import Leg
+from odradek.sim.history.leg import IsolationView
 from odradek.sim.history.reader import NEVER, canonical
 from odradek.sim.history.terms import Terms
 
-Row = list[tuple[int, bool]]
+Versions = list[tuple[int, bool]]
 """The values that were sent with one record key to one key, each with whether it is a tombstone."""
 
 
-def rows(book: Book, terms: Terms) -> list[Row]:
+def versions_by_key(book: Book, terms: Terms) -> list[Versions]:
     compacted = {book.key_ids[name] for name in terms.compacted if name in book.key_ids}
-    found: dict[tuple[int, str], Row] = {}
+    found: dict[tuple[int, str], Versions] = {}
     for vid, text in book.fields.items() if compacted else ():
         fields = json.loads(text) if book.value_key[vid] in compacted else None
         if isinstance(fields, dict) and "key" in fields:
-            row = found.setdefault((book.value_key[vid], canonical(fields["key"])), [])
-            row.append((vid, bool(fields.get("tombstone"))))
+            versions = found.setdefault((book.value_key[vid], canonical(fields["key"])), [])
+            versions.append((vid, bool(fields.get("tombstone"))))
     return list(found.values())
 
 
-def removable(leg: Leg, table: list[Row]) -> Iterator[tuple[int, int]]:
-    """The values that compaction may remove, each with the line from which on: where a newer one was sent.
+def removable(view: IsolationView, table: list[Versions]) -> Iterator[tuple[int, int]]:
+    """Yield the values that compaction may remove, each with the first line at which it may be gone: the line where a
+    newer value was sent.
 
-    A send whose offset no client learned may be the newer one, if it is a tombstone or was replaced in its turn.
+    A send whose offset no client learned may be the newer one, if it is a tombstone or was itself replaced.
     """
-    book = leg.book
+    book = view.book
     for versions in table:
         unplaced = [
             (book.value_line[vid], tombstone)
             for vid, tombstone in versions
-            if leg.at[vid] < 0 and book.types[book.value_writer[vid]] in {OK, INFO}
+            if view.at[vid] < 0 and book.types[book.value_writer[vid]] in {OK, INFO}
         ]
         earliest = min((line for line, _ in unplaced), default=NEVER)
         since = earliest if any(tombstone for _, tombstone in unplaced) else NEVER
-        for vid, tombstone in sorted(versions, key=lambda entry: leg.at[entry[0]], reverse=True):
+        for vid, tombstone in sorted(versions, key=lambda entry: view.at[entry[0]], reverse=True):
             op = book.value_writer[vid]
-            if tombstone or (book.transactional[op] and not leg.committed(op)):
+            if tombstone or (book.transactional[op] and not view.committed(op)):
                 yield vid, 0
             elif since < NEVER:
                 yield vid, since
-            if leg.at[vid] >= 0 and book.types[op] in {OK, INFO}:
+            if view.at[vid] >= 0 and book.types[op] in {OK, INFO}:
                 since = min(since, earliest, book.value_line[vid])
 
 
-def check_resurrected(leg: Leg, table: list[Row], findings: Findings) -> None:
-    """resurrected: a final reading ends with a value of a record key, although a later tombstone was committed."""
-    book = leg.book
+def check_resurrected(view: IsolationView, table: list[Versions], findings: Findings) -> None:
+    """Check the rule resurrected: no final reading ends with a value of a record key for which a later tombstone was
+    committed."""
+    book = view.book
     if not table or not book.final_line:
         return
     readings: dict[int, dict[int, int]] = {}  # process → value → the operation that read it
     for op, type_ in enumerate(book.types):
-        if type_ == OK and leg.judged[op] and book.invoked[op] > book.final_line:
+        if type_ == OK and view.judged[op] and book.invoked[op] > book.final_line:
             readings.setdefault(book.processes[op], {}).update(dict.fromkeys(book.reads(op), op))
-    for row in table:
-        deleted = [leg.at[vid] for vid, tombstone in row if tombstone and leg.committed(book.value_writer[vid])]
+    for versions in table:
+        deleted = [view.at[vid] for vid, tombstone in versions if tombstone and view.committed(book.value_writer[vid])]
         for read in readings.values() if deleted else ():
-            seen = [(leg.at[vid], vid, tombstone) for vid, tombstone in row if vid in read]
+            seen = [(view.at[vid], vid, tombstone) for vid, tombstone in versions if vid in read]
             offset, vid, tombstone = max(seen, default=(0, 0, True))
             if not tombstone and offset < max(deleted):
                 key, value = book.key_names[book.value_key[vid]], book.values[vid]

@@ -2,7 +2,7 @@
 
 A value has the form `key:process:counter:checksum`.
 
-Invariant: `judged(key, drawn(key, ...))` is INTACT, and is not after any change of a single character.
+Invariant: `classify(key, drawn(key, ...))` is INTACT, and is not after any change of a single character.
 """
 
 import zlib
@@ -11,13 +11,15 @@ INTACT, DAMAGED, STRAY, PLAIN = "intact", "damaged", "stray", "plain"
 
 
 def drawn(key: str, process: str, counter: int) -> str:
-    """A value for a workload: unique when (process, counter) is, and bound to its key.  Process has no colon."""
+    """Return a value for a workload, bound to its key. It is unique if (process, counter) is. `process` must not
+    contain a colon."""
     body = f"{key}:{process}:{counter}"
     return f"{body}:{zlib.crc32(body.encode()):08x}"
 
 
-def judged(key: str, value: object) -> str:
-    """INTACT, DAMAGED (checksum wrong), STRAY (intact, but of another key), or PLAIN (not of this form)."""
+def classify(key: str, value: object) -> str:
+    """Classify a value as INTACT, DAMAGED (wrong checksum), STRAY (intact, but of another key), or PLAIN (not of this
+    form)."""
     if not isinstance(value, str) or value.count(":") < 3:
         return PLAIN
     body, _, checksum = value.rpartition(":")

@@ -10,26 +10,26 @@ from itertools import pairwise
 
 from odradek.sim.history.book import FAIL, INFO, OK, POLL, SEND, UNKNOWN, Move
 from odradek.sim.history.findings import Findings
-from odradek.sim.history.leg import Leg
+from odradek.sim.history.leg import IsolationView
 from odradek.sim.history.terms import Terms
 
 REBALANCES = "the process subscribed: rebalances move positions"
-NOWHERE = -2
+UNKNOWN_POSITION = -2
 """A position that is not known.  (-1 is before the first value.)"""
 
 
 class Walks:
-    """This class makes one pass over the operations of a leg, and tracks the last position of each process in each
-    key."""
+    """This class makes one pass over the operations of an isolation view, and tracks the last position of each process
+    in each key."""
 
-    def __init__(self, leg: Leg, terms: Terms, findings: Findings) -> None:
-        self.leg, self.book, self.findings = leg, leg.book, findings
+    def __init__(self, view: IsolationView, terms: Terms, findings: Findings) -> None:
+        self.view, self.book, self.findings = view, view.book, findings
         names = self.book.key_names if terms.gapless is True else terms.gapless or ()
         self.gapless = {self.book.key_ids[name] for name in names if name in self.book.key_ids}
         self.gapless -= self.book.transactional_keys
         processes = len(self.book.process_names)
         self.subscribed = bytearray(processes)
-        self.read_place: list[dict[int, int]] = [{} for _ in range(processes)]  # key → place last read
+        self.read_position: list[dict[int, int]] = [{} for _ in range(processes)]  # key → place last read
         self.read_end: list[dict[int, int]] = [{} for _ in range(processes)]  # key → offset behind the last read
         self.sent: list[dict[int, int]] = [{} for _ in range(processes)]  # key → value last sent
 
@@ -40,20 +40,20 @@ class Walks:
             while move is not None and move.before_op <= op:
                 self._move(move)
                 move = next(moves, None)
-            if kind != SEND and self.leg.judged[op]:
+            if kind != SEND and self.view.judged[op]:
                 self._reads(op)
-            if kind != POLL and self.leg.primary:
+            if kind != POLL and self.view.primary:
                 self._sends(op)
 
     # -- positions ---------------------------------------------------------------------------------------------------
 
     def _move(self, move: Move) -> None:
-        positions, ends = self.read_place[move.process], self.read_end[move.process]
+        positions, ends = self.read_position[move.process], self.read_end[move.process]
         if move.name != "seek" and move.type != FAIL:
-            changed_ways = self.subscribed[move.process] != (move.name == "subscribe")
+            changed_mode = self.subscribed[move.process] != (move.name == "subscribe")
             self.subscribed[move.process] = move.name == "subscribe"
             for held in (positions, ends):
-                for kid in [kid for kid in held if changed_ways or kid not in move.positions]:
+                for kid in [kid for kid in held if changed_mode or kid not in move.positions]:
                     del held[kid]
         for kid, offset in move.positions.items():
             if offset is None:
@@ -61,22 +61,22 @@ class Walks:
             positions.pop(kid, None)
             ends.pop(kid, None)
             if move.type == OK:
-                positions[kid] = bisect_left(self.leg.offsets[kid], offset) - 1
+                positions[kid] = bisect_left(self.view.offsets[kid], offset) - 1
                 ends[kid] = offset
 
     # -- reads -------------------------------------------------------------------------------------------------------
 
     def _reads(self, op: int) -> None:
-        book, index = self.book, self.leg.index
+        book, index = self.book, self.view.index
         process, moved = book.processes[op], book.rebalanced.get(op, frozenset())
-        positions, ends = self.read_place[process], self.read_end[process]
+        positions, ends = self.read_position[process], self.read_end[process]
         for kid, start, end in book.runs(op):
             vids = book.read_vid[start:end]
             run = [index[vid] for vid in vids]
             if run != list(range(run[0], run[0] + len(run))) and kid not in moved:
                 self._steps_within(op, kid, vids.tolist())
-            last = positions.get(kid, NOWHERE)
-            if last != NOWHERE and run[0] != UNKNOWN and run[0] - last != 1:
+            last = positions.get(kid, UNKNOWN_POSITION)
+            if last != UNKNOWN_POSITION and run[0] != UNKNOWN and run[0] - last != 1:
                 self._step_across(op, kid, last, run[0])
             if kid in self.gapless:
                 offsets = book.read_offset[start:end].tolist()
@@ -87,22 +87,22 @@ class Walks:
                 if book.types[op] == OK:
                     ends[kid] = offsets[-1] + 1
             if book.types[op] == OK:
-                positions[kid] = run[-1] if run[-1] != UNKNOWN else NOWHERE
+                positions[kid] = run[-1] if run[-1] != UNKNOWN else UNKNOWN_POSITION
 
     def _steps_within(self, op: int, kid: int, vids: list[int]) -> None:
         for a, b in pairwise(vids):
-            before, after = self.leg.index[a], self.leg.index[b]
+            before, after = self.view.index[a], self.view.index[b]
             if UNKNOWN in (before, after) or after - before == 1:
                 continue
             error = "int-poll-skip" if after > before else "int-nonmonotonic-poll"
-            self._report(error, op, kid, f"read {self._placed(a)} and then {self._placed(b)}", before, after)
+            self._report(error, op, kid, f"read {self._describe(a)} and then {self._describe(b)}", before, after)
 
     def _step_across(self, op: int, kid: int, last: int, first: int) -> None:
-        order = self.leg.order[kid]
-        was = f"after {self._placed(order[last])}" if last >= 0 else "from the beginning"
+        order = self.view.order[kid]
+        was = f"after {self._describe(order[last])}" if last >= 0 else "from the beginning"
         error = "poll-skip" if first > last else "nonmonotonic-poll"
         allowed = REBALANCES if self.subscribed[self.book.processes[op]] else ""
-        self._report(error, op, kid, f"reading on {was} it read {self._placed(order[first])}", last, first, allowed)
+        self._report(error, op, kid, f"reading on {was} it read {self._describe(order[first])}", last, first, allowed)
 
     def _gaps(self, op: int, kid: int, offsets: list[int]) -> None:
         if offsets == list(range(offsets[0], offsets[0] + len(offsets))):
@@ -113,7 +113,7 @@ class Walks:
 
     def _gap(self, op: int, kid: int, start: int, end: int) -> None:
         """Offsets [start, end) were read past; those at which no client saw a value are missing."""
-        known = self.leg.offsets[kid]
+        known = self.view.offsets[kid]
         if bisect_left(known, end) - bisect_left(known, start) == end - start:
             return
         book, key = self.book, self.book.key_names[kid]
@@ -123,7 +123,7 @@ class Walks:
     # -- sends -------------------------------------------------------------------------------------------------------
 
     def _sends(self, op: int) -> None:
-        book, index, sent = self.book, self.leg.index, self.sent[self.book.processes[op]]
+        book, index, sent = self.book, self.view.index, self.sent[self.book.processes[op]]
         by_key: dict[int, list[int]] = {}
         for vid in book.writes(op):
             by_key.setdefault(book.value_key[vid], []).append(vid)
@@ -132,34 +132,38 @@ class Walks:
                 before, after = index[a], index[b]
                 if UNKNOWN not in (before, after) and after - before != 1:
                     error = "int-send-skip" if after > before else "int-nonmonotonic-send"
-                    self._report(error, op, kid, f"sent {self._placed(a)} and then {self._placed(b)}", before, after)
+                    self._report(
+                        error, op, kid, f"sent {self._describe(a)} and then {self._describe(b)}", before, after
+                    )
             if book.types[op] not in {OK, INFO}:
                 continue
             last = sent.get(kid)
             if last is not None and index[vids[0]] != UNKNOWN and index[vids[0]] <= index[last]:
-                story = f"sent {self._placed(vids[0])} after {self._placed(last)} of an earlier operation"
-                self._report("nonmonotonic-send", op, kid, story, index[last], index[vids[0]])
+                description = f"sent {self._describe(vids[0])} after {self._describe(last)} of an earlier operation"
+                self._report("nonmonotonic-send", op, kid, description, index[last], index[vids[0]])
             known = [vid for vid in vids if index[vid] != UNKNOWN]
             if known:
                 sent[kid] = known[-1]
 
     # -- reports -----------------------------------------------------------------------------------------------------
 
-    def _placed(self, vid: int) -> str:
-        return f"{self.book.values[vid]!r} (offset {self.leg.at[vid]}, index {self.leg.index[vid]})"
+    def _describe(self, vid: int) -> str:
+        return f"{self.book.values[vid]!r} (offset {self.view.at[vid]}, index {self.view.index[vid]})"
 
-    def _report(self, error: str, op: int, kid: int, story: str, before: int, after: int, allowed: str = "") -> None:
+    def _report(
+        self, error: str, op: int, kid: int, description: str, before: int, after: int, allowed: str = ""
+    ) -> None:
         book, key = self.book, self.book.key_names[kid]
-        if error.endswith("poll-skip") and self.leg.removable:
-            ended, removable = book.completed[op], self.leg.removable
-            if all(removable.get(vid, ended) < ended for vid in self.leg.order[kid][before + 1 : after]):
+        if error.endswith("poll-skip") and self.view.removable:
+            ended, removable = book.completed[op], self.view.removable
+            if all(removable.get(vid, ended) < ended for vid in self.view.order[kid][before + 1 : after]):
                 return
-        skipped = [book.values[vid] for vid in self.leg.order[kid][before + 1 : min(after, before + 9)]]
+        skipped = [book.values[vid] for vid in self.view.order[kid][before + 1 : min(after, before + 9)]]
         past = f", past {', '.join(map(repr, skipped))}" if after - before > 1 else ""
         more = f" and {after - before - 9} more" if after - before > 9 else ""
         self.findings.add(
             error,
-            f"key {key}: {book.op_text(op)}: {story}{past}{more}",
+            f"key {key}: {book.op_text(op)}: {description}{past}{more}",
             key=key,
             lines=book.op_lines(op),
             allowed=allowed,

@@ -25,7 +25,7 @@ from odradek.sim.plans.plan import (
 )
 from odradek.sim.workloads.table import DRAWN, NONE, extended
 from odradek.sim.world import faults
-from odradek.sim.world.chance import between, chosen, stream
+from odradek.sim.world.randomness import between, chosen, stream
 
 SAFETY_MS = 60_000
 LIVENESS_MS = 120_000
@@ -51,7 +51,7 @@ CHANGING_SHARE = 0.35
 CHANGES = "voters 215"
 """The stream that selects these clusters.  Its number is chosen so that the regression seeds keep their plans."""
 
-KEEPS_MS = 60_000
+OFFSETS_RETENTION_MS = 60_000
 """The shortest retention of committed offsets that a broker can be configured with."""
 
 SLOWER = {"committer": 3, "intruder": 5}
@@ -66,11 +66,11 @@ NEXT_ACK_MS = 2_000
 def draw_plan(
     seed: str, safety_ms: int = SAFETY_MS, within: bool = False, nodes: int = 1, workloads: tuple[str, ...] = ()
 ) -> Plan:
-    """The plan of a seed: the standard profile.  `within`: never beyond the fault budget.  `nodes`: brokers of the
-    cluster.  `workloads`: those that extend it; with `DRAWN` the seed selects them."""
+    """Draw the plan of a seed, in the standard profile. With `within`, the plan never exceeds the fault budget. `nodes`
+    is the number of brokers. `workloads` extend the plan; with `DRAWN`, the seed selects them."""
     plan = draw_fixed(seed, safety_ms, within, nodes)
-    comes = nodes > 1 and not plan.beyond and stream(seed, CHANGES).random() < CHANGING_SHARE
-    return extended(changing(plan) if comes else plan, workloads)
+    voters_change = nodes > 1 and not plan.beyond and stream(seed, CHANGES).random() < CHANGING_SHARE
+    return extended(with_changing_voters(plan) if voters_change else plan, workloads)
 
 
 def draw_fixed(seed: str, safety_ms: int = SAFETY_MS, within: bool = False, nodes: int = 1) -> Plan:
@@ -79,7 +79,7 @@ def draw_fixed(seed: str, safety_ms: int = SAFETY_MS, within: bool = False, node
     beyond = swarm.random() < BEYOND_SHARE and not within
     off = [
         kind
-        for kind in (*(name for name, how in faults.KINDS.items() if how.often), *PROGRAMS)
+        for kind in (*(name for name, definition in faults.KINDS.items() if definition.count_max), *PROGRAMS)
         if kind not in NEVER_OFF and stream(seed, "swarm", kind).random() < OFF_SHARE
     ]
     if not beyond:
@@ -90,17 +90,17 @@ def draw_fixed(seed: str, safety_ms: int = SAFETY_MS, within: bool = False, node
     large = stream(seed, "sizes").random() < 0.6
     topics = _topics(stream(seed, "topics"), large)
     steady = "skew" in off
-    keeps_ms = KEEPS_MS if steady and nodes == 1 and stream(seed, "retention").random() < 0.5 else 0
+    retention_ms = OFFSETS_RETENTION_MS if steady and nodes == 1 and stream(seed, "retention").random() < 0.5 else 0
     return Plan(
         seed=seed,
         beyond=beyond,
         safety_ms=safety_ms,
         liveness_ms=LIVENESS_MS,
         off=tuple(sorted(off)),
-        nodes=_nodes(seed, names, keeps_ms),
+        nodes=_nodes(seed, names, retention_ms),
         topics=topics,
         clients=tuple(
-            _with_habits(client, stream(seed, "habits", client.name), steady, keeps_ms)
+            _with_behaviours(client, stream(seed, "habits", client.name), steady, retention_ms)
             for client in _clients(stream(seed, "clients"), topics, off, safety_ms, large)
         ),
         faults=_faults(seed, off, safety_ms, names),
@@ -130,7 +130,10 @@ def draw_deaths(seed: str, safety_ms: int = SAFETY_MS, nodes: int = 3) -> Plan:
         liveness_ms=LIVENESS_MS,
         off=(),
         nodes=tuple(
-            NodePlan(name=name, lives=(Life(config=_together(names) | _own(number, name, names), limits={}),))
+            NodePlan(
+                name=name,
+                lives=(Life(config=_cluster_settings(names) | _node_settings(number, name, names), limits={}),),
+            )
             for number, name in enumerate(names, 1)
         ),
         topics=(TopicPlan(name="steady", partitions=STEADY_PARTITIONS, config={"durability": "replicated"}),),
@@ -155,7 +158,7 @@ def draw_deaths(seed: str, safety_ms: int = SAFETY_MS, nodes: int = 3) -> Plan:
     )
 
 
-def changing(plan: Plan) -> Plan:
+def with_changing_voters(plan: Plan) -> Plan:
     """The same plan with changing voters (KIP-853) and frequent metadata snapshots.
 
     Nodes get bootstrap servers instead of voters, and a client adds and removes voters.  Disks are lost early; until
@@ -167,7 +170,10 @@ def changing(plan: Plan) -> Plan:
     gap_ms = chosen(rng, (100, 500, 2000))
     met = [attrs.evolve(fault, at_ms=fault.at_ms // 3) if fault.kind == "wipe" else fault for fault in plan.faults]
     losses = [fault.at_ms + faults.WIPE_MS for fault in met if fault.kind == "wipe"]
-    nodes = [attrs.evolve(node, lives=tuple(_asking(rng, life, names) for life in node.lives)) for node in plan.nodes]
+    nodes = [
+        attrs.evolve(node, lives=tuple(_with_bootstrap_servers(rng, life, names) for life in node.lives))
+        for node in plan.nodes
+    ]
     registrar = ClientPlan(
         name="v1",
         kind="registrar",
@@ -185,7 +191,7 @@ def changing(plan: Plan) -> Plan:
     )
 
 
-def _asking(rng: Random, life: Life, names: tuple[str, ...]) -> Life:
+def _with_bootstrap_servers(rng: Random, life: Life, names: tuple[str, ...]) -> Life:
     """The settings of a process with bootstrap servers instead of voters, and with snapshots."""
     config = {name: value for name, value in life.config.items() if name != "controller.quorum.voters"}
     servers = ",".join(f"{name}:{QUORUM_PORT}" for name in names)
@@ -195,7 +201,7 @@ def _asking(rng: Random, life: Life, names: tuple[str, ...]) -> Life:
     )
 
 
-def shape(safety_ms: int, nodes: int, workloads: tuple[str, ...] = ()) -> str:
+def command_options(safety_ms: int, nodes: int, workloads: tuple[str, ...] = ()) -> str:
     """The options that a command needs to draw the same plan from its seed."""
     length = "" if safety_ms == SAFETY_MS else f" --safety-ms {safety_ms}"
     more = "" if workloads == (DRAWN,) else f" --workload {','.join(workloads) or NONE}"
@@ -210,20 +216,20 @@ def _dead(rng: Random, names: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(sorted((names + names)[first : first + count]))
 
 
-def _nodes(seed: str, names: tuple[str, ...], keeps_ms: int) -> tuple[NodePlan, ...]:
-    together = _cluster(stream(seed, "cluster"), names) | {"offsets.retention.check.interval.ms": "2000"}
-    if keeps_ms:
-        together["offsets.retention.minutes"] = str(keeps_ms // 60_000)
+def _nodes(seed: str, names: tuple[str, ...], retention_ms: int) -> tuple[NodePlan, ...]:
+    shared = _cluster(stream(seed, "cluster"), names) | {"offsets.retention.check.interval.ms": "2000"}
+    if retention_ms:
+        shared["offsets.retention.minutes"] = str(retention_ms // 60_000)
     nodes = []
     for number, name in enumerate(names, 1):
         rng = stream(seed, "nodes", name)
-        lives = tuple(_life(rng, {**together, **_own(number, name, names)}) for _ in range(3))
+        lives = tuple(_life(rng, {**shared, **_node_settings(number, name, names)}) for _ in range(3))
         plan = NodePlan(name=name, lives=lives, skew_ms=between(rng, -5000, 5000), drift_ppm=between(rng, -300, 300))
         nodes.append(plan)
     return tuple(nodes)
 
 
-def _together(names: tuple[str, ...]) -> dict[str, str]:
+def _cluster_settings(names: tuple[str, ...]) -> dict[str, str]:
     """The settings that describe the cluster to every node."""
     replicas = min(REPLICAS_MAX, len(names))
     settings = {
@@ -241,7 +247,7 @@ def _together(names: tuple[str, ...]) -> dict[str, str]:
     }
 
 
-def _own(number: int, name: str, names: tuple[str, ...]) -> dict[str, str]:
+def _node_settings(number: int, name: str, names: tuple[str, ...]) -> dict[str, str]:
     """The settings of one node."""
     listeners = f"PLAINTEXT://{name}:{PORT}" + (f",CONTROLLER://{name}:{QUORUM_PORT}" if len(names) > 1 else "")
     return {"node.id": str(number), "listeners": listeners}
@@ -250,9 +256,9 @@ def _own(number: int, name: str, names: tuple[str, ...]) -> dict[str, str]:
 def _cluster(rng: Random, names: tuple[str, ...]) -> dict[str, str]:
     """The settings that all nodes share, including timeouts."""
     if len(names) == 1:
-        return _together(names)
+        return _cluster_settings(names)
     session_ms = chosen(rng, (1500, 3000, 9000))
-    return _together(names) | {
+    return _cluster_settings(names) | {
         "controller.quorum.election.timeout.ms": str(chosen(rng, (500, 1000))),
         "controller.quorum.fetch.timeout.ms": str(chosen(rng, (1000, 2000))),
         "broker.session.timeout.ms": str(session_ms),
@@ -304,7 +310,8 @@ def _life(rng: Random, given: dict[str, str]) -> Life:
 
 
 def _topics(rng: Random, large: bool) -> tuple[TopicPlan, ...]:
-    """Topics of each durability; one whose records are deleted."""
+    """Draw three topics: one with the durability `sync`, one with a random durability, and one whose records retention
+    deletes."""
     topics = []
     for name, durability, shrinks in (
         ("firm", "sync", False),
@@ -368,19 +375,19 @@ def _clients(
     return tuple(plans)
 
 
-def _with_habits(client: ClientPlan, rng: Random, steady: bool, keeps_ms: int) -> ClientPlan:
-    """The client, with optional behaviours drawn.  `steady`: no clock jumps; `keeps_ms`: how long brokers keep
-    committed offsets, 0 for longer than any run."""
-    habits: Options = {}
+def _with_behaviours(client: ClientPlan, rng: Random, steady: bool, retention_ms: int) -> ClientPlan:
+    """Return the client with randomly drawn optional behaviours. `steady` means that no clock jumps. `retention_ms` is
+    how long brokers keep committed offsets, or 0 for longer than any run."""
+    behaviours: Options = {}
     if client.kind in ("plain", "idempotent"):
-        habits["spread_ms"] = chosen(rng, (0, 40, 3000))
+        behaviours["spread_ms"] = chosen(rng, (0, 40, 3000))
     if client.kind == "idempotent":
-        habits["gives_up"] = chosen(rng, (0.0, 0.1, 0.4))
+        behaviours["gives_up"] = chosen(rng, (0.0, 0.1, 0.4))
     if client.kind == "member":
-        habits["late_commits"] = chosen(rng, (0.0, 0.5))
+        behaviours["late_commits"] = chosen(rng, (0.0, 0.5))
     if client.kind == "committer":
-        habits |= {"steady": steady, "keeps_ms": keeps_ms, "visited": rng.random() < 0.5}
-    return attrs.evolve(client, options={**client.options, **habits})
+        behaviours |= {"steady": steady, "keeps_ms": retention_ms, "visited": rng.random() < 0.5}
+    return attrs.evolve(client, options={**client.options, **behaviours})
 
 
 def _producing(rng: Random, topics: list[list[Any]], large: bool, acks: int) -> Options:
@@ -410,16 +417,16 @@ def _consuming(rng: Random, topics: list[list[Any]]) -> Options:
 
 
 def _faults(seed: str, off: list[str], safety_ms: int, names: tuple[str, ...]) -> tuple[FaultPlan, ...]:
-    """Each kind has its own stream and frequency.  Faults beyond the budget come late, because the node may refuse to
-    serve after them."""
+    """Draw the faults of a plan, each kind from its own stream and with its own frequency. Faults beyond the budget
+    come late, because the node may refuse to serve after them."""
     planned: list[FaultPlan] = []
-    for kind, how in faults.KINDS.items():
+    for kind, definition in faults.KINDS.items():
         rng = stream(seed, "faults", kind)
         weight = 0.25 + 0.75 * rng.random()
-        first_ms = safety_ms // 2 if how.beyond else 2000
-        for _ in range(round(weight * how.often)):
+        first_ms = safety_ms // 2 if definition.beyond else 2000
+        for _ in range(round(weight * definition.count_max)):
             at_ms = between(rng, first_ms, safety_ms - 1000)
-            fault = FaultPlan(at_ms=at_ms, kind=kind, on=chosen(rng, names), options=how.draw(rng))
+            fault = FaultPlan(at_ms=at_ms, kind=kind, on=chosen(rng, names), options=definition.draw(rng))
             if kind not in off:
                 planned.append(fault)
     return tuple(sorted(planned, key=lambda fault: (fault.at_ms, fault.kind)))

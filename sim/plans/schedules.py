@@ -10,7 +10,7 @@ import attrs
 
 from odradek.sim.plans.plan import FaultPlan, Plan
 from odradek.sim.world import faults
-from odradek.sim.world.chance import between, chosen, stream
+from odradek.sim.world.randomness import between, chosen, stream
 
 SHARE: Final = 0.15
 """The share of clusters that get a schedule."""
@@ -19,7 +19,7 @@ SALT: Final = "72058"
 """Part of the name of the stream that selects them, chosen so that the regression seeds keep their plans."""
 
 FIRST_MS: Final = 4_000
-LEAVES_MS: Final = 2_600
+SHUTDOWN_MS_MAX: Final = 2_600
 """The longest time that a node needs to shut down when it finds no controller."""
 
 
@@ -31,8 +31,8 @@ def rare(plan: Plan) -> Plan:
 
 
 def stopped_while_cut_off(plan: Plan) -> Plan:
-    """A node is cut off, with a slow disk, and asked to stop: others discard what it wrote while it closes its logs.
-    Each node in turn, so that the leader of the quorum is among them."""
+    """Add a schedule in which a node is cut off, has a slow disk, and is stopped, so that others discard what it wrote
+    while it closes its logs. Each node gets this schedule in turn, so that the leader of the quorum is among them."""
     rng = stream(plan.seed, "stopped while cut off")
     added = []
     at_ms = FIRST_MS
@@ -42,7 +42,7 @@ def stopped_while_cut_off(plan: Plan) -> Plan:
         added += [
             FaultPlan(at_ms=at_ms, kind="alone", on=node.name, options={"ms": ms, "way": "both"}),
             FaultPlan(at_ms=at_ms, kind="slow", on=node.name, options={"ms": ms + 3_000, "factor": 50}),
-            FaultPlan(at_ms=heals_ms - between(rng, 2_000, LEAVES_MS), kind="stop", on=node.name, options={}),
+            FaultPlan(at_ms=heals_ms - between(rng, 2_000, SHUTDOWN_MS_MAX), kind="stop", on=node.name, options={}),
         ]
         at_ms = heals_ms + between(rng, 4_000, 6_000)
     kept = [fault for fault in plan.faults if fault.at_ms >= at_ms]
@@ -50,8 +50,8 @@ def stopped_while_cut_off(plan: Plan) -> Plan:
 
 
 def removed_and_killed(plan: Plan) -> Plan:
-    """Voters are added and removed all the time, and nodes are killed with a write in flight: so a set of voters may be
-    on one disk alone."""
+    """Add a schedule in which voters are added and removed all the time, and nodes are killed with a write in flight.
+    So a set of voters may exist on one disk only."""
     rng = stream(plan.seed, "removed and killed")
     names = [node.name for node in plan.nodes]
     kills = []

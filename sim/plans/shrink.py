@@ -13,7 +13,7 @@ from odradek.sim.plans.plan import ClientPlan, FaultPlan, Life, Plan
 from odradek.sim.run import OK, Outcome, perform
 
 T = TypeVar("T")
-Say = Callable[[str], None]
+Report = Callable[[str], None]
 Keep = Callable[[Plan], object]
 Perform = Callable[[Plan], Outcome]
 NO_WAIT_MS = 5_000
@@ -23,11 +23,11 @@ NO_WAIT_MS = 5_000
 class Shrinking:
     """This class holds the smallest failing plan found so far, and tries smaller ones."""
 
-    def __init__(self, plan: Plan, tries: int, say: Say, run: Perform, keep: Keep) -> None:
+    def __init__(self, plan: Plan, tries: int, report: Report, run: Perform, keep: Keep) -> None:
         self.plan = plan
         self.tries = tries
         """The number of runs that are left."""
-        self.say = say
+        self.report = report
         self.run = run
         self.keep = keep
         self.outcome = run(plan)
@@ -42,11 +42,11 @@ class Shrinking:
             return False
         self.plan, self.outcome = plan, outcome
         self.keep(plan)
-        self.say(f"{size(plan)}: still {outcome.rule} at step {outcome.steps}, {self.tries} tries left")
+        self.report(f"{size(plan)}: still {outcome.rule} at step {outcome.steps}, {self.tries} tries left")
         return True
 
     def fewer(self, field: str) -> None:
-        """Delta debugging (Zeller's ddmin) over one field's entries."""
+        """Remove as many entries of one field of the plan as possible, by delta debugging (Zeller's ddmin)."""
         parts = 2
         while True:
             entries: Sequence[Any] = getattr(self.plan, field)
@@ -64,11 +64,11 @@ class Shrinking:
                     return
                 parts = min(len(entries), parts * 2)
 
-    def simpler(self, ways: Callable[[Plan], Iterator[Plan]]) -> None:
+    def simpler(self, simplifications: Callable[[Plan], Iterator[Plan]]) -> None:
         """Take the first simplification that still fails, again and again."""
         again = True
         while again and self.tries > 0:
-            again = any(self.accept(plan) for plan in ways(self.plan))
+            again = any(self.accept(plan) for plan in simplifications(self.plan))
 
 
 def changed(plan: Plan, field: str, value: Any) -> Plan:
@@ -84,15 +84,15 @@ def size(plan: Plan) -> str:
 
 
 def shrunk(
-    plan: Plan, tries: int, say: Say, run: Perform = perform, keep: Keep = lambda plan: None
+    plan: Plan, tries: int, report: Report, run: Perform = perform, keep: Keep = lambda plan: None
 ) -> tuple[Plan, Outcome]:
     """The smallest plan found within `tries` runs, and its outcome.  One that does not fail is left as it is.  `keep`
     is given each plan that fails, so that nothing is lost when the command is interrupted."""
-    work = Shrinking(plan, tries, say, run, keep)
+    work = Shrinking(plan, tries, report, run, keep)
     if work.outcome.code == OK:
         return plan, work.outcome
     keep(plan)
-    say(f"{size(plan)}: {work.outcome.rule} at step {work.outcome.steps}")
+    report(f"{size(plan)}: {work.outcome.rule} at step {work.outcome.steps}")
     for _ in range(2):
         work.simpler(shorter)
         work.fewer("faults")

@@ -10,50 +10,53 @@ import textwrap
 from odradek.sim.run import CRASH, OK, STUCK, WRONG, Outcome
 from odradek.sim.world import TOOK_EFFECT
 
-HEADS = {OK: "ok", CRASH: "the node crashed", WRONG: "a rule does not hold", STUCK: "the run never finished"}
+HEADINGS = {OK: "ok", CRASH: "the node crashed", WRONG: "a rule does not hold", STUCK: "the run never finished"}
 WIDTH = 110
 LABEL = 12
 SPEC = "spec "
 
 
 def box(outcome: Outcome, seed: str, command: str) -> str:
-    """The box of a failure."""
-    look = command.replace("sim run --seed", "sim explain --seed").replace("sim replay", "sim explain --plan")
+    """Format a failure as a framed box, with the rule, the step, and the command that repeats it."""
+    explain_command = command.replace("sim run --seed", "sim explain --seed").replace(
+        "sim replay", "sim explain --plan"
+    )
     rows = [
         ("seed", seed),
         ("rule", outcome.rule),
         ("what", outcome.what),
         ("step", f"{outcome.steps} at simulated {outcome.where}, hash {outcome.digest}"),
         ("again", command),
-        ("look", f"{look} --last 40"),
+        ("look", f"{explain_command} --last 40"),
         ("commit", commit()),
     ]
-    lines = [f"┌─ {HEADS[outcome.code]} " + "─" * (WIDTH - len(HEADS[outcome.code]) - 3)]
+    lines = [f"┌─ {HEADINGS[outcome.code]} " + "─" * (WIDTH - len(HEADINGS[outcome.code]) - 3)]
     for name, text in rows:
         parts = [text[at : at + WIDTH - 12] for at in range(0, max(1, len(text)), WIDTH - 12)]
         lines.append(f"│ {name:<8} {parts[0]}")
         lines += [f"│ {'':<8} {part}" for part in parts[1:12]]
-    lines += [f"│ {'':<8} {line}"[: WIDTH + 1] for line in outcome.trail.splitlines()[-TRAIL_LINES:]]
+    lines += [f"│ {'':<8} {line}"[: WIDTH + 1] for line in outcome.traceback_text.splitlines()[-TRACEBACK_LINES:]]
     lines.append("└" + "─" * WIDTH)
     return "\n".join(lines)
 
 
-TRAIL_LINES = 12
+TRACEBACK_LINES = 12
 """How many of the last lines of a traceback are shown."""
 
 
-def summary(outcome: Outcome, spent: float) -> list[str]:
-    """Summarise a successful run in a few lines. `spent` is its processor time in seconds."""
+def summary(outcome: Outcome, cpu_s: float) -> list[str]:
+    """Summarise a successful run in a few lines. `cpu_s` is its processor time in seconds."""
     simulated = outcome.simulated_ms / 1000
     head = (
-        f"ok  {outcome.steps} steps, {simulated:.1f} simulated s in {spent:.1f} CPU s"
-        f" ({simulated / max(spent, 1e-9):.0f}x), hash {outcome.digest}"
+        f"ok  {outcome.steps} steps, {simulated:.1f} simulated s in {cpu_s:.1f} CPU s"
+        f" ({simulated / max(cpu_s, 1e-9):.0f}x), hash {outcome.digest}"
     )
     return [head, *counted(outcome.tallies)]
 
 
 def counted(tallies: dict[str, int]) -> list[str]:
-    """What was counted, the most frequent first: faults that took effect, steps of the specifications, all else."""
+    """Format the counters in three groups: faults that took effect, steps of the specifications, and all others. The
+    most frequent come first."""
     faults: dict[str, int] = {}
     specs: dict[str, int] = {}
     rest: dict[str, int] = {}

@@ -16,7 +16,7 @@ BYTES_SHOWN = 24
 Writer = Callable[[Any], str]
 
 
-def spelled(value: Any) -> str:
+def canonical_text(value: Any) -> str:
     """The value as text.  Long bytes are shown by length and CRC, internal objects of machines by their type."""
     return _WRITERS[type(value)](value)
 
@@ -35,7 +35,9 @@ def _writer(kind: type) -> Writer:
     if issubclass(kind, tuple):
         return _named(kind.__name__, len(kind._fields)) if hasattr(kind, "_fields") else _sequence("(", ")")
     if issubclass(kind, dict):
-        return lambda value: "{" + ",".join([f"{spelled(key)}:{spelled(held)}" for key, held in value.items()]) + "}"
+        return lambda value: (
+            "{" + ",".join([f"{canonical_text(key)}:{canonical_text(held)}" for key, held in value.items()]) + "}"
+        )
     if issubclass(kind, list):
         return _sequence("[", "]")
     if issubclass(kind, int):
@@ -44,7 +46,8 @@ def _writer(kind: type) -> Writer:
 
 
 def _named(name: str, fields: int) -> Writer:
-    """One format string for all fields: every event and effect is written, and a loop takes twice as long."""
+    """Return a writer for a named tuple. It uses one format string for all fields, because every event and effect is
+    written and a loop takes twice as long."""
     parts = [f"{{x if type(x := value[{at}]) is int else writers[type(x)](x)}}" for at in range(fields)]
     write: Writer = eval(f"lambda value: f'{name}({','.join(parts)})'", {"writers": _WRITERS})
     return write

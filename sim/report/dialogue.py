@@ -14,7 +14,7 @@ from odradek.core.wire.schema import INT64_MAX
 
 NAMES: Final = ("topic", "name", "group_id")
 INDEXES: Final = ("index", "partition", "partition_index")
-TOLD: Final = {
+LABELS: Final = {
     "fetch_offset": "from",
     "base_offset": "at",
     "offset": "at",
@@ -26,8 +26,8 @@ TOLD: Final = {
 }
 """The fields that are shown, with their labels."""
 
-NOTHING: Final = (-1, INT64_MAX)
-"""The values of these fields that are not shown."""
+HIDDEN_VALUES: Final = (-1, INT64_MAX)
+"""The values of the fields in `LABELS` that are not shown."""
 
 WORDS_MAX: Final = 12
 
@@ -39,51 +39,51 @@ class Dialogue:
     """
 
     def __init__(self) -> None:
-        self.asked: dict[tuple[str, int, int], tuple[int, int]] = {}
+        self.pending: dict[tuple[str, int, int], tuple[int, int]] = {}
         """The API key and version of each pending request, by node, connection and correlation id."""
 
-    def came(self, node: str, conn: int, frame: bytes) -> str:
+    def received(self, node: str, conn: int, frame: bytes) -> str:
         """Describe a frame that a node received."""
-        return self.answer(node, conn, frame) if conn < 0 else self.question(node, conn, frame)
+        return self.response(node, conn, frame) if conn < 0 else self.request(node, conn, frame)
 
-    def left(self, node: str, conn: int, chunks: ef.Chunks) -> str:
+    def sent(self, node: str, conn: int, chunks: ef.Chunks) -> str:
         """Describe a frame that a node sent. Records that are still in a file are not read."""
         parts = [bytes(chunk.size) if isinstance(chunk, ef.FileSlice) else bytes(chunk) for chunk in chunks]
         frame = b"".join(parts)[4:]
-        return self.question(node, conn, frame) if conn < 0 else self.answer(node, conn, frame)
+        return self.request(node, conn, frame) if conn < 0 else self.response(node, conn, frame)
 
-    def question(self, node: str, conn: int, frame: bytes) -> str:
+    def request(self, node: str, conn: int, frame: bytes) -> str:
         """Describe a request by its API, version, correlation id and main fields."""
         try:
             key, version, correlation = peek(frame)
-            self.asked[node, conn, correlation] = (key, version)
+            self.pending[node, conn, correlation] = (key, version)
             head = f"{APIS[key].name if key in APIS else key} v{version} c{correlation}"
-            return f"{head} {words(decode_request(memoryview(frame)).body)}".rstrip()
+            return f"{head} {summarized(decode_request(memoryview(frame)).body)}".rstrip()
         except (WireError, UnsupportedApi):
             return f"{len(frame)} bytes of nonsense"
 
-    def answer(self, node: str, conn: int, frame: bytes) -> str:
+    def response(self, node: str, conn: int, frame: bytes) -> str:
         """Describe a response by the API and correlation id of its request, and by its main fields."""
         correlation = int.from_bytes(frame[:4], "big", signed=True)
-        key, version = self.asked.pop((node, conn, correlation), (-1, 0))
+        key, version = self.pending.pop((node, conn, correlation), (-1, 0))
         if key < 0:
             return f"{len(frame)} bytes"
         try:
-            summary = words(decode_response(key, version, memoryview(frame))[1])
+            summary = summarized(decode_response(key, version, memoryview(frame))[1])
         except (WireError, UnsupportedApi) as error:
             summary = f"that cannot be read: {error}"
         return f"{APIS[key].name} c{correlation} {summary}".rstrip()
 
 
-def words(body: Any) -> str:
+def summarized(body: Any) -> str:
     """The important fields of a message: names, partitions, offsets, errors."""
     parts: list[str] = []
-    _tell(body, "", parts)
+    _describe(body, "", parts)
     more = f" … {len(parts) - WORDS_MAX} more" if len(parts) > WORDS_MAX else ""
     return " ".join(parts[:WORDS_MAX]) + more
 
 
-def _tell(body: Any, of: str, parts: list[str]) -> None:
+def _describe(body: Any, of: str, parts: list[str]) -> None:
     fields = {name: getattr(body, name) for name in body.__slots__}
     name = next((fields[name] for name in NAMES if isinstance(fields.get(name), str) and fields[name]), "")
     index = next((fields[name] for name in INDEXES if isinstance(fields.get(name), int)), None)
@@ -92,8 +92,8 @@ def _tell(body: Any, of: str, parts: list[str]) -> None:
     elif name and "partitions" not in fields and "partition_responses" not in fields and "partition_data" not in fields:
         parts.append(name)
     for field, value in fields.items():
-        if field in TOLD and value not in NOTHING:
-            parts.append(f"{TOLD[field]} {value}")
+        if field in LABELS and value not in HIDDEN_VALUES:
+            parts.append(f"{LABELS[field]} {value}")
         elif field == "error_code" and value:
             parts.append(ErrorCode(value).name)
         elif field == "records" and value:
@@ -101,4 +101,4 @@ def _tell(body: Any, of: str, parts: list[str]) -> None:
         elif isinstance(value, tuple):
             for element in value:
                 if hasattr(element, "__wire__"):
-                    _tell(element, name or of, parts)
+                    _describe(element, name or of, parts)

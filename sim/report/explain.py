@@ -11,7 +11,7 @@ from odradek.core import events as ev
 from odradek.core.types import MS
 from odradek.sim.plans.plan import Plan
 from odradek.sim.report.box import box
-from odradek.sim.report.canon import spelled
+from odradek.sim.report.canon import canonical_text
 from odradek.sim.report.dialogue import Dialogue
 from odradek.sim.run import OK, perform
 from odradek.sim.world import Step
@@ -19,7 +19,7 @@ from odradek.sim.world import Step
 HEAD = f"{'step':>7} {'time ms':>12} {'who':<4} {'event':<10} {'of':<60} effects"
 
 
-def explained(plan: Plan, wanted: str, last: int, to: TextIO, again: str) -> int:
+def explained(plan: Plan, wanted: str, last: int, to: TextIO, repeat_command: str) -> int:
     """Run a plan, and write the `last` (0: all) of the lines that contain `wanted`.  Returns its exit code."""
     print(HEAD, file=to)
     kept: deque[str] = deque(maxlen=last or None)
@@ -37,18 +37,18 @@ def explained(plan: Plan, wanted: str, last: int, to: TextIO, again: str) -> int
     for line in kept:
         print(line, file=to)
     if outcome.code != OK:
-        print(box(outcome, plan.seed, again), file=to)
+        print(box(outcome, plan.seed, repeat_command), file=to)
     return outcome.code
 
 
 def shown(step: Step, dialogue: Dialogue) -> str:
     """The line of one step."""
-    head = f"{step.number:>7} {step.time / MS:>12.3f} {step.who:<4} "
+    head = f"{step.number:>7} {step.time / MS:>12.3f} {step.subject:<4} "
     if step.event is None:
-        return head + f"{'-':<10} {step.said}"
+        return head + f"{'-':<10} {step.text}"
     kind = type(step.event).__name__.lower()
-    of = _taken(step, dialogue) if isinstance(step.event, ev.Offered) else about(step.who, step.event, dialogue)
-    effects = "; ".join([effect(step.who, emitted, dialogue) for emitted in step.effects])
+    of = _taken(step, dialogue) if isinstance(step.event, ev.Offered) else about(step.subject, step.event, dialogue)
+    effects = "; ".join([effect(step.subject, emitted, dialogue) for emitted in step.effects])
     return head + f"{kind:<10} {of:<60} {effects or '-'}"
 
 
@@ -56,7 +56,7 @@ def _taken(step: Step, dialogue: Dialogue) -> str:
     """The offered frames that the node took.  The others come again, in steps of their own."""
     counts = next((emitted.counts for emitted in step.effects if isinstance(emitted, ef.Taken)), [])
     return "; ".join(
-        about(step.who, ev.Received(conn, frame), dialogue)
+        about(step.subject, ev.Received(conn, frame), dialogue)
         for (conn, frames), count in zip(step.event.frames.items(), counts, strict=False)
         for frame in frames[:count]
     )
@@ -66,18 +66,18 @@ def about(node: str, event: Any, dialogue: Dialogue) -> str:
     """An event in few words."""
     match event:
         case ev.Received(conn, frame):
-            return f"#{conn} {dialogue.came(node, conn, bytes(frame))}"
+            return f"#{conn} {dialogue.received(node, conn, bytes(frame))}"
         case ev.Opened(conn, peer, _):
             return f"#{conn} by {peer[0]}"
         case ev.Closed(conn):
             return f"#{conn}"
         case ev.Done(then, value):
             size = f" {len(value)}" if isinstance(value, bytes | tuple) else ""
-            return spelled(then) + size
+            return canonical_text(then) + size
         case ev.AllDone(dones):
-            return "; ".join([spelled(done.then) for done in dones])
+            return "; ".join([canonical_text(done.then) for done in dones])
         case ev.Failed(then, why):
-            return f"{why} {spelled(then)}"
+            return f"{why} {canonical_text(then)}"
     return ""
 
 
@@ -97,11 +97,13 @@ def effect(node: str, emitted: ef.Effect, dialogue: Dialogue) -> str:
         case ef.Remove(file):
             return f"remove {file}"
         case ef.Send(conn, chunks):
-            return f"send #{conn} {dialogue.left(node, conn, chunks)}"
+            return f"send #{conn} {dialogue.sent(node, conn, chunks)}"
         case ef.Note(text, fields):
-            return f"note {text!r} {' '.join(f'{name}={spelled(value)}' for name, value in fields.items())}".rstrip()
+            return (
+                f"note {text!r} {' '.join(f'{name}={canonical_text(value)}' for name, value in fields.items())}"
+            ).rstrip()
         case ef.Halt(why):
             return f"halt {why!r}"
         case ef.Close(conn) | ef.Pause(conn) | ef.Resume(conn):
             return f"{type(emitted).__name__.lower()} #{conn}"
-    return spelled(emitted)
+    return canonical_text(emitted)

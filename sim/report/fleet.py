@@ -14,7 +14,7 @@ from typing import NamedTuple
 from odradek.sim.checkers.reached import unreached
 from odradek.sim.checkers.refinement.backlog import BrokenEarlier
 from odradek.sim.checkers.refinement.coverage import shares
-from odradek.sim.plans.draw import draw_plan, shape
+from odradek.sim.plans.draw import command_options, draw_plan
 from odradek.sim.plans.plan import REPLICAS_MAX, Plan
 from odradek.sim.report.box import box, commit
 from odradek.sim.report.marks import marks
@@ -24,7 +24,7 @@ from odradek.sim.world import TOOK_EFFECT
 STANDARD_OPS, STANDARD_FAULTS, STANDARD_MS = 1000, 30, 60_000
 
 
-class One(NamedTuple):
+class SeedResult(NamedTuple):
     """One seed's outcome, and the processor time it took."""
 
     seed: str
@@ -34,7 +34,8 @@ class One(NamedTuple):
 
 
 def quickly(plan: Plan, hashed: bool = False) -> Outcome:
-    """Run a plan; its history is dropped, because it is large.  A plan that fails runs again, for step and digest."""
+    """Run a plan in the fast mode, and drop its history, which is large. A plan that fails is run again exactly, to
+    find the step and the digest."""
     outcome = perform(plan, hashed=hashed, exact=False)
     if outcome.code != OK:
         again = perform(plan)
@@ -45,11 +46,11 @@ def quickly(plan: Plan, hashed: bool = False) -> Outcome:
     return outcome
 
 
-def run_one(seed: str, safety_ms: int, nodes: int = 1, workloads: tuple[str, ...] = ()) -> One:
+def run_one(seed: str, safety_ms: int, nodes: int = 1, workloads: tuple[str, ...] = ()) -> SeedResult:
     """Run a seed."""
     began = time.process_time_ns()
     plan = draw_plan(seed, safety_ms, nodes=nodes, workloads=workloads)
-    return One(seed, quickly(plan), plan.beyond, time.process_time_ns() - began)
+    return SeedResult(seed, quickly(plan), plan.beyond, time.process_time_ns() - began)
 
 
 def workers(jobs: int) -> ProcessPoolExecutor:
@@ -69,12 +70,12 @@ def fleet(first: int, last: int, jobs: int, safety_ms: int, nodes: int = 1, work
     """Run seeds `first` to `last`; the exit code is the worst of theirs."""
     began = time.monotonic()
     seeds = [str(number) for number in range(first, last + 1)]
-    results: list[One] = []
+    results: list[SeedResult] = []
     with workers(jobs) as pool:
         for finished in pool.map(partial(run_one, safety_ms=safety_ms, nodes=nodes, workloads=workloads), seeds):
             results.append(finished)
             if finished.outcome.code != OK:
-                again = f"sim run --seed {finished.seed}{shape(safety_ms, nodes, workloads)}"
+                again = f"sim run --seed {finished.seed}{command_options(safety_ms, nodes, workloads)}"
                 print(box(finished.outcome, finished.seed, again), flush=True)
             if sys.stderr.isatty():
                 failed = sum(known.outcome.code != OK for known in results)
@@ -85,7 +86,7 @@ def fleet(first: int, last: int, jobs: int, safety_ms: int, nodes: int = 1, work
     return max(result.outcome.code for result in results)
 
 
-def table(results: list[One], jobs: int, nodes: int, wall_s: float) -> list[str]:
+def table(results: list[SeedResult], jobs: int, nodes: int, wall_s: float) -> list[str]:
     """Return the lines of the table of results."""
     tallies = total([result.outcome.tallies for result in results])
     cpu_h = sum(result.cpu_ns for result in results) / 1e9 / 3600
@@ -144,8 +145,8 @@ def terms(nodes: int) -> str:
     return f"{nodes} broker{'s' if nodes > 1 else ''}, RF {min(REPLICAS_MAX, nodes)}{aimed}"
 
 
-def tie(results: list[One]) -> str:
-    """What it cost to compare every step with the specifications."""
+def tie(results: list[SeedResult]) -> str:
+    """Describe what it cost to compare every step with the specifications."""
     tied = [result for result in results if result.outcome.tied_ns]
     if not tied:
         return "no seed was tied"
@@ -162,12 +163,12 @@ def total(counts: list[dict[str, int]]) -> dict[str, int]:
     return sums
 
 
-def effective_faults(result: One) -> int:
+def effective_faults(result: SeedResult) -> int:
     """Count the faults of a run that had an observable effect."""
     return sum(count for what, count in result.outcome.tallies.items() if what.startswith(TOOK_EFFECT))
 
 
-def shortfalls(result: One) -> dict[str, int]:
+def shortfalls(result: SeedResult) -> dict[str, int]:
     """The requirements of the standard profile (duration, operations, faults) that a run missed, with its values."""
     had = {
         "client operations": (result.outcome.tallies.get("client operations", 0), STANDARD_OPS),
@@ -177,12 +178,12 @@ def shortfalls(result: One) -> dict[str, int]:
     return {what: count for what, (count, least) in had.items() if count < least}
 
 
-def is_standard(result: One) -> bool:
+def is_standard(result: SeedResult) -> bool:
     """Whether a run meets the standard profile."""
     return not shortfalls(result)
 
 
-def missed_by(results: list[One]) -> list[str]:
+def missed_by(results: list[SeedResult]) -> list[str]:
     """Why seeds are not of the standard profile: for each reason how many, and the seed that was furthest from it."""
     lacking: dict[str, list[tuple[int, str]]] = {}
     for result in results:

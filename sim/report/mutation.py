@@ -20,7 +20,7 @@ from odradek.sim.canaries.probes import probing
 from odradek.sim.plans.plan import Plan
 from odradek.sim.report.fleet import quickly, workers
 from odradek.sim.run import OK, Outcome
-from odradek.sim.world.chance import stream
+from odradek.sim.world.randomness import stream
 
 CORE: Final = "odradek.core"
 LINES_GROWN: Final = 20
@@ -54,9 +54,9 @@ class Baseline(NamedTuple):
     cases: Counter[Mutant]
 
 
-def place_of(text: str) -> MutationSite:
-    """A folder, file or line of the core, named as `log`, `log/retention.py` or `log/retention.py:40`.  Raises
-    ValueError."""
+def target_of(text: str) -> MutationSite:
+    """Parse a folder, file or line of the core, named as `log`, `log/retention.py` or `log/retention.py:40`. Raises
+    ValueError if there is none."""
     path, colon, line = text.partition(":")
     name = ".".join([CORE, *path.removeprefix("core/").removesuffix(".py").strip("/").split("/")])
     try:
@@ -64,42 +64,42 @@ def place_of(text: str) -> MutationSite:
     except ImportError:
         raise ValueError(f"core/ has no folder or module {path!r}") from None
     if colon:
-        if not line.isdecimal() or not (place := MutationSite(text, [name], int(line))).mutants():
+        if not line.isdecimal() or not (target := MutationSite(text, [name], int(line))).mutants():
             raise ValueError(f"no condition, comparison or call begins at {text!r}")
-        return place
+        return target
     if not hasattr(module, "__path__"):
         return MutationSite(text, [name], None)
     inside = pkgutil.walk_packages(module.__path__, f"{name}.")
     return MutationSite(text, sorted(submodule.name for submodule in inside if not submodule.ispkg), None)
 
 
-def sampled(places: Sequence[MutationSite], size: int, seed: str) -> list[Mutant]:
+def sampled(targets: Sequence[MutationSite], size: int, seed: str) -> list[Mutant]:
     """Draw `size` mutants, taking one from each target in turn."""
-    heaps = [place.mutants() for place in places]
-    for place, heap in zip(places, heaps, strict=True):
-        stream(seed, "mutants", place.name).shuffle(heap)
-    in_turn = dict.fromkeys(mutant for row in zip_longest(*heaps) for mutant in row if mutant is not None)
+    pools = [target.mutants() for target in targets]
+    for place, pool in zip(targets, pools, strict=True):
+        stream(seed, "mutants", place.name).shuffle(pool)
+    in_turn = dict.fromkeys(mutant for row in zip_longest(*pools) for mutant in row if mutant is not None)
     return sorted(list(in_turn)[:size])
 
 
 def baseline(plan: Plan, modules: Sequence[str], sample: Sequence[Mutant]) -> Baseline:
     """Run a plan with the code as it is."""
-    some = {name: [mutant for mutant in sample if mutant.module == name] for name in modules}
+    selected = {name: [mutant for mutant in sample if mutant.module == name] for name in modules}
     with ExitStack() as stack:
-        probes = {name: stack.enter_context(probing(name, source_of(name), some[name])) for name in modules}
+        probes = {name: stack.enter_context(probing(name, source_of(name), selected[name])) for name in modules}
         outcome = quickly(plan, hashed=True)
-    cases = Counter({some[name][n]: count for name, probe in probes.items() for n, count in probe.cases.items()})
+    cases = Counter({selected[name][n]: count for name, probe in probes.items() for n, count in probe.cases.items()})
     return Baseline(plan, outcome, {name: probe.lines for name, probe in probes.items()}, cases)
 
 
 def chosen(mutant: Mutant, baselines: Sequence[Baseline], tries: int) -> list[Baseline]:
     """The runs in which the change matters most often.  Those beyond the fault budget judge less, and come last."""
-    some = [run for run in baselines if run.cases[mutant]]
-    return sorted(some, key=lambda run: (run.plan.beyond, -run.cases[mutant]))[:tries]
+    selected = [run for run in baselines if run.cases[mutant]]
+    return sorted(selected, key=lambda run: (run.plan.beyond, -run.cases[mutant]))[:tries]
 
 
-def fate_of(mutant: Mutant, baselines: Sequence[Baseline]) -> tuple[str, str]:
-    """What becomes of a mutant in these runs, and the evidence."""
+def result_of(mutant: Mutant, baselines: Sequence[Baseline]) -> tuple[str, str]:
+    """Run a mutant with the plans of these baselines, and return the result and its evidence."""
     changed = []
     for run in baselines:
         most = LINES_GROWN * run.lines[mutant.module].total() + LINES_SPARE
@@ -112,12 +112,12 @@ def fate_of(mutant: Mutant, baselines: Sequence[Baseline]) -> tuple[str, str]:
     return CHANGED if changed else SAME, "in seeds " + " ".join(compared.plan.seed for compared in changed or baselines)
 
 
-def measure(places: Sequence[MutationSite], plans: Sequence[Plan], size: int, tries: int, jobs: int) -> int:
-    """Try a sample of the mutants of these places, and print the report.  A plan that fails with the code as it is
-    takes no part.  Returns the worst exit code of those, otherwise 0."""
-    modules = list(dict.fromkeys(name for place in places for name in place.modules))
-    sample = sampled(places, size, plans[0].seed)
-    fates = {}
+def measure(targets: Sequence[MutationSite], plans: Sequence[Plan], size: int, tries: int, jobs: int) -> int:
+    """Try a sample of the mutants of these targets, and print the report. A plan that fails with the unchanged code is
+    left out. Returns the worst exit code of such plans, or 0."""
+    modules = list(dict.fromkeys(name for target in targets for name in target.modules))
+    sample = sampled(targets, size, plans[0].seed)
+    results = {}
     with workers(jobs) as pool:
         runs = list(pool.map(partial(baseline, modules=modules, sample=sample), plans))
         for run in runs:
@@ -126,25 +126,26 @@ def measure(places: Sequence[MutationSite], plans: Sequence[Plan], size: int, tr
         baselines = [candidate for candidate in runs if candidate.outcome.code == OK]
         missed = {name: unreached(name, baselines) for name in modules}
         seeds = {mutant: chosen(mutant, baselines, tries) for mutant in sample}
-        trials = {mutant: pool.submit(fate_of, mutant, some) for mutant, some in seeds.items() if some}
+        trials = {mutant: pool.submit(result_of, mutant, selected) for mutant, selected in seeds.items() if selected}
         for mutant in sample:
-            fates[mutant], evidence = trials[mutant].result() if mutant in trials else (untried(mutant, missed), "")
+            results[mutant], evidence = trials[mutant].result() if mutant in trials else (untried(mutant, missed), "")
             change = f"{mutant.old[:70]}  ->  {mutant.new[-70:]}"
-            line = f"{fates[mutant]:<11} {_file(mutant.module)}:{mutant.line}  {change}  {evidence}"
+            line = f"{results[mutant]:<11} {_file(mutant.module)}:{mutant.line}  {change}  {evidence}"
             print(line.rstrip(), flush=True)
     print("\nlines that no seed reaches")
     print("\n".join(f"  {_file(name)}: {spans(lines, name)}" for name, lines in missed.items() if lines))
     print("\n" + ROW.format("place", "mutants", *FATES, "lines reached"))
-    for place in places:
-        counts = Counter(fates[mutant] for mutant in place.mutants() if mutant in fates)
+    for place in targets:
+        counts = Counter(results[mutant] for mutant in place.mutants() if mutant in results)
         lines = sum(len(statements(source_of(name))) for name in place.modules)
         reached = f"{lines - sum(len(missed[name]) for name in place.modules)} of {lines}"
-        print(ROW.format(place.name, counts.total(), *[counts[fate] for fate in FATES], reached))
+        print(ROW.format(place.name, counts.total(), *[counts[result] for result in FATES], reached))
     return max(finished.outcome.code for finished in runs)
 
 
 def untried(mutant: Mutant, missed: dict[str, set[int]]) -> str:
-    """The fate of a mutant that matters in no run: whether its statement was executed."""
+    """Return the result for a mutant that matters in no run: `UNREACHED` if its statement was never executed, and
+    otherwise `NO_CASE`."""
     statement = max((line for line in statements(source_of(mutant.module)) if line <= mutant.line), default=0)
     return UNREACHED if statement in missed[mutant.module] else NO_CASE
 

@@ -13,7 +13,7 @@ from odradek.core.types import MS
 from odradek.sim.checkers.refinement.walk_trace import WalkTrace
 from odradek.sim.clients.history import Entry
 from odradek.sim.plans.plan import Plan
-from odradek.sim.report.canon import spelled
+from odradek.sim.report.canon import canonical_text
 from odradek.sim.run import OK, Outcome, perform
 from odradek.sim.world import Step
 from odradek.specs.checker.trace import TraceError
@@ -27,9 +27,11 @@ def traced(plan: Plan, path: Path) -> Outcome:
 
 
 def walked(plan: Plan, module: str, path: Path, revision: str = "") -> Outcome:
-    """Run a plan, tied whether it is or not; the file gets every walk through this specification, one action a line.
+    """Run a plan with the specifications tied to it, and write every walk through one specification to the file, one
+    action on each line.
 
-    Raises TraceError when there is nothing to write, or a number that TLC cannot read; a run that fails says more.
+    Raises TraceError if there is nothing to write, or if TLC cannot read a number. If the run itself fails, its outcome
+    is returned instead, because it is more informative.
     """
     walk_trace = WalkTrace(module)
     with walk_trace.recording():
@@ -44,12 +46,12 @@ def walked(plan: Plan, module: str, path: Path, revision: str = "") -> Outcome:
 
 def line(step: Step) -> str:
     """One step as JSON."""
-    fields: dict[str, object] = {"step": step.number, "t_ms": step.time / MS, "who": step.who}
+    fields: dict[str, object] = {"step": step.number, "t_ms": step.time / MS, "who": step.subject}
     if step.event is None:
-        fields["said"] = step.said
+        fields["said"] = step.text
     else:
-        fields["event"] = spelled(step.event)
-        fields["effects"] = [spelled(effect) for effect in step.effects]
+        fields["event"] = canonical_text(step.event)
+        fields["effects"] = [canonical_text(effect) for effect in step.effects]
         if isinstance(step.event, Received):
             fields["frame"] = bytes(step.event.frame).hex()
         elif isinstance(step.event, Offered):
@@ -58,7 +60,7 @@ def line(step: Step) -> str:
 
 
 def write_history(entries: list[Entry], path: Path) -> None:
-    """What clients saw, for `python -m odradek.sim.history`."""
+    """Write what the clients saw as JSON lines, for `python -m odradek.sim.history`."""
     with path.open("w", encoding="utf-8") as file:
         for entry in entries:
             print(json.dumps(entry), file=file)

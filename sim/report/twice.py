@@ -13,7 +13,7 @@ from pathlib import Path
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.run import perform
 
-UNLIKE = 2
+DIVERGED = 2
 SIDES: tuple[tuple[str, dict[str, str], int], ...] = (
     ("hash seed 0, locale C, one core", {"PYTHONHASHSEED": "0", "LC_ALL": "C"}, 1),
     ("hash seed 4711, locale C.UTF-8, all cores", {"PYTHONHASHSEED": "4711", "LC_ALL": "C.UTF-8"}, 0),
@@ -21,11 +21,11 @@ SIDES: tuple[tuple[str, dict[str, str], int], ...] = (
 
 
 def twice(seed: str, safety_ms: int, nodes: int = 1, workloads: tuple[str, ...] = ()) -> int:
-    """Run the seed in both processes. Return 0 if the traces are equal, and otherwise `UNLIKE`."""
+    """Run the seed in both processes. Return 0 if the traces are equal, and otherwise `DIVERGED`."""
     with tempfile.TemporaryDirectory(prefix="sim-twice-") as folder:
         files = [Path(folder) / str(number) for number in range(len(SIDES))]
         for (_, settings, cores), file in zip(SIDES, files, strict=True):
-            elsewhere(seed, safety_ms, nodes, settings, cores, file, *workloads)
+            run_in_child(seed, safety_ms, nodes, settings, cores, file, *workloads)
         first, second = (file.read_text(encoding="utf-8").splitlines() for file in files)
     differing_line = divergence(first, second)
     if differing_line is None:
@@ -34,10 +34,10 @@ def twice(seed: str, safety_ms: int, nodes: int = 1, workloads: tuple[str, ...] 
     print(f"seed {seed} diverges at line {differing_line + 1}")
     for (name, _, _), lines in zip(SIDES, (first, second), strict=True):
         print(f"  {name}:\n    {lines[differing_line] if differing_line < len(lines) else '(ended)'}")
-    return UNLIKE
+    return DIVERGED
 
 
-def elsewhere(
+def run_in_child(
     seed: str, safety_ms: int, nodes: int, settings: dict[str, str], cores: int, file: Path, *workloads: str
 ) -> None:
     """Run a seed in a process of its own; the file gets its steps and at last its hash."""
@@ -58,7 +58,7 @@ def one_side(seed: str, safety_ms: int, nodes: int, file: Path, *workloads: str)
     """Run the seed in this child process, and write its steps and its hash to the file."""
     with file.open("w", encoding="utf-8") as to:
         plan = draw_plan(seed, safety_ms, nodes=nodes, workloads=workloads)
-        outcome = perform(plan, lambda step: print(step.number, step.time, step.who, step.said, file=to))
+        outcome = perform(plan, lambda step: print(step.number, step.time, step.subject, step.text, file=to))
         print(f"hash {outcome.digest}, code {outcome.code} {outcome.rule}".rstrip(), file=to)
 
 

@@ -6,7 +6,7 @@ Invariant: the faults of a seed depend only on the seed, the chosen kinds and th
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from odradek.sim.world.chance import between, chosen, stream
+from odradek.sim.world.randomness import between, chosen, stream
 
 
 class Kind(NamedTuple):

@@ -19,7 +19,7 @@ import h11
 
 from odradek.sim.testing.observed import FAULT
 from odradek.sim.testing.stage import Stage
-from odradek.sim.world.chance import stream
+from odradek.sim.world.randomness import stream
 
 LOST_RESPONSE: Final = "lost-response"
 """The `detail` of the event for a response that was lost."""

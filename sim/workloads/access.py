@@ -22,11 +22,11 @@ from odradek.core.security.acl import CREATION, Acl, Operation, PatternType, Per
 from odradek.core.wire import quotas
 from odradek.core.wire.acls import AclCreation, CreateAclsRequest
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
-from odradek.sim.clients.client import Client, Program, Sleep, Wish
+from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
 from odradek.sim.plans.plan import USER, ClientPlan, Plan
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import chosen
 from odradek.sim.world.host import Host
+from odradek.sim.world.randomness import chosen
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -57,7 +57,7 @@ def attach(run: "Run") -> None:
     rights = GuestRights(run.plan, run.hosts)
     run.watch.others.append(rights)
     run.programs |= {"warden": rights.warden, GUEST: rights.guest}
-    run.finals[f"{GUEST}-last"] = rights.last
+    run.final_programs[f"{GUEST}-last"] = rights.last
 
 
 class GuestRights:
@@ -71,9 +71,9 @@ class GuestRights:
         self.hosts = hosts
         self.lasting = not plan.beyond
         self.users = {client.name: client.options[USER] for client in plan.clients if USER in client.options}
-        self.asked = self.acked = -1
+        self.requested = self.acked = -1
         self.reached: dict[str, int] = {}
-        """By node, the last step that it is known to have enforced."""
+        """For each node, the last step of the warden that the node is known to have enforced."""
 
     def began(self, host: Host) -> None: ...
 
@@ -90,36 +90,38 @@ class GuestRights:
         """Create the ACL of each step, repeating it until it is acknowledged, and change the default quotas."""
         while client.more():
             yield client.gap()
-            self.asked = self.acked + 1
-            creation = AclCreation(**as_fields(_entry(self.asked), CREATION))
-            response = yield from client.one(CreateAclsRequest(creations=(creation,)))
+            self.requested = self.acked + 1
+            creation = AclCreation(**as_fields(_entry(self.requested), CREATION))
+            response = yield from client.request(CreateAclsRequest(creations=(creation,)))
             if response is not None and not response.results[0].error_code:
-                self.acked = self.asked
-            yield from client.one(_quotas(10**9 if client.final or not client.left else chosen(client.rng, (2e4, 1e5))))
+                self.acked = self.requested
+            yield from client.request(
+                _quotas(10**9 if client.final or not client.left else chosen(client.rng, (2e4, 1e5)))
+            )
 
     def guest(self, client: Client) -> Program:
         while client.more():
             yield client.gap()
-            yield from self._look(client, chosen(client.rng, client.nodes))
+            yield from self._check_visible_topics(client, chosen(client.rng, client.nodes))
 
     def last(self, client: Client) -> Program:
         yield Sleep(2_000)
         for node in client.nodes:
             self.reached[node] = self.acked
-            yield from self._look(client, node)
+            yield from self._check_visible_topics(client, node)
 
     def _applied(self, name: str) -> int:
-        """The last step whose entry a node would describe now."""
+        """Return the last step of the warden whose ACL the node would describe now."""
         node = self.hosts[name].node
         known = node.broker.access.acls if node is not None and node.life.is_current() else {}
-        return next((step for step in range(self.asked, -1, -1) if _entry(step) in known), -1)
+        return next((step for step in range(self.requested, -1, -1) if _entry(step) in known), -1)
 
-    def _look(self, client: Client, node: str) -> Generator[Wish, Any, None]:
+    def _check_visible_topics(self, client: Client, node: str) -> Generator[ClientOperation, Any, None]:
         if not (yield from client.reached(node)):
             return
         applied = self._applied(node)
         topics = tuple(MetadataRequestTopic(name=_name(topic)) for topic in range(TOPICS))
-        response = yield from client.one(MetadataRequest(topics=topics, allow_auto_topic_creation=False), at=node)
+        response = yield from client.request(MetadataRequest(topics=topics, allow_auto_topic_creation=False), at=node)
         if response is None:
             return
         allowed = [
@@ -127,9 +129,9 @@ class GuestRights:
             for at, topic_metadata in enumerate(response.topics)
             if topic_metadata.error_code != ErrorCode.TOPIC_AUTHORIZATION_FAILED
         ]
-        steps = range(max(self.reached.get(node, -1), applied), self.asked + 1)
+        steps = range(max(self.reached.get(node, -1), applied), self.requested + 1)
         fitting = [step for step in steps if allowed == ([] if step % 2 else [step // 2])]
-        if any(2 * topic > self.asked for topic in allowed) or (self.lasting and not fitting):
+        if any(2 * topic > self.requested for topic in allowed) or (self.lasting and not fitting):
             raise Violation("RightsAsGranted", f"{node} lets the guest see {allowed}, which fits no step in {steps}")
         self.reached[node] = min(fitting, default=-1)
         client.world.count(JUDGED)

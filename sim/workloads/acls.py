@@ -32,13 +32,13 @@ from odradek.core.wire.acls import (
     DeleteAclsRequest,
     DescribeAclsRequest,
 )
-from odradek.sim.clients import words
-from odradek.sim.clients.client import Client, Program, Sleep, Wish
+from odradek.sim.clients import messages
+from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
 from odradek.sim.clients.contents import codes
 from odradek.sim.plans.plan import ClientPlan, Plan
 from odradek.sim.workloads.access import GUEST
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import chosen
+from odradek.sim.world.randomness import chosen
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -88,15 +88,20 @@ def _describe_producers(name: str) -> producers.DescribeProducersRequest:
 
 
 ATTEMPTS: Final = (
-    Attempt(TOPIC, WRITE, lambda name: words.produce((name, 0), b"", -1), BY_NAME),
-    Attempt(TOPIC, READ, lambda name: words.fetch([((name, 0), words.Stand(0))], words.Wants(0, 0, 100)), BY_NAME),
+    Attempt(TOPIC, WRITE, lambda name: messages.produce((name, 0), b"", -1), BY_NAME),
+    Attempt(
+        TOPIC,
+        READ,
+        lambda name: messages.fetch([((name, 0), messages.FetchPosition(0))], messages.FetchLimits(0, 0, 100)),
+        BY_NAME,
+    ),
     Attempt(TOPIC, READ, _describe_producers),
-    Attempt(TOPIC, DESCRIBE, lambda name: words.list_offsets([(name, 0)], -1)),
+    Attempt(TOPIC, DESCRIBE, lambda name: messages.list_offsets([(name, 0)], -1)),
     Attempt(TOPIC, DELETE, _delete_records),
     Attempt(TOPIC, Operation.DESCRIBE_CONFIGS, _describe_configs),
     Attempt(GROUP, READ, lambda name: membership.HeartbeatRequest(group_id=name, member_id="m")),
     Attempt(GROUP, DESCRIBE, lambda name: groups.DescribeGroupsRequest(groups=(name,))),
-    Attempt(GROUP, DESCRIBE, lambda name: words.fetch_offsets(name, [])),
+    Attempt(GROUP, DESCRIBE, lambda name: messages.fetch_offsets(name, [])),
     Attempt(GROUP, DELETE, lambda name: groups.DeleteGroupsRequest(groups_names=(name,))),
     Attempt(GROUP, DELETE, lambda name: commits.OffsetDeleteRequest(group_id=name)),
     Attempt(TXN, WRITE, lambda name: transactions.EndTxnRequest(transactional_id=name)),
@@ -120,16 +125,18 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def attach(run: "Run") -> None:
-    """At the end every node must enforce all entries that were acknowledged, and again after some were deleted."""
+    """Register the programs. At the end every node must enforce all ACLs that were acknowledged, and again after some
+    were deleted."""
     shapes = Shapes()
     run.programs |= {"shaper": shapes.shaper, f"{GUEST}-shapes": shapes.guest}
-    run.finals[f"{GUEST}-shapes-last"] = shapes.last
-    run.finals["pruner"] = shapes.pruner
-    run.finals[f"{GUEST}-shapes-pruned"] = shapes.last
+    run.final_programs[f"{GUEST}-shapes-last"] = shapes.last
+    run.final_programs["pruner"] = shapes.pruner
+    run.final_programs[f"{GUEST}-shapes-pruned"] = shapes.last
 
 
 def allows(entries: Sequence[Acl], resource: int, name: str, operation: Operation, user: str = GUEST) -> bool:
-    """Whether a user may do this.  A denial wins, and implies no other denial."""
+    """Return whether these ACLs allow a user an operation on a resource. A denial wins over any permission, and implies
+    no other denial."""
     matching = [
         (acl.permission, acl.operation)
         for acl in entries
@@ -144,25 +151,27 @@ def allows(entries: Sequence[Acl], resource: int, name: str, operation: Operatio
     )
 
 
-def selects(wanted: AclFilter, acl: Acl) -> bool:
+def selects(acl_filter: AclFilter, acl: Acl) -> bool:
     """Whether a filter finds an entry.  MATCH finds the entries that apply to a name."""
-    if wanted.pattern_type != PatternType.MATCH:
-        named = wanted.name in (None, acl.name) and wanted.pattern_type in (PatternType.ANY, acl.pattern_type)
+    if acl_filter.pattern_type != PatternType.MATCH:
+        named = acl_filter.name in (None, acl.name) and acl_filter.pattern_type in (PatternType.ANY, acl.pattern_type)
     else:
-        named = wanted.name is None or _covers(acl, wanted.name)
+        named = acl_filter.name is None or _covers(acl, acl_filter.name)
     anything = AclFilter()
     fields = ("resource_type", "principal", "host", "operation", "permission")
-    return named and all(getattr(wanted, field) in (getattr(anything, field), getattr(acl, field)) for field in fields)
+    return named and all(
+        getattr(acl_filter, field) in (getattr(anything, field), getattr(acl, field)) for field in fields
+    )
 
 
 def _covers(acl: Acl, name: str) -> bool:
     return name.startswith(acl.name) if acl.pattern_type == PatternType.PREFIXED else acl.name in (name, "*")
 
 
-def created(client: Client, entries: Sequence[Acl]) -> Generator[Wish, Any, bool]:
+def created(client: Client, entries: Sequence[Acl]) -> Generator[ClientOperation, Any, bool]:
     """Send one CreateAcls request for these entries, and return whether all were acknowledged."""
     creations = tuple(AclCreation(**as_fields(acl, CREATION)) for acl in entries)
-    response = yield from client.one(CreateAclsRequest(creations=creations))
+    response = yield from client.request(CreateAclsRequest(creations=creations))
     return response is not None and not codes(response)
 
 
@@ -177,7 +186,7 @@ class Shapes:
         """By node, how many entries it is known to have enforced."""
 
     def shaper(self, client: Client) -> Program:
-        """Each entry is sent until it is acknowledged."""
+        """Create random ACLs one at a time, repeating each until it is acknowledged."""
         while client.more():
             yield client.gap()
             if self.acked == len(self.entries):
@@ -190,30 +199,30 @@ class Shapes:
         while self.acked < len(self.entries) and not (yield from created(client, self.entries[-1:])):
             yield client.pause()
         for _ in range(FILTERS):
-            wanted = _filter(client.rng, self.entries)
-            response = yield from client.one(DescribeAclsRequest(**as_fields(wanted, FILTER)))
+            describe_filter = _filter(client.rng, self.entries)
+            response = yield from client.request(DescribeAclsRequest(**as_fields(describe_filter, FILTER)))
             if response is not None:
-                self._described(wanted, response)
+                self._described(describe_filter, response)
         filters = [_filter(client.rng, self.entries) for _ in range(2)]
         request = DeleteAclsRequest(
             filters=tuple(DeleteAclsFilter(**as_fields(acl_filter, FILTER)) for acl_filter in filters)
         )
-        while (response := (yield from client.one(request))) is None or codes(response):
+        while (response := (yield from client.request(request))) is None or codes(response):
             yield client.pause()
         self.entries = [acl for acl in self.entries if not any(selects(acl_filter, acl) for acl_filter in filters)]
         self.acked = len(self.entries)
 
-    def _described(self, wanted: AclFilter, told: Any) -> None:
+    def _described(self, acl_filter: AclFilter, response: Any) -> None:
         """Check a DescribeAcls response against its filter. It may also contain ACLs of other workloads."""
         found = [
-            Acl(at.resource_type, at.resource_name, at.pattern_type, *_fields(one))
-            for at in told.resources
-            for one in at.acls
+            Acl(at.resource_type, at.resource_name, at.pattern_type, *_fields(description))
+            for at in response.resources
+            for description in at.acls
         ]
-        wrong = [acl for acl in found if not selects(wanted, acl)]
-        wrong += [acl for acl in self.entries[: self.acked] if selects(wanted, acl) and acl not in found]
+        wrong = [acl for acl in found if not selects(acl_filter, acl)]
+        wrong += [acl for acl in self.entries[: self.acked] if selects(acl_filter, acl) and acl not in found]
         if wrong:
-            raise Violation("RightsAsGranted", f"the entries that {wanted} finds differ in {wrong[0]}")
+            raise Violation("RightsAsGranted", f"the entries that {acl_filter} finds differ in {wrong[0]}")
 
     def guest(self, client: Client) -> Program:
         while client.more():
@@ -227,12 +236,12 @@ class Shapes:
             for attempt in ATTEMPTS if (yield from client.reached(node)) else ():
                 yield from self._try(client, node, attempt)
 
-    def _try(self, client: Client, node: str, attempt: Attempt) -> Generator[Wish, Any, None]:
+    def _try(self, client: Client, node: str, attempt: Attempt) -> Generator[ClientOperation, Any, None]:
         name = chosen(client.rng, NAMES)
         if not (yield from client.reached(node)):
             return
         request = attempt.request(name)
-        response = yield from client.one(request, version=attempt.version, at=node)
+        response = yield from client.request(request, version=attempt.version, at=node)
         if response is None:
             return
         allowed = REFUSALS[attempt.resource] not in codes(response)
@@ -253,12 +262,17 @@ def _filter(rng: Random, entries: Sequence[Acl]) -> AclFilter:
     """Draw a filter that resembles one of the entries, with some fields left open."""
     like = chosen(rng, entries or [_drawn(rng)])
     values: list[Any] = [own if rng.random() < 0.5 else free for own, free in zip(like, AclFilter(), strict=True)]
-    wanted = AclFilter(*values)
-    return wanted._replace(pattern_type=PatternType.MATCH, name=chosen(rng, NAMES)) if rng.random() < 0.3 else wanted
+    acl_filter = AclFilter(*values)
+    return (
+        acl_filter._replace(pattern_type=PatternType.MATCH, name=chosen(rng, NAMES))
+        if rng.random() < 0.3
+        else acl_filter
+    )
 
 
 def _drawn(rng: Random) -> Acl:
-    """No entry covers all topics, or all resources for all users: `access` and `trespass` have models of their own."""
+    """Draw a random ACL. None covers all topics, or all resources for all users, because `access` and `trespass` have
+    models of their own."""
     resource = chosen(rng, (TOPIC, TOPIC, GROUP, TXN))
     literal = [(name, PatternType.LITERAL) for name in (*NAMES, "shape-", "shape-a*")]
     prefixed = [(name, PatternType.PREFIXED) for name in (*["shape-"] * 4, "shape-a", "shape-abc", "*")]

@@ -10,8 +10,8 @@ from typing import Final
 import attrs
 
 from odradek.sim.plans.plan import FaultPlan, Plan
-from odradek.sim.world.chance import between, chosen
 from odradek.sim.world.faults import AFTER_NOTE, AFTER_US, KINDS, ON_NOTER
+from odradek.sim.world.randomness import between, chosen
 
 NOTES: Final = (
     "a damaged replica is copied again",
@@ -43,13 +43,13 @@ NOTES: Final = (
     "transaction timed out",
     "transactional id expired",
 )
-STRIKES: Final = ("kill", "power", "stop", "pause", "alone", "reset", "full", "hang")
+FAULT_KINDS: Final = ("kill", "power", "stop", "pause", "alone", "reset", "full", "hang")
 FAULTS: Final = 12
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
     """The plan with more faults.  Many wait in vain, because their note never comes."""
-    kinds = [kind for kind in STRIKES if kind not in plan.off]
+    kinds = [kind for kind in FAULT_KINDS if kind not in plan.off]
     more = [
         aimed(plan, rng, chosen(rng, NOTES), chosen(rng, kinds), rng.random() < 0.8) for _ in range(FAULTS) if kinds
     ]
@@ -57,7 +57,8 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def aimed(plan: Plan, rng: Random, note: str, kind: str, on_noter: bool) -> FaultPlan:
-    """A fault that follows a note.  `on_noter`: it strikes the node of the note, otherwise any node."""
+    """Draw a fault that waits for a note. With `on_noter` it strikes the node that emitted the note, and otherwise a
+    random node."""
     options = KINDS[kind].draw(rng)
     if "pending" in options:
         options |= {"pending": False, "lag_us": 0}

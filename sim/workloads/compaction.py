@@ -13,8 +13,8 @@ from odradek.sim.checkers.refinement.compaction import Compacting
 from odradek.sim.clients.client import Client, Program
 from odradek.sim.clients.tables import TABLE, WINDOW, Tables, tuner
 from odradek.sim.plans.plan import ClientPlan, Life, Plan, TopicPlan
-from odradek.sim.world.chance import between, chosen
 from odradek.sim.world.host import Host
+from odradek.sim.world.randomness import between, chosen
 from odradek.sim.world.worker import SimulatedWorker
 
 if TYPE_CHECKING:
@@ -85,11 +85,11 @@ def attach(run: "Run") -> None:
     for host in run.hosts.values():
         host.worker = SimulatedWorker(host.timed_disk)
         workers.append(host.worker)
-    has_table = run.model.places.pop(TABLE, None) is not None
-    run.model.places.pop(WINDOW, None)
+    has_table = run.model.partitions.pop(TABLE, None) is not None
+    run.model.partitions.pop(WINDOW, None)
     run.history.add("info", 0, "config", {"compacted": [run.history.key(*TABLE)]})
     tables = Tables(run.plan.beyond)
-    run.programs |= dict(zip(GAPS_MS, (tables.writer, tables.duties, tables.reader, tuner), strict=True))
+    run.programs |= dict(zip(GAPS_MS, (tables.writer, tables.idempotent_writer, tables.reader, tuner), strict=True))
 
     def auditor(client: Client) -> Program:
         for worker in workers:
@@ -97,7 +97,7 @@ def attach(run: "Run") -> None:
         return tables.auditor(client, [name for name, host in run.hosts.items() if _has_table(host)])
 
     if has_table:
-        run.finals["table-auditor"] = auditor
+        run.final_programs["table-auditor"] = auditor
     if run.plan.tied:
         tie = Compacting(run.world)
         run.faults.wiped.append(tie.wiped)

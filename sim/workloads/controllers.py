@@ -10,7 +10,7 @@ from typing import Final
 import attrs
 
 from odradek.sim.plans.plan import QUORUM_PORT, FaultPlan, NodePlan, Plan
-from odradek.sim.world.chance import between, chosen
+from odradek.sim.world.randomness import between, chosen
 
 MOVED_SHARE: Final = 0.4
 """The share of faults that strike a controller instead of a broker."""

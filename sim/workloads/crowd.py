@@ -17,8 +17,8 @@ from odradek.core.log.tokens import Appended
 from odradek.core.types import MS
 from odradek.sim.plans.plan import Plan, configured
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import between, chosen
 from odradek.sim.world.host import Host
+from odradek.sim.world.randomness import between, chosen
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -33,7 +33,7 @@ POSTPONED: Final = "steps with a postponed commit round"
 def extend(plan: Plan, rng: Random) -> Plan:
     """Add a copy of each producer, which writes only to the first topic and fills its pipeline. Set the limits so that
     some or all appends count as large."""
-    producers = [one for one in plan.clients if one.kind in ("plain", "idempotent")]
+    producers = [client for client in plan.clients if client.kind in ("plain", "idempotent")]
     more = []
     for number, one in enumerate(producers):
         options = {**one.options, "topics": producers[0].options["topics"][:1], "in_flight": 5}

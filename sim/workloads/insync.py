@@ -15,14 +15,14 @@ import attrs
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.sim.checkers.model import Payload
-from odradek.sim.clients import words
+from odradek.sim.clients import messages
 from odradek.sim.clients.admins import setup
 from odradek.sim.clients.client import Client, Program, Sleep
-from odradek.sim.clients.operators import RATE, THROTTLED, Abandoned, Answer, Operator, altered, staged
+from odradek.sim.clients.operators import RATE, THROTTLED, Abandoned, Exchange, Operator, altered, scene_programs
 from odradek.sim.plans.plan import REPLICAS_MAX, ClientPlan, Plan, TopicPlan
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import between, chosen
 from odradek.sim.world.host import EPOCH_WALL_MS
+from odradek.sim.world.randomness import between, chosen
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -31,7 +31,7 @@ WRITER, TUNER = "insync-writer", "insync-tuner"
 AS_SET: Final = "MinIsrAsSet"
 CHANGED, JUDGED, KEPT = "changes of min ISR", "changes of min ISR judged", "records kept through changes of min ISR"
 MIN_ISR: Final = "min.insync.replicas"
-PLACE: Final = ("tuned", 0)
+PARTITION: Final = ("tuned", 0)
 TOO_FEW: Final = (ErrorCode.NOT_ENOUGH_REPLICAS, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND)
 BATCHES: Final = 4
 """The number of batches that the new replica must copy. A throttled replica copies one in 11 s."""
@@ -55,7 +55,10 @@ def attach(run: "Run") -> None:
     """Register the programs. The responses of a leader are checked only when the cluster has settled."""
     acked: dict[int, str] = {}
     run.programs |= {WRITER: lambda client: writer(client, acked), TUNER: tuner}
-    run.lasts[:0] = [("insync-reader", lambda client: reader(client, acked)), *staged(run.hosts, {"short": short})]
+    run.last_programs[:0] = [
+        ("insync-reader", lambda client: reader(client, acked)),
+        *scene_programs(run.hosts, {"short": under_min_isr}),
+    ]
 
 
 def tuner(client: Client) -> Program:
@@ -63,24 +66,24 @@ def tuner(client: Client) -> Program:
     while client.more() and not client.final:
         yield client.gap()
         done = yield from altered(
-            client, TOPIC_RESOURCE, PLACE[0], {MIN_ISR: str(between(client.rng, 1, REPLICAS_MAX + 1))}
+            client, TOPIC_RESOURCE, PARTITION[0], {MIN_ISR: str(between(client.rng, 1, REPLICAS_MAX + 1))}
         )
         client.world.count(CHANGED, done)
 
 
 def writer(client: Client, acked: dict[int, str]) -> Program:
     """Send each record once, with `acks=all`, and note the acknowledged records in `acked`."""
-    yield from setup(client, (TopicPlan(name=PLACE[0], partitions=1, config={"durability": "sync"}),))
+    yield from setup(client, (TopicPlan(name=PARTITION[0], partitions=1, config={"durability": "sync"}),))
     while client.more() and not client.final:
         yield client.gap()
         payload = Payload(f"{WRITER}-{client.left}", 0)
-        request = words.produce(PLACE, words.batch([payload], [EPOCH_WALL_MS], b""), -1)
-        node = yield from client.leader(PLACE)
-        response = yield from client.one(request, version=words.BY_NAME, at=node)
-        if response is None or words.produced(response).error_code:
-            client.guide.forget(PLACE)
-        elif (was := acked.setdefault(offset := words.produced(response).base_offset, payload.text)) != payload.text:
-            raise Violation("AckedSurvives", f"{was} and {payload.text} were acknowledged at {offset} of {PLACE}")
+        request = messages.produce(PARTITION, messages.batch([payload], [EPOCH_WALL_MS], b""), -1)
+        node = yield from client.leader(PARTITION)
+        response = yield from client.request(request, version=messages.BY_NAME, at=node)
+        if response is None or messages.produced(response).error_code:
+            client.metadata.forget(PARTITION)
+        elif (was := acked.setdefault(offset := messages.produced(response).base_offset, payload.text)) != payload.text:
+            raise Violation("AckedSurvives", f"{was} and {payload.text} were acknowledged at {offset} of {PARTITION}")
 
 
 def reader(client: Client, acked: dict[int, str]) -> Program:
@@ -89,28 +92,29 @@ def reader(client: Client, acked: dict[int, str]) -> Program:
     value."""
     offset = 0
     while offset <= max(acked, default=-1):
-        client.doing = f"reading {PLACE} at {offset}"
-        node = yield from client.leader(PLACE)
-        request = words.fetch([(PLACE, words.Stand(offset))], words.Wants(200, 1, 1 << 20))
-        response = yield from client.one(request, version=words.BY_NAME, at=node)
+        client.activity = f"reading {PARTITION} at {offset}"
+        node = yield from client.leader(PARTITION)
+        request = messages.fetch([(PARTITION, messages.FetchPosition(offset))], messages.FetchLimits(200, 1, 1 << 20))
+        response = yield from client.request(request, version=messages.BY_NAME, at=node)
         records = (
-            words.texts(response.responses[0].partitions[0].records or b"", offset)
+            messages.texts(response.responses[0].partitions[0].records or b"", offset)
             if response and response.responses
             else []
         )
         for at, _, _, text in records:
             if at != offset or acked.get(at, text) != text:
-                raise Violation("AckedSurvives", f"{PLACE} has {text} at {at}, not {acked.get(offset)} at {offset}")
+                raise Violation("AckedSurvives", f"{PARTITION} has {text} at {at}, not {acked.get(offset)} at {offset}")
             client.world.count(KEPT, at in acked)
             offset += 1
         if not records:
-            client.guide.forget(PLACE)
-            yield from altered(client, TOPIC_RESOURCE, PLACE[0], {MIN_ISR: "1"})
+            client.metadata.forget(PARTITION)
+            yield from altered(client, TOPIC_RESOURCE, PARTITION[0], {MIN_ISR: "1"})
             yield client.pause()
 
 
-def short(operator: Operator) -> Program:
-    """A throttle keeps a new replica out of the ISR, and the value moves to both sides of the size of the ISR."""
+def under_min_isr(operator: Operator) -> Program:
+    """Play a scene in which a throttle keeps a new replica out of the ISR, while `min.insync.replicas` is set above and
+    below the size of the ISR."""
     rng = operator.client.rng
     inside = between(rng, 1, min(REPLICAS_MAX, len(operator.nodes)) - 1)
     yield from operator.create(operator.nodes[:inside], {THROTTLED.format("leader"): "*"})
@@ -125,19 +129,20 @@ def short(operator: Operator) -> Program:
 
 
 def _changed(operator: Operator, value: int) -> Program:
-    """Set the value, and write.  That a lower value commits what has waited is a rule of `standstill`."""
+    """Set `min.insync.replicas`, produce, and check the leader's response. The checker `standstill` checks that a lower
+    value commits the records that have waited."""
     yield from operator.set(TOPIC_RESOURCE, operator.topic, {MIN_ISR: str(value)})
     leader = operator.leader
-    epoch, had = leader.partition_epoch, leader.log.end
+    epoch, end_before = leader.partition_epoch, leader.log.end
     enough = len(leader.isr) >= min(value, len(leader.replicas))
     before = yield from _end(operator)
     code = yield from operator.produce(-1)
-    written = leader.log.end - had
+    written = leader.log.end - end_before
     if not enough:
         yield from operator.produce(1)
         yield Sleep(1000)
     after = yield from _end(operator)
-    if operator.leader.partition_epoch != epoch or not operator.is_as_set():
+    if operator.leader.partition_epoch != epoch or not operator.settings_applied():
         raise Abandoned
 
     what = f"{operator.nodes[0]}, with {leader.isr} of {leader.replicas} in sync and {MIN_ISR}={value},"
@@ -148,10 +153,12 @@ def _changed(operator: Operator, value: int) -> Program:
     operator.client.world.count(JUDGED)
 
 
-def _end(operator: Operator) -> Answer:
+def _end(operator: Operator) -> Exchange:
     """Return the high watermark of the operator's partition."""
-    response = yield from operator.ask(operator.nodes[0], words.list_offsets([(operator.topic, 0)], words.LATEST))
-    ((_, code, offset),) = words.listed(response)
+    response = yield from operator.request(
+        operator.nodes[0], messages.list_offsets([(operator.topic, 0)], messages.LATEST)
+    )
+    ((_, code, offset),) = messages.listed(response)
     if code:
         raise Abandoned
     return offset

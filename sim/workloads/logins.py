@@ -22,11 +22,11 @@ from odradek.core.types import MS, Instant
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.scram import AlterUserScramCredentialsRequest, ScramCredentialUpsertion
 from odradek.sim.clients.channel import Channel
-from odradek.sim.clients.client import Client, Connect, Program, Wish
+from odradek.sim.clients.client import Client, ClientOperation, Connect, Program
 from odradek.sim.plans.plan import USER, ClientPlan, Life, Plan
 from odradek.sim.workloads.access import GUEST
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import chosen
+from odradek.sim.world.randomness import chosen
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -72,7 +72,7 @@ def attach(run: "Run") -> None:
     for client in (run.setup, *run.clients):
         client.login = None if client.plan.kind == "hostile" else run.login
     run.programs |= {"enroller": logins.enroller, "guesser": logins.guesser}
-    run.finals["users"] = logins.roll_call
+    run.final_programs["users"] = logins.log_in_all
 
 
 def _upsertion(name: str) -> ScramCredentialUpsertion:
@@ -96,7 +96,7 @@ class Logins:
 
     def log_in(
         self, client: Client, node: str, mechanism: str, user: str, password: str
-    ) -> Generator[Wish, Any, bool | None]:
+    ) -> Generator[ClientOperation, Any, bool | None]:
         """Whether the node accepts a login; None if the connection ended."""
         key, channel = (mechanism, user, password), client.channels[node]
         if key not in self._credentials:
@@ -104,17 +104,17 @@ class Logins:
             self._credentials[key] = OwnCredentials(settings, self._entropy)
         attempt = self._credentials[key].attempt(0)
         while attempt.request is not None:
-            response = yield from client.one(attempt.request, at=node)
+            response = yield from client.request(attempt.request, at=node)
             if response is None:
                 return None
             try:
-                attempt.answered(response)
+                attempt.on_response(response)
             except LoginFailed:
                 return False
         self._renew_at[channel] = self.world.now + attempt.renew_ms * MS if attempt.renew_ms else None
         return True
 
-    def when_due(self, client: Client, node: str) -> Generator[Wish, Any, bool]:
+    def when_due(self, client: Client, node: str) -> Generator[ClientOperation, Any, bool]:
         """Log in if the connection is new or its session must be renewed. This is the `Login` of the clients."""
         due = self._renew_at.get(client.channels[node], 0)
         if due is None or self.world.now < due:
@@ -131,7 +131,7 @@ class Logins:
         while client.more():
             yield client.gap()
             name = f"user-{client.left}"
-            response = yield from client.one(AlterUserScramCredentialsRequest(upsertions=(_upsertion(name),)))
+            response = yield from client.request(AlterUserScramCredentialsRequest(upsertions=(_upsertion(name),)))
             if response is not None and not response.results[0].error_code:
                 self.created.append(name)
 
@@ -146,11 +146,11 @@ class Logins:
                     raise Violation("WrongPasswordIsRefused", f"{node} accepted a guess with {mechanism}")
                 if accepted is False:
                     self.world.count(REFUSED)
-            if (yield from client.one(MetadataRequest(topics=()), at=node)) is not None:
+            if (yield from client.request(MetadataRequest(topics=()), at=node)) is not None:
                 raise Violation("NoServiceWithoutLogin", f"{node} answered a client that has not logged in")
 
-    def roll_call(self, client: Client) -> Program:
-        """Every user that was created logs in to every node that runs."""
+    def log_in_all(self, client: Client) -> Program:
+        """Check that every user whose creation was acknowledged can log in to every running node."""
         for node in () if self.beyond else client.nodes:
             for name in self.created:
                 if not (yield Connect(node)):

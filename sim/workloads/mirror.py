@@ -21,9 +21,9 @@ from odradek.sim.clients.history import History
 from odradek.sim.clients.moving import Move
 from odradek.sim.plans.plan import PORT, QUORUM_PORT, ClientPlan, FaultPlan, Life, NodePlan, Plan, TopicPlan
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import between, chosen
 from odradek.sim.world.faults import AFTER_NOTE, AFTER_US, KINDS, ON_NOTER, Faults
 from odradek.sim.world.host import Host
+from odradek.sim.world.randomness import between, chosen
 from odradek.sim.world.worker import SimulatedWorker
 
 if TYPE_CHECKING:
@@ -87,10 +87,12 @@ def extend(plan: Plan, rng: Random) -> Plan:
         plan = attrs.evolve(
             plan, nodes=nodes, clients=clients, faults=tuple(fault for fault in plan.faults if fault.kind != "skew")
         )
-    return attrs.evolve(plan, topics=tuple(map(_patient, plan.topics)), clients=(*plan.clients, operator))
+    return attrs.evolve(
+        plan, topics=tuple(map(_with_lasting_tombstones, plan.topics)), clients=(*plan.clients, operator)
+    )
 
 
-def _patient(topic: TopicPlan) -> TopicPlan:
+def _with_lasting_tombstones(topic: TopicPlan) -> TopicPlan:
     if int(topic.config.get("delete.retention.ms", TOMBSTONES_MS_MIN)) >= TOMBSTONES_MS_MIN:
         return topic
     return attrs.evolve(topic, config=topic.config | {"delete.retention.ms": str(TOMBSTONES_MS_MIN)})
@@ -172,7 +174,7 @@ def attach(run: "Run") -> None:
 
     producer = at_target("mover-in", operator.options["producer_ms"], 1 << 30, move.producer)
     run.programs[KIND] = move.operator
-    run.lasts += [
+    run.last_programs += [
         ("mirror-planned", move.promoter),
         ("mirror-forced", move.forcer),
         ("mirror-stop", partial(_waiting, partial(_finishing, producer))),
@@ -190,7 +192,7 @@ def _waiting(begin: Callable[[], Client], client: Client) -> Program:
     """Wait for a client of the second cluster."""
     other = begin()
     while not other.done:
-        client.doing = f"waiting for {other.name} ({other.doing})"
+        client.activity = f"waiting for {other.name} ({other.activity})"
         yield Sleep(50)
 
 
@@ -208,5 +210,5 @@ class TargetWatch:
         self.tie.stepped(host, event, effects)
 
     def dies(self, host: Host, power: bool) -> None:
-        if host.node is not None and host.halted and not host.timed_disk.excuse:
+        if host.node is not None and host.halted and not host.timed_disk.halt_reason:
             raise Violation("HaltsForAReason", f"{host.name} halted by itself: {host.halted}")

@@ -16,7 +16,7 @@ from odradek.sim.checkers.refinement.consumer_groups import ConsumerGroups
 from odradek.sim.clients.client import Client, Program
 from odradek.sim.clients.migrants import GROUP, TOPICS, migrant
 from odradek.sim.plans.plan import ClientPlan, Options, Plan, TopicPlan, configured
-from odradek.sim.world.chance import between, chosen
+from odradek.sim.world.randomness import between, chosen
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -25,7 +25,7 @@ KIND: Final = "migrant"
 
 
 def fits(plan: Plan) -> bool:
-    """Beyond the fault budget a coordinator may forget what it has promised."""
+    """The workload fits plans within the fault budget. Beyond it, a coordinator may forget what it has promised."""
     return not plan.beyond
 
 
@@ -92,8 +92,10 @@ def attach_group(
 ) -> None:
     """Judge the group in which the clients of one kind share these topics."""
     plan = run.plan
-    places = [(topic.name, index) for topic in plan.topics if topic.name in topics for index in range(topic.partitions)]
-    holders = Holders(run.world, [client.name for client in plan.clients if client.kind == kind], places)
+    partitions = [
+        (topic.name, index) for topic in plan.topics if topic.name in topics for index in range(topic.partitions)
+    ]
+    holders = Holders(run.world, [client.name for client in plan.clients if client.kind == kind], partitions)
     run.programs[kind] = lambda client: program(client, holders)
     if plan.tied:
         is_last_reader = len(plan.nodes) > 1 and not any(isinstance(tie, ConsumerGroups) for tie in run.ties)

@@ -16,12 +16,12 @@ from odradek.core import events as ev
 from odradek.core.config.authentication import EXPECTED, KEYS_URL, OAUTHBEARER
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
-from odradek.sim.clients.client import Client, Connect, Program, Sleep, Wish
+from odradek.sim.clients.client import Client, ClientOperation, Connect, Program, Sleep
 from odradek.sim.clients.issuer import AUDIENCE, ISSUER, NEXT, SUBJECT, TRUSTED, Issuer, message
 from odradek.sim.plans.plan import Plan, configured
 from odradek.sim.workloads.logins import MECHANISMS
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import chosen
+from odradek.sim.world.randomness import chosen
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -55,7 +55,7 @@ def attach(run: "Run") -> None:
     forging: list[Callable[[], Program]] = [partial(holder.forge, part) for part in range(PARTS)]
     minute = [holder.wait] * (2 if len(run.hosts) == 1 else 0)
     scenes = (holder.first, *forging, holder.times, *minute, holder.rotate)
-    run.lasts += [(SUBJECT, partial(holder.play, scene)) for scene in scenes]
+    run.last_programs += [(SUBJECT, partial(holder.play, scene)) for scene in scenes]
 
 
 class TokenHolder:
@@ -71,7 +71,7 @@ class TokenHolder:
         self.issuer = Issuer(self.rng)
 
     def play(self, scene: Callable[[], Program], client: Client) -> Program:
-        """One scene, unless the node stays dead."""
+        """Play one scene, unless the node stays dead."""
         self.client, self.issuer.now_s = client, self.host.now.wall // 1000
         yield from scene() if self.host.ready else ()
 
@@ -104,7 +104,7 @@ class TokenHolder:
         yield Sleep(30_000)
 
     def rotate(self) -> Program:
-        """The issuer replaces its key."""
+        """Replace the issuer's key, and check that only tokens with the new key are accepted."""
         self._trust(NEXT)
         yield from self._accepted("a token with a new key", message(self.issuer.token(NEXT)))
         yield from self._refused("a token with a key that was withdrawn", message(self.issuer.token()))
@@ -113,14 +113,14 @@ class TokenHolder:
         if self.host.ready:
             self.host.post(ev.Provided("PLAINTEXT", keys=self.issuer.key_set(key)))
 
-    def _log_in(self, login: bytes) -> Generator[Wish, Any, Any]:
-        """The last response; None if the connection ended."""
+    def _log_in(self, login: bytes) -> Generator[ClientOperation, Any, Any]:
+        """Log in on a new connection. Returns the last response, or None if the connection ended."""
         if not (yield Connect(self.node)):
             return None
-        response = yield from self.client.one(SaslHandshakeRequest(mechanism=OAUTHBEARER), at=self.node)
+        response = yield from self.client.request(SaslHandshakeRequest(mechanism=OAUTHBEARER), at=self.node)
         if response is None or response.error_code:
             return response
-        return (yield from self.client.one(SaslAuthenticateRequest(auth_bytes=login), at=self.node))
+        return (yield from self.client.request(SaslAuthenticateRequest(auth_bytes=login), at=self.node))
 
     def _accepted(self, what: str, login: bytes) -> Program:
         response = yield from self._log_in(login)
@@ -140,10 +140,10 @@ class TokenHolder:
             yield from self._unserved(what)
 
     def _unserved(self, what: str) -> Program:
-        if (yield from self.client.one(MetadataRequest(topics=()), at=self.node)) is not None:
+        if (yield from self.client.request(MetadataRequest(topics=()), at=self.node)) is not None:
             raise Violation("NoServiceWithoutLogin", f"{self.node} answered a request after {what}")
 
-    def _timed(self, begins_s: float, ends_s: float) -> Generator[Wish, Any, int]:
+    def _timed(self, begins_s: float, ends_s: float) -> Generator[ClientOperation, Any, int]:
         """Log in with a token whose start and end are these seconds from now. Returns the session lifetime in ms, or
         0."""
         sent = self.host.now.wall

@@ -25,13 +25,13 @@ from odradek.core.wire.registry import NAMES
 from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.sim.checkers.allowances import FETCHED, PRODUCED, SECOND, TIME, Debt, Debts, Entity, Quotas, entities
 from odradek.sim.checkers.model import Payload
-from odradek.sim.clients import words
-from odradek.sim.clients.client import Ask, Client, Connect, Program, Sleep, Wish
+from odradek.sim.clients import messages
+from odradek.sim.clients.client import Client, ClientOperation, Connect, Program, SendRequests, Sleep
 from odradek.sim.clients.contents import codes
 from odradek.sim.plans.plan import USER, Plan, configured
 from odradek.sim.workloads.access import GUEST
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import chosen
+from odradek.sim.world.randomness import chosen
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 AS_SET, THROTTLED = "QuotasAsSet", "ThrottledByQuota"
 DELAYS, ENDED = "delays that fit the quotas", "delays that ended with their quota"
 MUTATIONS, CONNECTIONS = "controller_mutation_rate", "connection_creation_rate"
-PLACE: Final = ("metered", 0)
+PARTITION: Final = ("metered", 0)
 IDS: Final = ("payer-a", "payer-b")
 ADDRESS, SPELLED = "192.0.2.1", "::ffff:192.0.2.1"
 ROUNDS, REQUESTS = 2, 24
@@ -66,10 +66,10 @@ INVALID: Final[Quotas] = {
     (("user", "e"),): {PRODUCED: 1e9, FETCHED: 1.5},
 }
 
-Answer = Generator[Wish, Any, Any]
+Exchange = Generator[ClientOperation, Any, Any]
 
 
-class Unanswered(Exception):
+class ConnectionLost(Exception):
     """A connection ended, for example with its session, so what the node has charged is unknown."""
 
 
@@ -79,7 +79,7 @@ def fits(plan: Plan) -> bool:
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Quotas are saved up for a second or two."""
+    """Configure short quota windows, so that an unused allowance accumulates only for a second or two."""
     windows, seconds = chosen(rng, (("1", "1"), ("2", "1"), ("2", "1"), ("3", "1"), ("2", "2")))
     config = {"quota.window.num": windows, "quota.window.size.seconds": seconds, "controller.quota.window.num": "1"}
     return configured(plan, config, {})
@@ -90,7 +90,7 @@ def attach(run: "Run") -> None:
     end."""
     payer = Payer(run)
     scenes = (payer.prepare, *[payer.round] * ROUNDS, payer.mutations, payer.connections, payer.lifted, payer.clear)
-    run.lasts += [(IDS[0], partial(payer.play, scene)) for scene in scenes]
+    run.last_programs += [(IDS[0], partial(payer.play, scene)) for scene in scenes]
 
 
 class Payer:
@@ -110,14 +110,14 @@ class Payer:
         self.user = self.users[0]
         self.quotas: Quotas = {}
         self.rates = self.rng.sample(range(400, 1200), 100)
-        self.topic_id = words.NO_ID
+        self.topic_id = messages.NO_ID
 
     def play(self, scene: Callable[[], Program], client: Client) -> Program:
-        """One scene, unless the node stays dead."""
+        """Play one scene, unless the node stays dead."""
         self.client = client
         try:
             yield from scene() if self.host.ready else ()
-        except Unanswered:
+        except ConnectionLost:
             client.world.count("scenes of quotas that lost a connection")
 
     # Connections and quotas ----------------------------------------------------------------------------------------
@@ -125,24 +125,25 @@ class Payer:
     def _connect(self, user: str) -> Program:
         self.user = self.client.plan.options[USER] = user
         if not ((yield Connect(self.node)) and (yield from self.client.reached(self.node))):
-            raise Unanswered
+            raise ConnectionLost
 
-    def _ask(self, *requests: Any) -> Answer:
-        """Send the requests, and return the response to the first. Raises Unanswered if any response is missing."""
-        responses = yield Ask(tuple((self.node, request) for request in requests), 10_000)
+    def _request(self, *requests: Any) -> Exchange:
+        """Send the requests, and return the response to the first. Raises `ConnectionLost` if any response is
+        missing."""
+        responses = yield SendRequests(tuple((self.node, request) for request in requests), 10_000)
         if None in responses:
-            raise Unanswered
+            raise ConnectionLost
         return responses[0]
 
-    def _altered(self, quotas: Quotas) -> Generator[Wish, Any, bool]:
+    def _altered(self, quotas: Quotas) -> Generator[ClientOperation, Any, bool]:
         """Replace all quotas.  Until that is acknowledged, the old and the new ones may exist."""
         old = self.quotas
         self.quotas = {entity: {**old.get(entity, {}), **quotas.get(entity, {})} for entity in (*old, *quotas)}
         changes = {
             entity: {key: quotas.get(entity, {}).get(key) for key in keys} for entity, keys in self.quotas.items()
         }
-        self.client.hang_up()
-        response = yield from self.client.one(_alteration(changes))
+        self.client.disconnect_all()
+        response = yield from self.client.request(_alteration(changes))
         if response is not None and ErrorCode.INVALID_REQUEST in codes(response):
             raise Violation(AS_SET, f"valid quotas were refused: {changes}")
         if response is None or codes(response):
@@ -153,16 +154,19 @@ class Payer:
     def _set(self, quotas: Quotas) -> Program:
         """Replace all quotas, and wait until the node describes them."""
         if not (yield from self._altered(quotas)):
-            raise Unanswered
+            raise ConnectionLost
         yield from self._connect(self.user)
         wanted = {
-            tuple((kind, ADDRESS if name == SPELLED else name) for kind, name in one): quotas[one] for one in quotas
+            tuple((kind, ADDRESS if name == SPELLED else name) for kind, name in entry): quotas[entry]
+            for entry in quotas
         }
         for _ in range(100):
-            response = yield from self._ask(wire.DescribeClientQuotasRequest())
+            response = yield from self._request(wire.DescribeClientQuotasRequest())
             found = {
-                tuple((part.entity_type, part.entity_name) for part in one.entity): {v.key: v.value for v in one.values}
-                for one in response.entries or ()
+                tuple((part.entity_type, part.entity_name) for part in entry.entity): {
+                    v.key: v.value for v in entry.values
+                }
+                for entry in response.entries or ()
             }
             if found == wanted:
                 return
@@ -172,7 +176,7 @@ class Payer:
     def _conn(self) -> ConnId:
         channel = self.client.channels.get(self.node)
         if channel is None or channel.conn is None or channel.conn.number not in self.host.sockets:
-            raise Unanswered
+            raise ConnectionLost
         return ConnId(channel.conn.number)
 
     def _is_muted(self) -> bool:
@@ -206,8 +210,8 @@ class Payer:
     def prepare(self) -> Program:
         """Create the topic, and ask for quotas that are not valid."""
         yield from self._connect(self.user)
-        self.topic_id = bytes((yield from self._ask(self._creation(PLACE[0], 1))).topics[0].topic_id)
-        for entry in (yield from self._ask(_alteration(INVALID))).entries:
+        self.topic_id = bytes((yield from self._request(self._creation(PARTITION[0], 1))).topics[0].topic_id)
+        for entry in (yield from self._request(_alteration(INVALID))).entries:
             if not entry.error_code:
                 raise Violation(AS_SET, f"an invalid quota of {entry.entity} was accepted")
 
@@ -229,7 +233,7 @@ class Payer:
             self.client.client_id = chosen(rng, (IDS[0], *IDS))
             yield from self._use(debts, chosen(rng, (PRODUCED, PRODUCED, PRODUCED, FETCHED, FETCHED, TIME)))
         conn = self._conn()
-        self.client.hang_up()
+        self.client.disconnect_all()
         yield Sleep(10 * LATE_MS)
         if conn not in self.host.sockets:
             self._report(conn, MS)
@@ -241,16 +245,19 @@ class Payer:
             self.host.post(ev.Spent(conn, nanoseconds))
 
     def _use(self, debts: Debts, key: str) -> Program:
-        """One request.  A fetch waits a little, and a free request may be read meanwhile."""
+        """Send one request that counts against the quota `key`, and check its throttle time. A fetch waits a little,
+        and a request that no quota counts may be read meanwhile."""
         client, host = self.client, self.host
         own, time = debts.of(key, self.user, client.client_id), debts.of(TIME, self.user, client.client_id)
         requests: list[Any] = [self._produce() if key == PRODUCED else MetadataRequest(topics=())]
         if key == FETCHED:
-            wants = words.Wants(20, 10**6, chosen(self.rng, (BATCH_BYTES_MAX, 5000)))
-            requests = [words.fetch([(PLACE, words.Stand(0))], wants, ids={PLACE[0]: self.topic_id})]
+            limits = messages.FetchLimits(20, 10**6, chosen(self.rng, (BATCH_BYTES_MAX, 5000)))
+            requests = [
+                messages.fetch([(PARTITION, messages.FetchPosition(0))], limits, ids={PARTITION[0]: self.topic_id})
+            ]
             requests += [FREE] * chosen(self.rng, (0, 1))
         sent = host.now.mono
-        response = yield from self._ask(*requests)
+        response = yield from self._request(*requests)
         now = host.now.mono
 
         ends = [(min(time.earliest, sent + self.window), min(time.latest, now + self.window))] if time else []
@@ -275,13 +282,13 @@ class Payer:
             yield Sleep(LATE_MS)
 
     def _produce(self) -> Any:
-        batch = words.batch([Payload("metered", PAYLOAD_BYTES)], [self.host.now.wall], b"")
-        return words.produce(PLACE, batch, 1, self.topic_id)
+        batch = messages.batch([Payload("metered", PAYLOAD_BYTES)], [self.host.now.wall], b"")
+        return messages.produce(PARTITION, batch, 1, self.topic_id)
 
-    def _fetched(self, told: Any, debt: Debt) -> int:
+    def _fetched(self, response: Any, debt: Debt) -> int:
         """Return the size of the records in a fetch response. It may be the saved allowance, or what a tenth of a
         second allows, plus one batch."""
-        size = sum(len(part.records or b"") for topic in told.responses for part in topic.partitions)
+        size = sum(len(part.records or b"") for topic in response.responses for part in topic.partitions)
         if size > max(debt.saved(self.host.now.mono), debt.rate / 10) + BATCH_BYTES_MAX:
             raise Violation(THROTTLED, f"{self.node} sends {size} bytes at once under a quota of {debt.rate:g}")
         return size
@@ -291,17 +298,17 @@ class Payer:
         allowed for half a second."""
         yield from self._set({(("user", self.user),): {MUTATIONS: 2}})
         sent = self.host.now.mono
-        told = yield from self._ask(self._creation(f"{PLACE[0]}-more", 3))
-        if codes(told) or self.host.now.mono > sent + SECOND:  # A request that was forwarded again may count twice.
+        response = yield from self._request(self._creation(f"{PARTITION[0]}-more", 3))
+        if codes(response) or self.host.now.mono > sent + SECOND:  # A request that was forwarded again may count twice.
             return
-        if abs(told.throttle_time_ms - 500) > 1:
-            raise Violation(THROTTLED, f"{self.node} delays a creation by {told.throttle_time_ms} ms, not 500")
+        if abs(response.throttle_time_ms - 500) > 1:
+            raise Violation(THROTTLED, f"{self.node} delays a creation by {response.throttle_time_ms} ms, not 500")
         if self.rng.random() < 0.5:
-            yield from self._wait_out(told.throttle_time_ms, sent)
+            yield from self._wait_out(response.throttle_time_ms, sent)
             return
         yield from self._connect(self.user)
-        told = yield from self._ask(self._creation(f"{PLACE[0]}-refused", 1))
-        if not codes(told) and self.host.now.mono < sent + 500 * MS - SLACK:
+        response = yield from self._request(self._creation(f"{PARTITION[0]}-refused", 1))
+        if not codes(response) and self.host.now.mono < sent + 500 * MS - SLACK:
             raise Violation(THROTTLED, f"{self.node} creates a topic for a user who is over {MUTATIONS}")
 
     def connections(self) -> Program:
@@ -311,31 +318,31 @@ class Payer:
         for _ in range(2 * self.burst // SECOND + 1):
             began = self.host.now.mono
             if not (yield Connect(self.node)):
-                raise Unanswered
-            yield from self._ask(FREE)
+                raise ConnectionLost
+            yield from self._request(FREE)
             debt.charge(1, began, self.host.now.mono)
             if self.host.now.mono < debt.earliest - SLACK:
                 raise Violation(THROTTLED, f"{self.node} serves a connection beyond the rate of its address")
 
     def lifted(self) -> Program:
-        """A delay of half a minute ends within a second after the node knows that its quota is removed."""
+        """Check that a delay of half a minute ends within a second after the node learns that the quota is removed."""
         yield from self._set({(("client-id", IDS[0]),): {PRODUCED: 10}})
         sent = self.host.now.mono
-        told = yield from self._ask(self._produce())
+        response = yield from self._request(self._produce())
         yield Sleep(chosen(self.rng, (100, 1100)))
         if not self.host.sockets[self._conn()].paused and self.host.now.mono < sent + 10 * SECOND:
             raise Violation(THROTTLED, f"{self.node} reads a connection that is far over its quota")
         muted = self.client.channels.pop(self.node)
         yield from self._set({})
-        self.client.hang_up()
+        self.client.disconnect_all()
         self.client.channels[self.node] = muted
         yield Sleep(1000 + LATE_MS)
         if self._is_muted():
-            raise Violation(THROTTLED, f"{self.node} keeps a delay of {told.throttle_time_ms} ms without its quota")
+            raise Violation(THROTTLED, f"{self.node} keeps a delay of {response.throttle_time_ms} ms without its quota")
         self.client.world.count(ENDED)
 
     def clear(self) -> Program:
-        """A scene that lost its connection may have left quotas."""
+        """Remove any quotas that a scene has left because it lost its connection."""
         while self.quotas and not (yield from self._altered({})):
             yield self.client.pause()
 

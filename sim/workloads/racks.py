@@ -16,12 +16,12 @@ from odradek.core.errors import ErrorCode
 from odradek.core.replica.leader import Leader
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.sim.checkers.model import NamedPartition
-from odradek.sim.clients import words
+from odradek.sim.clients import messages
 from odradek.sim.clients.client import Client, Program, Sleep
-from odradek.sim.clients.operators import Abandoned, Answer, Operator, number_of, staged
+from odradek.sim.clients.operators import Abandoned, Exchange, Operator, number_of, scene_programs
 from odradek.sim.plans.plan import REPLICAS_MAX, ClientPlan, Plan
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import chosen
+from odradek.sim.world.randomness import chosen
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -33,7 +33,7 @@ RACK, SELECTOR = "broker.rack", "replica.selector.class"
 LAYOUTS: Final = ("abc", "abc", "aab", "abb", "aba", "ab-")
 """The racks of the brokers in turn; `-` is none."""
 RACKS: Final = ("a", "b", "c", "")
-WANTS: Final = words.Wants(200, 1, 4000)
+FETCH_LIMITS: Final = messages.FetchLimits(200, 1, 4000)
 TRIES: Final = 50
 
 
@@ -62,7 +62,7 @@ def attach(run: "Run") -> None:
     settled."""
     racks = Racks(run)
     run.programs[KIND] = racks.consumer
-    run.lasts[:0] = staged(run.hosts, {"directed": racks.directed, "spread": racks.spread})
+    run.last_programs[:0] = scene_programs(run.hosts, {"directed": racks.directed, "spread": racks.spread})
 
 
 class Racks:
@@ -76,33 +76,35 @@ class Racks:
         self.read: list[tuple[NamedPartition, int, str | None, str]] = []
         """The offset and text of each record that a follower served, and its node."""
 
-    def _leading(self, node: str, place: NamedPartition) -> tuple[Leader, int] | None:
-        """The leader on this node, and its partition epoch: while both stay, so does its ISR."""
+    def _leading(self, node: str, partition: NamedPartition) -> tuple[Leader, int] | None:
+        """Return the partition's leader on this node with its partition epoch, or None if the node does not lead it.
+        While both stay the same, so does the ISR."""
         running = self.hosts[node].node
-        topic = running.broker.topics.get(place[0]) if running is not None else None
-        leader = topic.leaders[place[1]] if topic is not None and place[1] < len(topic.leaders) else None
+        topic = running.broker.topics.get(partition[0]) if running is not None else None
+        leader = topic.leaders[partition[1]] if topic is not None and partition[1] < len(topic.leaders) else None
         return None if leader is None else (leader, leader.partition_epoch)
 
     def _near(self, node: str, rack: str) -> list[int]:
-        """The brokers to which this one may direct a consumer."""
+        """Return the brokers to which this node may direct a consumer in this rack."""
         directs = node in self.selecting and self.racks[number_of(node)] != rack
         return [number for number, own in self.racks.items() if directs and own == rack]
 
-    def _fetch(self, client: Client, node: str, place: NamedPartition, offset: int, rack: str) -> Answer:
-        """The response for the partition, if there is one."""
-        request = words.fetch([(place, words.Stand(offset))], WANTS)
+    def _fetch(self, client: Client, node: str, partition: NamedPartition, offset: int, rack: str) -> Exchange:
+        """Fetch from a node as a consumer in this rack, and check any preferred read replica. Returns the partition's
+        part of the response, or None."""
+        request = messages.fetch([(partition, messages.FetchPosition(offset))], FETCH_LIMITS)
         request.rack_id = rack
         if not (yield from client.reached(node)):
             return None
-        before = self._leading(node, place)
-        response = yield from client.one(request, version=words.BY_NAME, at=node)
+        before = self._leading(node, partition)
+        response = yield from client.request(request, version=messages.BY_NAME, at=node)
         if response is None or not response.responses:
             return None
         part = response.responses[0].partitions[0]
         if (named := part.preferred_read_replica) >= 0:
-            lags = before is not None and before == self._leading(node, place) and named not in before[0].isr
+            lags = before is not None and before == self._leading(node, partition) and named not in before[0].isr
             if named not in self._near(node, rack) or lags or part.records:
-                what = f"{node} directs a consumer of {place} in rack {rack!r} to {named}, of {self.racks}"
+                what = f"{node} directs a consumer of {partition} in rack {rack!r} to {named}, of {self.racks}"
                 raise Violation(NEAREST, what + (", which is not in sync" if lags else ""))
             client.world.count(DIRECTED)
         return part
@@ -117,47 +119,52 @@ class Racks:
             yield client.gap()
             if rng.random() < 0.15:
                 rack, near = chosen(rng, RACKS), {}
-            place = chosen(rng, list(offsets))
-            follower = near.pop(place, "")
-            node = follower or (yield from client.leader(place))
-            part = yield from self._fetch(client, node, place, offsets[place], rack)
+            partition = chosen(rng, list(offsets))
+            follower = near.pop(partition, "")
+            node = follower or (yield from client.leader(partition))
+            part = yield from self._fetch(client, node, partition, offsets[partition], rack)
             if part is None or part.error_code:
-                client.guide.forget(place)
+                client.metadata.forget(partition)
                 if part is not None and part.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-                    offsets[place] = max(0, part.log_start_offset)
+                    offsets[partition] = max(0, part.log_start_offset)
             elif part.preferred_read_replica >= 0:
-                near[place] = f"n{part.preferred_read_replica}"
+                near[partition] = f"n{part.preferred_read_replica}"
             else:
-                near |= {place: follower} if follower else {}
-                offsets[place] = self._take(client, node, place, offsets[place], part)
+                near |= {partition: follower} if follower else {}
+                offsets[partition] = self._take(client, node, partition, offsets[partition], part)
 
-    def _take(self, client: Client, node: str, place: NamedPartition, offset: int, part: Any) -> int:
+    def _take(self, client: Client, node: str, partition: NamedPartition, offset: int, part: Any) -> int:
         """Check and record the fetched records of a partition, and return the next offset."""
-        for at, _, _, text in words.texts(part.records or b"", offset):
+        for at, _, _, text in messages.texts(part.records or b"", offset):
             if at >= part.high_watermark:
-                raise Violation(COMMITTED, f"{node} serves {at} of {place}, and has committed {part.high_watermark}")
-            self.read.append((place, at, text, node))
+                raise Violation(
+                    COMMITTED, f"{node} serves {at} of {partition}, and has committed {part.high_watermark}"
+                )
+            self.read.append((partition, at, text, node))
             client.world.count(READ)
             offset = at + 1
         return offset
 
     def _compare(self) -> None:
         """Compare the records that followers served with those that the final reader got from the leaders."""
-        for place, offset, text, node in self.read:
-            kept = self.model.places[place]
-            if kept.survives_power and kept.seen.get(offset, text) != text:
-                raise Violation(COMMITTED, f"{node} served {text} at {offset} of {place}, now {kept.seen[offset]}")
+        for partition, offset, text, node in self.read:
+            expected = self.model.partitions[partition]
+            if expected.survives_power and expected.seen.get(offset, text) != text:
+                raise Violation(
+                    COMMITTED, f"{node} served {text} at {offset} of {partition}, now {expected.seen[offset]}"
+                )
 
     def directed(self, operator: Operator) -> Program:
-        """After a commit the leader knows that its whole ISR has the record."""
+        """Check that the leader directs the consumer of each rack to an in-sync follower there. After a commit, the
+        leader knows that its whole ISR has the record."""
         self._compare()
-        client, node, place = operator.client, operator.nodes[0], (operator.topic, 0)
+        client, node, partition = operator.client, operator.nodes[0], (operator.topic, 0)
         yield from operator.create(operator.nodes[:REPLICAS_MAX], {})
         before = (operator.leader, operator.leader.partition_epoch)
         yield from operator.fill(1)
         for rack in RACKS:
-            part = yield from self._fetch(client, node, place, 0, rack)
-            if part is None or part.error_code or before != self._leading(node, place):
+            part = yield from self._fetch(client, node, partition, 0, rack)
+            if part is None or part.error_code or before != self._leading(node, partition):
                 raise Abandoned
             near = [number for number in self._near(node, rack) if number in before[0].isr]
             if near and part.preferred_read_replica < 0:
@@ -166,23 +173,25 @@ class Racks:
                 yield from self._served(operator, f"n{part.preferred_read_replica}", rack)
 
     def _served(self, operator: Operator, node: str, rack: str) -> Program:
-        """A follower learns of the commit with its next response."""
-        place, epoch = (operator.topic, 0), operator.leader.partition_epoch
+        """Check that a follower soon serves a committed record. It learns of the commit with its next fetch
+        response."""
+        partition, epoch = (operator.topic, 0), operator.leader.partition_epoch
         for _ in range(TRIES):
-            part = yield from self._fetch(operator.client, node, place, 0, rack)
+            part = yield from self._fetch(operator.client, node, partition, 0, rack)
             if part is None or operator.leader.partition_epoch != epoch:
                 raise Abandoned
-            if words.texts(part.records or b"", 0):
+            if messages.texts(part.records or b"", 0):
                 return
             yield Sleep(200)
-        raise Violation(COMMITTED, f"{node} is in sync, and does not serve the committed record of {place}")
+        raise Violation(COMMITTED, f"{node} is in sync, and does not serve the committed record of {partition}")
 
     def spread(self, operator: Operator) -> Program:
-        """The controller places two replicas.  A dead broker may or may not get one."""
+        """Check that the controller puts two replicas into different racks, and that Metadata reports the racks. A dead
+        broker may or may not get a replica."""
         yield from operator.create(2, {})
         request = MetadataRequest(topics=(MetadataRequestTopic(name=operator.topic),), allow_auto_topic_creation=False)
         yield Sleep(500)
-        response = yield from operator.ask(operator.nodes[0], request)
+        response = yield from operator.request(operator.nodes[0], request)
         for broker in response.brokers:
             if broker.rack != self.racks[broker.node_id]:
                 raise Violation(AS_SET, f"Metadata name the rack {broker.rack} for {broker.node_id}: {self.racks}")

@@ -15,7 +15,7 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.sim.checkers.growth import growing, sizes
-from odradek.sim.clients import words
+from odradek.sim.clients import messages
 from odradek.sim.clients.client import Client, Connect, Program, Sleep
 from odradek.sim.plans.plan import Plan
 from odradek.sim.world import Violation
@@ -30,12 +30,13 @@ PERIODS_MAX: Final = 7
 """The number of periods for which a table must grow to count as a leak. A work queue, such as the scrub's, may be
 longer by chance at the end of a few periods, but a leak continues."""
 ROUNDS: Final = 8
-CALM_MS: Final = 3_000
+SETTLE_MS: Final = 3_000
 REST_MS: Final = 5_000
 JUDGED: Final = "nodes judged at rest"
 
 SENDS_PER_PEER_MAX: Final = 400
-"""At rest, each of two nodes fetches from the other every 50 ms at most.  This allows twice as many frames."""
+"""The most frames that an idle node may send for each peer. Two idle nodes fetch from each other every 50 ms at most,
+and this allows twice as many frames."""
 
 STEPS_MAX: Final = 10_000
 """The most steps that one idle node may take. Most of them are reads of the scrub."""
@@ -54,7 +55,7 @@ def fits(plan: Plan) -> bool:
 def attach(run: "Run") -> None:
     """Schedule the programs at the end of the run. They share one address, because nodes keep caches by address."""
     rest = Rest(run)
-    run.lasts += [(GROUP, program) for program in (*[rest.rounds] * PERIODS_MAX, rest.rest)]
+    run.last_programs += [(GROUP, program) for program in (*[rest.rounds] * PERIODS_MAX, rest.rest)]
 
 
 class Rest:
@@ -77,10 +78,12 @@ class Rest:
         partition = (self.run.plan.topics[0].name, 0)
         for _ in range(ROUNDS):
             node = yield from client.coordinator(GROUP)
-            yield from client.one(words.commit(words.Membership(GROUP, "", -1, None), {partition: 0}), at=node)
-            yield from client.one(words.fetch_offsets(GROUP, [partition]), version=9, at=node)
+            yield from client.request(
+                messages.commit(messages.Membership(GROUP, "", -1, None), {partition: 0}), at=node
+            )
+            yield from client.request(messages.fetch_offsets(GROUP, [partition]), version=9, at=node)
             node = yield from client.leader(partition)
-            yield from client.one(MetadataRequest(topics=None), at=node)
+            yield from client.request(MetadataRequest(topics=None), at=node)
             yield Connect(node)
         for name, host in self.run.hosts.items():
             if host.node is not None:
@@ -92,7 +95,7 @@ class Rest:
 
     def rest(self, client: Client) -> Program:
         """Count what the nodes do without clients."""
-        yield Sleep(CALM_MS)
+        yield Sleep(SETTLE_MS)
         self.run.watch.others.append(self)
         yield Sleep(REST_MS)
         client.world.count(JUDGED, len(self.samples))

@@ -10,8 +10,8 @@ from typing import Final
 import attrs
 
 from odradek.sim.plans.plan import FaultPlan, Plan
-from odradek.sim.world.chance import between, chosen
 from odradek.sim.world.faults import KINDS
+from odradek.sim.world.randomness import between, chosen
 
 JOURNALS: Final = "journal/*"
 FLIPS_MAX: Final = 3
@@ -23,7 +23,7 @@ def fits(plan: Plan) -> bool:
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Each flip is followed by a kill or a power cut of its machine."""
+    """Add bit flips in journals, each followed by a kill or a power cut of its machine."""
     more = []
     for _ in range(between(rng, 1, FLIPS_MAX)):
         at_ms, on = between(rng, plan.safety_ms // 2, plan.safety_ms - 1000), chosen(rng, plan.nodes).name

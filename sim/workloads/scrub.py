@@ -19,8 +19,8 @@ from odradek.core.maintenance.scrub import FINISHED
 from odradek.core.types import Instant
 from odradek.sim.plans.plan import FaultPlan, Life, Plan
 from odradek.sim.world import Violation, World
-from odradek.sim.world.chance import between, chosen
 from odradek.sim.world.host import Host
+from odradek.sim.world.randomness import between, chosen
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -48,7 +48,7 @@ def _life(life: Life, rng: Random) -> Life:
 
 
 def attach(run: "Run") -> None:
-    """Judge every pass."""
+    """Add the watcher that checks every pass of the scrub."""
     run.watch.others.append(ScrubbedLogs(run.world, run.plan.beyond))
 
 
@@ -85,6 +85,6 @@ class ScrubbedLogs:
             log = replica.log
             for segment in () if log.quarantined else log.segments:
                 if segment.base >= log.start and segment.written.position:
-                    at = host.disk.rotten(segment.file, 0, segment.written.position, before)
+                    at = host.disk.first_corrupt_byte(segment.file, 0, segment.written.position, before)
                     if at is not None:
                         raise Violation("ScrubFindsDamage", f"{host.name} passed over byte {at} of {segment.file}")

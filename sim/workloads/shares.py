@@ -13,10 +13,10 @@ import attrs
 
 from odradek.core.quorum.names import SHARE_STATE_TOPIC
 from odradek.sim.checkers.refinement.shares import SharePartitions
-from odradek.sim.clients.sharers import GROUP, LETTERS, SharedQueue
+from odradek.sim.clients.sharers import DEAD_LETTERS, GROUP, SharedQueue
 from odradek.sim.plans.plan import ClientPlan, Options, Plan, TopicPlan, configured
 from odradek.sim.workloads import mixed
-from odradek.sim.world.chance import between, chosen
+from odradek.sim.world.randomness import between, chosen
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -41,8 +41,8 @@ def extend(plan: Plan, rng: Random) -> Plan:
         "share.coordinator.state.topic.num.partitions": str(SHARDS),
     }
     limits = {"share_bytes_total": 1 << 28 if plan.net["delay_us_max"] > SLOW_US else chosen(rng, (20_000, 1 << 28))}
-    letters = TopicPlan(
-        name=LETTERS, partitions=1, config={"durability": "sync", "errors.deadletterqueue.group.enable": "true"}
+    dead_letters = TopicPlan(
+        name=DEAD_LETTERS, partitions=1, config={"durability": "sync", "errors.deadletterqueue.group.enable": "true"}
     )
     options: Options = {
         "copies": rng.random() < 0.5,
@@ -63,7 +63,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
         )
     if plan.dead:
         clients.append(ClientPlan(name="q-first", kind=OPENER, start_ms=0, ops=1, gap_ms=50, options={}))
-    topics = (*plan.topics, *([letters] if rng.random() < 0.5 else []))
+    topics = (*plan.topics, *([dead_letters] if rng.random() < 0.5 else []))
     return attrs.evolve(configured(plan, config, limits), topics=topics, clients=tuple(clients))
 
 
@@ -79,20 +79,22 @@ def _beside(client: ClientPlan) -> ClientPlan:
 def attach(run: "Run") -> None:
     """Give a run the programs of the members, and its tie.  `Model` does not judge the dead letters."""
     plan = run.plan
-    places = [partition for partition in run.model.places if partition[0] == TOPIC]
-    has_letters = run.model.places.pop((LETTERS, 0), None) is not None
+    partitions = [partition for partition in run.model.partitions if partition[0] == TOPIC]
+    has_dead_letters = run.model.partitions.pop((DEAD_LETTERS, 0), None) is not None
     settings = {"share.auto.offset.reset": "earliest"}
-    if has_letters:
+    if has_dead_letters:
         copies = any(client.kind == KIND and client.options["copies"] for client in plan.clients)
-        settings["errors.deadletterqueue.topic.name"] = LETTERS
+        settings["errors.deadletterqueue.topic.name"] = DEAD_LETTERS
         settings["errors.deadletterqueue.copy.record.enable"] = str(copies).lower()
-    queue = SharedQueue(places, int(plan.nodes[0].lives[0].config[LIMIT]), settings)
+    queue = SharedQueue(partitions, int(plan.nodes[0].lives[0].config[LIMIT]), settings)
     run.programs |= {KIND: queue.member, OPENER: queue.opener}
     run.disturbers += [client for client in run.clients if client.plan.kind == OPENER]
-    if places:
-        run.finals |= {f"q-drain{number}": partial(queue.drainer, ms_max=DRAIN_MS) for number in range(DRAINERS)}
-        run.finals["q-last"] = queue.drainer
+    if partitions:
+        run.final_programs |= {
+            f"q-drain{number}": partial(queue.drainer, ms_max=DRAIN_MS) for number in range(DRAINERS)
+        }
+        run.final_programs["q-last"] = queue.drainer
     if plan.tied:
-        tie = SharePartitions(run.world, GROUP, queue.limit, has_letters)
+        tie = SharePartitions(run.world, GROUP, queue.limit, has_dead_letters)
         queue.accepted = lambda partition, offsets: tie.accepted(partition[1], offsets)
         run.tie(tie, lasting=True)

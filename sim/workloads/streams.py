@@ -13,7 +13,7 @@ import attrs
 from odradek.sim.clients.stream_threads import CHANGELOG, GROUP, SOURCES, STATEFUL, STATELESS, stream_thread
 from odradek.sim.plans.plan import Options, Plan, TopicPlan, configured
 from odradek.sim.workloads import mixed
-from odradek.sim.world.chance import between, chosen
+from odradek.sim.world.randomness import between, chosen
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run

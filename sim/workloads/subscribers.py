@@ -49,25 +49,25 @@ class Cast:
 
     def subscriber(self, client: Client) -> Program:
         """Grant the matcher's rights, and play each scene once."""
-        own = Scenes(client)
-        named = ((ResourceType.TOPIC, own.topics[0]), (ResourceType.GROUP, MATCHER))
+        player = Scenes(client)
+        named = ((ResourceType.TOPIC, player.topics[0]), (ResourceType.GROUP, MATCHER))
         acls = [
             Acl(*resource, PatternType.PREFIXED, f"User:{MATCHER}", "*", Operation.READ, Permission.ALLOW)
             for resource in named
         ]
         request = CreateAclsRequest(creations=tuple(AclCreation(**as_fields(acl, CREATION)) for acl in acls))
         while not self.allowed and not client.final:
-            response = yield from client.one(request)
+            response = yield from client.request(request)
             self.allowed = response is not None and not codes(response)
             yield client.pause()
-        scenes = [own.second_member, own.new_topic, own.new_subscription, own.tasks, own.bad_heartbeats]
-        scenes.append(own.classic_leave)
-        yield from own.play(client.rng.sample(scenes, len(scenes)))
+        scenes = [player.second_member, player.new_topic, player.new_subscription, player.tasks, player.bad_heartbeats]
+        scenes.append(player.classic_leave)
+        yield from player.play(client.rng.sample(scenes, len(scenes)))
 
     def matcher(self, client: Client) -> Program:
-        """Wait for its rights, and play its scenes."""
-        own = Scenes(client)
+        """Wait until the matcher has its rights, and play its scenes."""
+        player = Scenes(client)
         while not self.allowed and not client.final:
             yield Sleep(500)
         if self.allowed:
-            yield from own.play([own.pattern, own.unused_id])
+            yield from player.play([player.pattern, player.unused_id])

@@ -40,7 +40,7 @@ from odradek.sim.workloads import (
     uneven,
     zombies,
 )
-from odradek.sim.world.chance import stream
+from odradek.sim.world.randomness import stream
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run

@@ -17,13 +17,13 @@ from odradek.core.wire import tokens
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
 from odradek.core.wire.scram import AlterUserScramCredentialsRequest, ScramCredentialDeletion
-from odradek.sim.clients.client import Client, Connect, Program, Sleep, Wish
+from odradek.sim.clients.client import Client, ClientOperation, Connect, Program, Sleep
 from odradek.sim.clients.forgeries import AS_TOKEN, OTHER, PLAIN_FORGERIES, SCRAM_FORGERIES, ScramLogin
 from odradek.sim.plans.plan import USER, ClientPlan, Plan, configured
 from odradek.sim.workloads.access import GUEST
 from odradek.sim.workloads.logins import PASSWORD
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import chosen
+from odradek.sim.world.randomness import chosen
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -32,10 +32,10 @@ OWN: Final = ScramLogin("forger", PASSWORD)
 REFUSED: Final = "forged logins refused"
 ENDED: Final = "sessions and tokens that were refused after their end"
 TOKEN_MS: Final = 1500
-SPREAD_MS: Final = 2000
+PROPAGATION_MS: Final = 2000
 """Without faults, every node knows a decision after this time."""
 
-Answer = Generator[Wish, Any, Any]
+Exchange = Generator[ClientOperation, Any, Any]
 Scene = Callable[[Client, str], Program]
 
 
@@ -55,10 +55,10 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def attach(run: "Run") -> None:
-    """At the end no node accepts a token that was revoked, or a user that was deleted."""
+    """Register the programs. At the end no node may accept a token that was revoked, or a user that was deleted."""
     forger = Forger(run)
     run.programs |= {"forger": forger.forger, "sleeper": forger.sleeper, "bearer": forger.bearer}
-    run.finals["revoked"] = forger.last
+    run.final_programs["revoked"] = forger.last
 
 
 class Forger:
@@ -76,7 +76,7 @@ class Forger:
         ]
 
     def forger(self, client: Client) -> Program:
-        """Each scene in turn, in a drawn order."""
+        """Play the scenes of forged logins in a random order, each against a random node."""
         left: list[Scene] = []
         while client.more():
             yield client.gap()
@@ -86,13 +86,13 @@ class Forger:
 
     # Exchanges: each returns the last response, or None if the connection ended ------------------------------------
 
-    def _begin(self, client: Client, node: str, mechanism: str, message: bytes) -> Answer:
-        response = yield from client.one(SaslHandshakeRequest(mechanism=mechanism), at=node)
+    def _begin(self, client: Client, node: str, mechanism: str, message: bytes) -> Exchange:
+        response = yield from client.request(SaslHandshakeRequest(mechanism=mechanism), at=node)
         if not _accepted(response):
             return response
-        return (yield from client.one(SaslAuthenticateRequest(auth_bytes=message), at=node))
+        return (yield from client.request(SaslAuthenticateRequest(auth_bytes=message), at=node))
 
-    def _scram(self, client: Client, node: str, login: ScramLogin, last: list[bytes] | None = None) -> Answer:
+    def _scram(self, client: Client, node: str, login: ScramLogin, last: list[bytes] | None = None) -> Exchange:
         """Perform a SCRAM exchange. The final message is appended to `last`; if `last` already has one, that one is
         replayed instead."""
         response = yield from self._begin(client, node, SCRAM_256, login.first(client.name))
@@ -100,26 +100,31 @@ class Forger:
             return response
         last = [] if last is None else last
         last.append(login.last(client.name, bytes(response.auth_bytes)))
-        return (yield from client.one(SaslAuthenticateRequest(auth_bytes=last[0]), at=node))
+        return (yield from client.request(SaslAuthenticateRequest(auth_bytes=last[0]), at=node))
 
-    def _logged_in(self, client: Client, node: str, login: ScramLogin = OWN) -> Answer:
+    def _logged_in(self, client: Client, node: str, login: ScramLogin = OWN) -> Exchange:
         """Log in on a new connection. Returns the last response, or None if the login did not succeed."""
         response = (yield from self._scram(client, node, login)) if (yield Connect(node)) else None
         if response is not None and response.error_code and login is OWN and not self.run.plan.beyond:
             raise Violation("RightPasswordLogsIn", f"{node} refused {client.name}")
         return response if _accepted(response) else None
 
-    def _refused(self, client: Client, node: str, what: str, told: Any) -> Program:
-        """After a refusal, neither a request nor a correct login is answered."""
-        if _accepted(told):
+    def _refused(self, client: Client, node: str, what: str, response: Any) -> Program:
+        """Check that a forged login was rejected, and that its connection then serves neither a request nor a correct
+        login."""
+        if _accepted(response):
             raise Violation("ForgedLoginIsRefused", f"{node} accepted {what}")
-        client.world.count(REFUSED, told is not None)
-        if client.rng.random() < 0.3 and told is not None and _accepted((yield from self._scram(client, node, OWN))):
+        client.world.count(REFUSED, response is not None)
+        if (
+            client.rng.random() < 0.3
+            and response is not None
+            and _accepted((yield from self._scram(client, node, OWN)))
+        ):
             raise Violation("ForgedLoginIsRefused", f"{node} allowed a second attempt after {what}")
         yield from self._unserved(client, node, what)
 
     def _unserved(self, client: Client, node: str, what: str) -> Program:
-        if (yield from client.one(MetadataRequest(topics=()), at=node)) is not None:
+        if (yield from client.request(MetadataRequest(topics=()), at=node)) is not None:
             raise Violation("NoServiceWithoutLogin", f"{node} answered a request after {what}")
 
     # Scenes ------------------------------------------------------------------------------------------------------
@@ -143,11 +148,13 @@ class Forger:
         yield from self._unserved(client, node, "half a login")
 
     def _without_handshake(self, client: Client, node: str) -> Program:
-        response = yield from client.one(SaslAuthenticateRequest(auth_bytes=f"\0{OTHER}\0{PASSWORD}".encode()), at=node)
+        response = yield from client.request(
+            SaslAuthenticateRequest(auth_bytes=f"\0{OTHER}\0{PASSWORD}".encode()), at=node
+        )
         yield from self._refused(client, node, "a login without a handshake", response)
 
     def _other_mechanism(self, client: Client, node: str) -> Program:
-        response = yield from client.one(SaslHandshakeRequest(mechanism=SCRAM_512), at=node)
+        response = yield from client.request(SaslHandshakeRequest(mechanism=SCRAM_512), at=node)
         yield from self._refused(client, node, "a mechanism that is not enabled", response)
 
     def _renewed(self, what: str, login: ScramLogin, client: Client, node: str) -> Program:
@@ -165,22 +172,22 @@ class Forger:
                 began = client.world.now
                 yield Sleep(response.session_lifetime_ms + 100)
                 client.world.count(ENDED, node in client.channels)
-                served = yield from client.one(MetadataRequest(topics=()), at=node)
-                if served is not None and self.run.hosts[node].stood_until < began:
+                served = yield from client.request(MetadataRequest(topics=()), at=node)
+                if served is not None and self.run.hosts[node].last_pause_end < began:
                     raise Violation("NoServiceWithoutLogin", f"{node} answered after the end of a session")
             yield Sleep(1000)
 
     # Tokens ------------------------------------------------------------------------------------------------------
 
     def bearer(self, client: Client) -> Program:
-        """Each round has a token: it is misused, and then it is revoked or runs out."""
+        """Create a delegation token in each round. Either misuse and revoke it, or let it expire."""
         while client.more():
             yield client.gap()
             node, brief = chosen(client.rng, client.nodes), client.left % 2
             if not (yield from self._logged_in(client, node)):
                 continue
             request = tokens.CreateDelegationTokenRequest(max_lifetime_ms=TOKEN_MS if brief else -1)
-            token = yield from client.one(request, at=node)
+            token = yield from client.request(request, at=node)
             if not _accepted(token):
                 continue
             login = ScramLogin(token.token_id, b64encode(token.hmac).decode(), extension=AS_TOKEN)
@@ -189,11 +196,11 @@ class Forger:
                 continue
             yield from self._misuse(client, node, login, bytes(token.hmac))
             revoke = tokens.ExpireDelegationTokenRequest(hmac=token.hmac, expiry_time_period_ms=-1)
-            if (yield from self._logged_in(client, node)) and _accepted((yield from client.one(revoke, at=node))):
+            if (yield from self._logged_in(client, node)) and _accepted((yield from client.request(revoke, at=node))):
                 self.revoked.append(login)
 
     def _misuse(self, client: Client, node: str, login: ScramLogin, secret: bytes) -> Program:
-        """Neither another user, nor a session of the token itself, may get, see or change a token."""
+        """Check that neither another user nor a session of the token itself can create, see or change a token."""
         what = chosen(client.rng, tuple(SCRAM_FORGERIES))
         if (yield Connect(node)):
             yield from self._forged(f"a token and {what}", SCRAM_FORGERIES[what](login), client, node)
@@ -202,17 +209,18 @@ class Forger:
         guarded = "access" in self.run.plan.workloads
         create = tokens.CreateDelegationTokenRequest(owner_principal_type="User", owner_principal_name=OWN.user)
         describe = tokens.DescribeDelegationTokenRequest(owners=None)
-        for who in (login, OWN._replace(user=GUEST)):
-            if not (yield from self._logged_in(client, node, who)):
+        for user_login in (login, OWN._replace(user=GUEST)):
+            if not (yield from self._logged_in(client, node, user_login)):
                 continue
-            for request in (renew, revoke, *((create, describe) if guarded or who is login else ())):
-                response = yield from client.one(request, at=node)
+            for request in (renew, revoke, *((create, describe) if guarded or user_login is login else ())):
+                response = yield from client.request(request, at=node)
                 if _accepted(response) and getattr(response, "tokens", True):
-                    name = "a token's session" if who is login else who.user
+                    name = "a token's session" if user_login is login else user_login.user
                     raise Violation("TokensAsIssued", f"{node} served {type(request).__name__} of {name}")
 
     def _outlive(self, client: Client, node: str, login: ScramLogin, end_ms: int) -> Program:
-        """The end of a token is a time on the node's wall clock, which faults move."""
+        """Check that a token is rejected after its expiry. The expiry is a time on the node's wall clock, which faults
+        may move."""
         host = self.run.hosts[node]
         yield Sleep(TOKEN_MS + 100)
         clock, over = (host.skew_ms, host.boots), host.now.wall > end_ms
@@ -228,8 +236,8 @@ class Forger:
         if self.run.plan.beyond:
             return
         request = AlterUserScramCredentialsRequest(deletions=(ScramCredentialDeletion(name=OWN.user, mechanism=1),))
-        response = yield from client.one(request)
-        yield Sleep(SPREAD_MS)
+        response = yield from client.request(request)
+        yield Sleep(PROPAGATION_MS)
         for node in client.nodes:
             if response is not None and _accepted(response.results[0]) and (yield Connect(node)):
                 yield from self._forged("a user that was deleted", OWN, client, node)
@@ -239,5 +247,5 @@ class Forger:
                 client.world.count(ENDED)
 
 
-def _accepted(told: Any) -> bool:
-    return told is not None and not told.error_code
+def _accepted(response: Any) -> bool:
+    return response is not None and not response.error_code

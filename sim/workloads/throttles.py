@@ -17,7 +17,7 @@ from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE
 from odradek.core.types import MS
 from odradek.sim.clients.client import Client, Program, Sleep
 from odradek.sim.clients.operators import (
-    LOOK_MS,
+    POLL_MS,
     RATE,
     SEGMENT_BYTES,
     SIDES,
@@ -27,11 +27,11 @@ from odradek.sim.clients.operators import (
     Settings,
     altered,
     number_of,
-    staged,
+    scene_programs,
 )
 from odradek.sim.plans.plan import ClientPlan, Plan, configured
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import chosen
+from odradek.sim.world.randomness import chosen
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -72,10 +72,10 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def attach(run: "Run") -> None:
-    """The throttles are removed before the cluster settles."""
+    """Register the programs. The client that changes the throttles must remove them before the cluster settles."""
     run.programs[KIND] = throttler
     run.disturbers += [client for client in run.clients if client.plan.kind == KIND]
-    run.lasts[:0] = staged(run.hosts, {"paced": paced, "lifted": lifted})
+    run.last_programs[:0] = scene_programs(run.hosts, {"paced": paced, "lifted": lifted})
 
 
 def throttler(client: Client) -> Program:
@@ -87,12 +87,12 @@ def throttler(client: Client) -> Program:
             rate = chosen(rng, (None, "2000", "5000", "50000"))
             done = yield from altered(client, BROKER_RESOURCE, chosen(rng, client.nodes), {RATE.format(side): rate})
         else:
-            some = [f"{at}:{number_of(node)}" for at in range(count) for node in client.nodes if rng.random() < 0.6]
-            named = chosen(rng, (None, "*", ",".join(some) or None))
+            replicas = [f"{at}:{number_of(node)}" for at in range(count) for node in client.nodes if rng.random() < 0.6]
+            named = chosen(rng, (None, "*", ",".join(replicas) or None))
             done = yield from altered(client, TOPIC_RESOURCE, topic, {THROTTLED.format(side): named})
         client.world.count(CHANGED, done)
         yield client.gap()
-    client.doing = "removing throttles"
+    client.activity = "removing throttles"
     resources = [(TOPIC_RESOURCE, topic, THROTTLED) for topic, _ in topics] + [
         (BROKER_RESOURCE, node, RATE) for node in client.nodes
     ]
@@ -131,9 +131,9 @@ class Copy:
         return 0 if replica is None else replica.log.size
 
     def fail(self, rule: str, what: str) -> None:
-        """Raises Violation, unless the leader or the settings have changed."""
+        """Raise `Violation`, or `Abandoned` if the leader or the settings have changed."""
         size = self.operator.leader.log.size
-        if not self.operator.is_as_set():
+        if not self.operator.settings_applied():
             raise Abandoned
         passed = f"{self.size} of {size} bytes in {(self.world.now - self.began) // MS} ms"
         raise Violation(rule, f"{self.pair[1]} has copied {passed}, {what} of {self.node} as {self.side}")
@@ -152,11 +152,12 @@ class Copy:
                 return
             if self.world.now > until:
                 self.fail(YIELDS, "after the end of the throttle" if rate is None else f"under the rate {rate}")
-            yield Sleep(LOOK_MS)
+            yield Sleep(POLL_MS)
 
 
 def paced(operator: Operator) -> Program:
-    """The copy takes the time that the rate implies.  Then the replica is in sync, and no rate delays it."""
+    """Check that a throttled copy takes the time that the rate implies, and that no rate delays the replica once it is
+    in sync."""
     copy, rate = Copy(operator), chosen(operator.client.rng, (900, 1300))
     yield from copy.begin(rate)
     yield from copy.finish(rate)
@@ -167,13 +168,14 @@ def paced(operator: Operator) -> Program:
     epoch, in_sync = operator.leader.partition_epoch, len(operator.leader.isr) == 2
     for _ in range(3 if in_sync else 0):
         code = yield from operator.produce(-1, ACK_MS)
-        asks = operator.leader.followers is not None and operator.leader.followers.asked
-        if code == ErrorCode.REQUEST_TIMED_OUT and operator.leader.partition_epoch == epoch and not asks:
+        isr_change_pending = operator.leader.followers is not None and operator.leader.followers.proposed_isr
+        if code == ErrorCode.REQUEST_TIMED_OUT and operator.leader.partition_epoch == epoch and not isr_change_pending:
             copy.fail(YIELDS, "and waits in the ISR for the throttle")
 
 
 def lifted(operator: Operator) -> Program:
-    """A throttle that lets almost nothing pass is removed, raised, or no longer names the replica."""
+    """Check that a copy finishes after a throttle that lets almost nothing pass is removed, is raised, or no longer
+    names the replica."""
     copy = Copy(operator)
     yield from copy.begin(1)
     yield Sleep(1500)
@@ -181,12 +183,12 @@ def lifted(operator: Operator) -> Program:
         copy.fail(HOLDS, "under the rate 1")
 
     rate, named, own = RATE.format(copy.side), THROTTLED.format(copy.side), number_of(copy.node)
-    ways: list[tuple[int, str, Settings]] = [
+    changes: list[tuple[int, str, Settings]] = [
         (BROKER_RESOURCE, copy.node, {rate: None}),
         (BROKER_RESOURCE, copy.node, {rate: "1000000"}),
         (TOPIC_RESOURCE, operator.topic, {named: None}),
         (TOPIC_RESOURCE, operator.topic, {named: f"1:{own},0:{own + 1}"}),
     ]
-    yield from operator.set(*chosen(operator.client.rng, ways))
+    yield from operator.set(*chosen(operator.client.rng, changes))
     yield from copy.finish(None)
     copy.world.count(LIFTED)

@@ -17,7 +17,7 @@ from odradek.sim.clients.tables import set_topic
 from odradek.sim.plans.plan import ClientPlan, Life, Plan, TopicPlan
 from odradek.sim.world import faults
 from odradek.sim.world.bucket import SimulatedBucket
-from odradek.sim.world.chance import between, chosen, stream
+from odradek.sim.world.randomness import between, chosen, stream
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -43,7 +43,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
         clients.append(
             ClientPlan(name=SWITCH, kind=SWITCH, start_ms=start_ms, ops=ops, gap_ms=SWITCH_GAP_MS, options={})
         )
-    planned = sorted([*plan.faults, *faults.of_bucket(plan, rng)], key=lambda fault: fault.at_ms)
+    planned = sorted([*plan.faults, *faults.bucket_faults(plan, rng)], key=lambda fault: fault.at_ms)
     return attrs.evolve(plan, nodes=tuple(nodes), topics=tuple(topics), clients=tuple(clients), faults=tuple(planned))
 
 
@@ -101,5 +101,5 @@ def attach(run: "Run") -> None:
     if run.plan.tied:
         tie = Tiers(run.world, len(run.plan.nodes), bucket, run.watch.marks, run.model.deletions)
         # After damage the tie no longer sees the metadata, so it cannot judge the bucket.
-        bucket.on_change.append(lambda effect: tie.changed(effect) if tie in run.lasting else None)
+        bucket.on_change.append(lambda effect: tie.changed(effect) if tie in run.lasting_ties else None)
         run.tie(tie, lasting=True)

@@ -16,10 +16,10 @@ from odradek.sim.checkers.refinement.transactions import Transactions
 from odradek.sim.clients.client import Client, Program
 from odradek.sim.clients.members import Member
 from odradek.sim.clients.pipeline import Pipeline
-from odradek.sim.clients.txn_words import DIALECTS
+from odradek.sim.clients.txn_messages import DIALECTS
 from odradek.sim.plans.plan import ClientPlan, Options, Plan, TopicPlan, configured
 from odradek.sim.workloads.tiering import tiered
-from odradek.sim.world.chance import between, chosen
+from odradek.sim.world.randomness import between, chosen
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -81,7 +81,8 @@ def _beside(client: ClientPlan, topics: list[TopicPlan]) -> ClientPlan:
 
 
 def _clients(rng: Random, source: TopicPlan) -> list[tuple[str, str, Options]]:
-    """Copiers are members of a group, each with its own transactional id; or they share one id and fence each other."""
+    """Draw the name, kind and options of each client of the pipeline. Copiers either are members of a group, each with
+    its own transactional id, or share one id and fence each other."""
     group: Options = {
         "group": GROUP,
         "instance": "",
@@ -120,20 +121,25 @@ def attach(run: "Run") -> None:
     """Give a run the programs of the pipeline, and their checkers.  `Model` does not judge its partitions: it expects a
     record at every offset."""
     plan = run.plan
-    places = [place for place in run.model.places if place[0] in TOPICS]
-    for place in places:
-        del run.model.places[place]
+    partitions = [partition for partition in run.model.partitions if partition[0] in TOPICS]
+    for place in partitions:
+        del run.model.partitions[place]
     atomicity = Atomicity(run.world, beyond=False)
     atomicity.in_history = not plan.beyond
     run.faults.damaged.append(atomicity.damaged)
-    pipeline = Pipeline(atomicity, places)
+    pipeline = Pipeline(atomicity, partitions)
 
     def copier(client: Client) -> Program:
         member = Member(client, run.model, run.owners) if "group" in client.plan.options else None
         return pipeline.copier(client, member)
 
     run.programs |= {"source": pipeline.source, "copier": copier, "observer": pipeline.observer}
-    run.finals = {"t-closer": pipeline.closer, "t-last": pipeline.finisher, **run.finals, "t-audit": pipeline.auditor}
+    run.final_programs = {
+        "t-closer": pipeline.closer,
+        "t-last": pipeline.finisher,
+        **run.final_programs,
+        "t-audit": pipeline.auditor,
+    }
     if plan.tied:
         topics = {topic.name: "cleanup.policy" in topic.config for topic in plan.topics if topic.name in TOPICS}
         epoch_max = plan.nodes[0].lives[0].limits.get("producer_epoch_max", Limits().producer_epoch_max)

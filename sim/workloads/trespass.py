@@ -22,15 +22,15 @@ from odradek.core.security.acl import CLUSTER_NAME, Acl, Operation, PatternType,
 from odradek.core.wire.refusal import entries
 from odradek.core.wire.registry import APIS, ApiSchema
 from odradek.sim.checkers.model import Payload
-from odradek.sim.clients import words
-from odradek.sim.clients.client import RETRIABLE, Client, Program, Wish
+from odradek.sim.clients import messages
+from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program
 from odradek.sim.clients.contents import codes, filled
 from odradek.sim.clients.needs import ANY_TOPIC, FORMS, NO_ID, Form, forms
 from odradek.sim.plans.plan import QUORUM_PORT, USER, ClientPlan, Plan
 from odradek.sim.workloads.acls import allows, created
 from odradek.sim.world import Violation
-from odradek.sim.world.chance import chosen
 from odradek.sim.world.host import EPOCH_WALL_MS, Host
+from odradek.sim.world.randomness import chosen
 
 if TYPE_CHECKING:
     from odradek.sim.run import Run
@@ -41,10 +41,11 @@ DENIALS: Final = frozenset(code for code in ErrorCode if code.name.endswith("_AU
 EARLIER: Final = dict.fromkeys(("OffsetFetch", "DeleteTopics"), RETRIABLE)
 """Errors that may come instead of a denial, as one for an unknown topic id always may."""
 FILTERED: Final = ("OffsetFetch", "ListGroups", "ListTransactions")
-"""These are served, and then their responses are filtered.  A coordinator may first ask whether it still leads."""
+"""The APIs that are served without a right, and whose responses are filtered afterwards. A coordinator may first check
+with other nodes that it still leads."""
 RESOURCES: Final = ("TOPIC", "GROUP", "TRANSACTIONAL_ID", "CLUSTER")
 NEEDS: Final = sorted({need for some in FORMS.values() for form in some for need in form.needs})
-NEARLY: Final = 3
+LACKING_ONE_RIGHT: Final = 3
 """The number of principals that lack one right only."""
 
 
@@ -62,8 +63,9 @@ def fits(plan: Plan) -> bool:
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """One principal has no right, and others have all but one.  In a cluster, some use the controllers' listeners."""
-    wanted = [("", False, 80), *[(chosen(rng, NEEDS), False, 12) for _ in range(NEARLY)]]
+    """Add one principal that has no right, and others that lack one right each. In a cluster, some use the controllers'
+    listeners."""
+    wanted = [("", False, 80), *[(chosen(rng, NEEDS), False, 12) for _ in range(LACKING_ONE_RIGHT)]]
     if len(plan.nodes) > 1:
         wanted += [("", True, 30), (chosen(rng, [need for need in NEEDS if need.endswith(" CLUSTER")]), True, 12)]
     return with_trespassers(plan, wanted)
@@ -142,40 +144,40 @@ class Trespassers:
         if type(event) is ev.Opened and event.peer[0].startswith(KIND):
             self.conns[host.name][event.conn] = event.peer[0]
         elif type(event) is ev.Received and event.conn in self.conns[host.name]:
-            who, api = self.conns[host.name][event.conn], APIS[int.from_bytes(event.frame[:2])].name
+            principal, api = self.conns[host.name][event.conn], APIS[int.from_bytes(event.frame[:2])].name
             for effect in () if api in FILTERED else effects:
                 appends = type(effect) is ef.Append and type(effect.then) is Appended
                 if appends or type(effect) is ef.Dial or (type(effect) is ef.Send and effect.conn != event.conn):
-                    what = f"{api} of {who} caused {type(effect).__name__} at {host.name}"
+                    what = f"{api} of {principal} caused {type(effect).__name__} at {host.name}"
                     raise Violation("RefusalChangesNothing", what)
 
     def grantor(self, client: Client) -> Program:
         """Create the denials, and then all entries."""
-        every = [acl for plan in self.plans for acl in entries_of(plan)]
-        for some in filter(None, ([acl for acl in every if acl.permission == Permission.DENY], every)):
-            while not (yield from created(client, some)):
+        everything = [acl for plan in self.plans for acl in entries_of(plan)]
+        for subset in filter(None, ([acl for acl in everything if acl.permission == Permission.DENY], everything)):
+            while not (yield from created(client, subset)):
                 if not client.more():
                     return
                 yield client.gap()
 
     def trespasser(self, client: Client) -> Program:
-        """Each form in turn, in a drawn order and version."""
+        """Send each forbidden form of request, in a random order and version."""
         nodes = [name for name, host in self.run.hosts.items() if _controls(host)]
         nodes = nodes if client.plan.options["direct"] else list(client.nodes)
-        every, left = forbidden(client.plan), list[list[Trespass]]()
+        everything, left = forbidden(client.plan), list[list[Trespass]]()
         if "acls" in self.run.plan.workloads and not client.plan.options["lacks"]:
             # Those entries may let every user write to some topic, which is enough for a producer id.
-            every = [some for some in every if some[0].form.needs != (ANY_TOPIC,)]
-        while every and client.more():
+            everything = [subset for subset in everything if subset[0].form.needs != (ANY_TOPIC,)]
+        while everything and client.more():
             yield client.gap()
-            left = left or client.rng.sample(every, len(every))
+            left = left or client.rng.sample(everything, len(everything))
             node, trespass = chosen(client.rng, nodes), chosen(client.rng, left.pop())
             if (yield from client.reached(node)):
                 yield from self._try(client, node, trespass)
 
-    def _try(self, client: Client, node: str, trespass: Trespass) -> Generator[Wish, Any, None]:
+    def _try(self, client: Client, node: str, trespass: Trespass) -> Generator[ClientOperation, Any, None]:
         api, version, form = trespass
-        response = yield from client.one(self._request(trespass), version=version, at=node)
+        response = yield from client.request(self._request(trespass), version=version, at=node)
         if response is None:
             return
         error_codes = codes(response)
@@ -195,7 +197,7 @@ class Trespassers:
         it."""
         serving = [host.node.broker.topics for host in self.run.hosts.values() if host.node is not None and host.ready]
         topic_id = next((topics[self.topic].id for topics in serving if self.topic in topics), NO_ID[1:] + b"?")
-        batch = words.batch([Payload("trespassed", 0)], [EPOCH_WALL_MS], b"")
+        batch = messages.batch([Payload("trespassed", 0)], [EPOCH_WALL_MS], b"")
         values = {"topic_id": topic_id, "acks": -1, "records": batch, "offset": -1, "timeout_ms": 1000}
         return filled(trespass.api.request, trespass.version, self._text, **{**values, **trespass.form.values})
 

@@ -9,7 +9,7 @@ from typing import Final
 import attrs
 
 from odradek.sim.plans.plan import NodePlan, Plan, configured
-from odradek.sim.world.chance import chosen
+from odradek.sim.world.randomness import chosen
 
 HEARTBEAT_MS: Final = 375
 """A broker heartbeat interval that is short enough for the shortest session timeout in `VALUES`."""

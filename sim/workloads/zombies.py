@@ -11,7 +11,7 @@ import attrs
 
 from odradek.sim.checkers.refinement.transactions import Transactions
 from odradek.sim.clients.interleavers import Interleaver, Round
-from odradek.sim.clients.zombies import PLACE, Zombie
+from odradek.sim.clients.zombies import PARTITION, Zombie
 from odradek.sim.plans.plan import ClientPlan, Plan, TopicPlan
 
 if TYPE_CHECKING:
@@ -29,16 +29,16 @@ def extend(plan: Plan, rng: Random) -> Plan:
         ClientPlan(name=kind, kind=kind, start_ms=1000, ops=ops, gap_ms=plan.safety_ms // (2 * ops), options={})
         for kind, ops in (("zombie", 8), ("interleaver", 4))
     ]
-    topic = TopicPlan(name=PLACE[0], partitions=1, config={"durability": "sync"})
+    topic = TopicPlan(name=PARTITION[0], partitions=1, config={"durability": "sync"})
     return attrs.evolve(plan, topics=(*plan.topics, topic), clients=(*plan.clients, *clients))
 
 
 def attach(run: "Run") -> None:
     """Register the programs. `Model` does not judge the workload's partition, because it expects a record at every
     offset."""
-    run.model.places.pop(PLACE, None)
+    run.model.partitions.pop(PARTITION, None)
     witness = next((tie.ids for tie in run.ties if isinstance(tie, Transactions)), None)
     finished: list[Round] = []
     run.programs["zombie"] = lambda client: Zombie(client, witness).play()
     run.programs["interleaver"] = lambda client: Interleaver(client, witness).play(finished)
-    run.finals["interleaver-last"] = lambda client: Interleaver(client, witness).audit(finished)
+    run.final_programs["interleaver-last"] = lambda client: Interleaver(client, witness).audit(finished)

@@ -12,8 +12,8 @@ from random import Random
 from typing import Any, Final, NamedTuple
 
 from odradek.core.types import MS, Instant
-from odradek.sim.report.canon import spelled
-from odradek.sim.world.chance import stream
+from odradek.sim.report.canon import canonical_text
+from odradek.sim.world.randomness import stream
 
 TOOK_EFFECT: Final = "fault took effect: "
 
@@ -32,9 +32,9 @@ class Step(NamedTuple):
 
     number: int
     time: Instant
-    who: str
+    subject: str
     """The name of the node or client that the step concerns."""
-    said: str
+    text: str
     """The canonical text of the step."""
     event: Any
     """The event that the node handled; None if this is not a step of a node."""
@@ -54,17 +54,17 @@ class World:
         self.happenings = 0
         """The number of scheduled actions that have run."""
         self._interrupted = False
-        self._acts: list[Callable[[], None]] = []
+        self._actions: list[Callable[[], None]] = []
         """The scheduled actions, the next one last. Most are due soon, so inserting costs less than with a heap."""
         self._times: list[int] = []
-        """The time of each action in `_acts`, negated so that the list ascends."""
+        """The time of each action in `_actions`, negated so that the list ascends."""
         self._hash = blake2b(digest_size=8)
         self.listener: Callable[[Step], None] | None = None
         self.tallies: dict[str, int] = {}
         """All counters, by name."""
-        self._unfelt: dict[str, bool] = {}
+        self._without_effect: dict[str, bool] = {}
         """The kinds of faults that have struck and have had no observable effect yet."""
-        self.taken: tuple[str, Any] = ("", None)
+        self.failed_step: tuple[str, Any] = ("", None)
         """The node in whose step an exception was raised, and the event."""
 
     def stream(self, *names: str) -> Random:
@@ -78,10 +78,10 @@ class World:
         if times and times[-1] >= key:
             index = bisect_left(times, key)
             times.insert(index, key)
-            self._acts.insert(index, act)
+            self._actions.insert(index, act)
         else:
             times.append(key)
-            self._acts.append(act)
+            self._actions.append(act)
 
     def soon(self, act: Callable[[], None]) -> None:
         """Schedule an action for this instant."""
@@ -90,7 +90,7 @@ class World:
             self.at(self.now, "", act)
         else:
             self._times.append(key)
-            self._acts.append(act)
+            self._actions.append(act)
 
     def is_last(self) -> bool:
         """Whether no other action is due at this instant."""
@@ -102,18 +102,18 @@ class World:
 
     @property
     def next(self) -> Instant | None:
-        """When something happens next."""
+        """The time of the next scheduled action, or None if there is none."""
         return -self._times[-1] if self._times else None
 
     def pop(self) -> None:
         """Run the next action."""
         self.now = -self._times.pop()
         self.happenings += 1
-        self._acts.pop()()
+        self._actions.pop()()
 
     def run_before(self, time: Instant, happenings_max: int) -> None:
         """Run all actions that are due before an instant, until one interrupts or `happenings` reaches its bound."""
-        times, acts, key = self._times, self._acts, -time
+        times, acts, key = self._times, self._actions, -time
         self._interrupted = False
         for _ in repeat(None, happenings_max - self.happenings):
             if not times or times[-1] <= key or self._interrupted:
@@ -131,18 +131,18 @@ class World:
         self.tallies[what] = self.tallies.get(what, 0) + by
 
     def struck(self, fault: str) -> None:
-        """Record that a fault of this kind has begun. It is counted only when `felt` reports an effect."""
-        self._unfelt[fault] = True
+        """Record that a fault of this kind has begun. It is counted only when `took_effect` reports an effect."""
+        self._without_effect[fault] = True
 
-    def felt(self, fault: str) -> None:
-        """The fault had an observable effect; each fault counts once."""
-        if self._unfelt.pop(fault, False):
+    def took_effect(self, fault: str) -> None:
+        """Record that a fault of this kind had an observable effect. Each fault is counted once."""
+        if self._without_effect.pop(fault, False):
             self.count(TOOK_EFFECT + fault)
 
     def stepped(self, who: str, event: Any, effects: Any) -> None:
-        """A node took a step."""
+        """Record a step of a node, with the event that it handled and the effects that it returned."""
         if self.hashed or self.listener is not None:
-            self.step(who, f"{spelled(event)} -> {spelled(effects)}", event, effects)
+            self.step(who, f"{canonical_text(event)} -> {canonical_text(effects)}", event, effects)
         else:
             self.steps += 1
 
@@ -155,7 +155,7 @@ class World:
 
     @property
     def digest(self) -> str:
-        """The rolling hash; empty if none is made."""
+        """The rolling hash of all steps so far, or an empty string if the run is not hashed."""
         return self._hash.hexdigest() if self.hashed else ""
 
     @property

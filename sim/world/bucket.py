@@ -13,8 +13,8 @@ from odradek.core.effects import Chunk, DeleteObject, FileSlice, GetObject, Obje
 from odradek.core.events import DAMAGED, DENIED, LOCAL, MISSING, TIMED_OUT, UNAVAILABLE, ObjectDone, ObjectFailed
 from odradek.core.types import MS, Instant
 from odradek.sim.world import Violation, World
-from odradek.sim.world.chance import between, skewed
 from odradek.sim.world.disk_timing import TimedDisk
+from odradek.sim.world.randomness import between, skewed
 
 SLOW: Final = "bucket_slow"
 GONE: Final = "bucket_gone"
@@ -25,7 +25,7 @@ LATE: Final = "bucket_late"
 """Requests time out, and take effect later."""
 DAMAGING: Final = "bucket_damaging"
 """Half of the puts store damaged bytes, which the driver notices when it reads them back."""
-TROUBLES: Final = (SLOW, GONE, REFUSING, FLAKY, LATE, DAMAGING)
+BUCKET_FAULTS: Final = (SLOW, GONE, REFUSING, FLAKY, LATE, DAMAGING)
 
 LATENCY_MS_MAX: Final = 120
 SLOW_FACTOR: Final = 40
@@ -42,7 +42,8 @@ class Objects(dict[str, bytes]):
     """This is an object store that never fails and takes no time: a dictionary of the objects by name."""
 
     def _is_damaged(self, name: str, data: bytes) -> bool:
-        """Whether the object is `data` after `damaged`.  Putting it again changes nothing that anyone relies on."""
+        """Return whether the stored object is the damaged form of `data`. Such an object may be put again, because
+        nothing relies on its bytes."""
         return name in self and self[name] == damaged(data)
 
     def perform(self, effect: ObjectEffect, read: Callable[[Chunk], bytes]) -> ObjectDone | ObjectFailed:
@@ -65,17 +66,17 @@ class Objects(dict[str, bytes]):
             case DeleteObject(name):
                 self.pop(name, None)
             case _:
-                names = sorted(one for one in self if one.startswith(effect.folder + "/") and one > effect.after)
-                return ObjectDone(effect.then, tuple((one, len(self[one])) for one in names[: effect.most]))
+                names = sorted(key for key in self if key.startswith(effect.folder + "/") and key > effect.after)
+                return ObjectDone(effect.then, tuple((key, len(self[key])) for key in names[: effect.most]))
         return ObjectDone(effect.then)
 
 
 class GetHistory:
-    """What the bucket did with the gets of one process.  Times are those of the world."""
+    """This is the record of what the bucket did with the gets of one process. Times are those of the world."""
 
     def __init__(self) -> None:
         self.hindered_until: Instant = 0
-        """When the last get that a fault has failed or slowed is answered."""
+        """The completion time of the last get that a fault has failed or slowed."""
         self.missed_at: dict[str, Instant] = {}
         """For each folder, with its final slash, when a get last came for an object that had been deleted."""
         self.first_served_at: dict[tuple[str, int], Instant] = {}
@@ -91,21 +92,21 @@ class SimulatedBucket:
         self.objects = Objects()
         self.on_change: list[Callable[[PutObject | DeleteObject], None]] = []
         """The callbacks that are called after each put or delete that takes effect."""
-        self.rotten: set[str] = set()
+        self.corrupt: set[str] = set()
         """Objects that were put from bytes which a fault had changed on the disk."""
         self.served: set[tuple[str, str, int]] = set()
         """The machine, the name and the first byte of each get that has succeeded."""
         self.until: dict[tuple[str, str], Instant] = {}
-        """When each trouble ends, by its kind and the machine that has it."""
+        """The time at which each fault ends, by its kind and the affected machine."""
         self._deleted: set[str] = set()
         self._gets: dict[tuple[str, int], GetHistory] = {}
 
     def gets_of(self, disk: TimedDisk) -> GetHistory:
-        """The history of the process that uses this disk now."""
+        """Return the history of the gets of the process that currently uses this disk."""
         return self._gets.setdefault((disk.name, disk.life), GetHistory())
 
-    def trouble(self, kind: str, ms: int, machine: str = "") -> None:
-        """One of `TROUBLES` begins, for one machine or for all."""
+    def begin_fault(self, kind: str, ms: int, machine: str = "") -> None:
+        """Begin one of `BUCKET_FAULTS` for `ms` milliseconds: for one machine, or for all if `machine` is empty."""
         self.until[kind, machine] = self.world.now + ms * MS
 
     def heal(self) -> None:
@@ -114,42 +115,44 @@ class SimulatedBucket:
     def _has(self, kind: str, machine: str) -> bool:
         active = self.world.now < max(self.until.get((kind, ""), 0), self.until.get((kind, machine), 0))
         if active:
-            self.world.felt(kind)
+            self.world.took_effect(kind)
         return active
 
-    def ask(self, effect: ObjectEffect, disk: TimedDisk, timeout_ms: int) -> None:
+    def submit(self, effect: ObjectEffect, disk: TimedDisk, timeout_ms: int) -> None:
         """Start an effect of the process that uses this disk: draw its latency and its fault, and schedule its
         completion."""
         rng, life, machine = self.rng, disk.life, disk.name
-        there, back = skewed(rng, 1, LATENCY_MS_MAX), skewed(rng, 1, LATENCY_MS_MAX)
+        request_ms, response_ms = skewed(rng, 1, LATENCY_MS_MAX), skewed(rng, 1, LATENCY_MS_MAX)
         why, arrives, gets = "", True, self.gets_of(disk)
-        usual_ms = there + back
+        usual_ms = request_ms + response_ms
         if self._has(GONE, machine):
-            why, arrives, back = UNAVAILABLE, False, back if rng.random() < 0.7 else timeout_ms
+            why, arrives, response_ms = UNAVAILABLE, False, response_ms if rng.random() < 0.7 else timeout_ms
         elif self._has(REFUSING, machine):
             why, arrives = DENIED, False
         elif self._has(LATE, machine):
-            there = timeout_ms + between(rng, 0, LATE_MS_MAX)
+            request_ms = timeout_ms + between(rng, 0, LATE_MS_MAX)
         elif self._has(FLAKY, machine) and rng.random() < 0.5:
             why, arrives = UNAVAILABLE, rng.random() < 0.5
         elif self._has(SLOW, machine):
-            there, back = there * SLOW_FACTOR, back * SLOW_FACTOR
+            request_ms, response_ms = request_ms * SLOW_FACTOR, response_ms * SLOW_FACTOR
         elif isinstance(effect, PutObject) and self._has(DAMAGING, machine) and rng.random() < 0.5:
             why = DAMAGED
-        if there + back >= timeout_ms:
+        if request_ms + response_ms >= timeout_ms:
             why = TIMED_OUT
-        if isinstance(effect, GetObject) and (why or there + back > usual_ms):
-            gets.hindered_until = max(gets.hindered_until, self.world.now + min(there + back, timeout_ms) * MS)
+        if isinstance(effect, GetObject) and (why or request_ms + response_ms > usual_ms):
+            gets.hindered_until = max(
+                gets.hindered_until, self.world.now + min(request_ms + response_ms, timeout_ms) * MS
+            )
 
         def tell(event: ObjectDone | ObjectFailed, ms: int) -> None:
-            self.world.after(ms * MS, machine, lambda: disk.tell(event) if disk.life == life else None)
+            self.world.after(ms * MS, machine, lambda: disk.deliver(event) if disk.life == life else None)
 
         def leave() -> None:
             sent = _read(effect, disk) if disk.life == life else None
             if sent is not None:
-                if isinstance(effect, PutObject) and _is_rotten(effect, disk, self.world.now):
-                    self.rotten.add(effect.name)
-                self.world.after((there - 1) * MS, machine, lambda: arrive(sent))
+                if isinstance(effect, PutObject) and _is_corrupt(effect, disk, self.world.now):
+                    self.corrupt.add(effect.name)
+                self.world.after((request_ms - 1) * MS, machine, lambda: arrive(sent))
             elif not why:
                 tell(ObjectFailed(effect.then, LOCAL), 0)
 
@@ -168,19 +171,23 @@ class SimulatedBucket:
             if isinstance(sent, PutObject | DeleteObject):
                 if why or disk.life != life:
                     self.world.count("changes of the bucket that nobody was told of")
-                for told in self.on_change:
-                    told(sent)
+                for callback in self.on_change:
+                    callback(sent)
             if not why:
-                tell(event, back)
+                tell(event, response_ms)
 
         if why:
-            tell(ObjectFailed(effect.then, why), min(there + back, timeout_ms))
+            tell(ObjectFailed(effect.then, why), min(request_ms + response_ms, timeout_ms))
         if arrives:
             self.world.after(MS, machine, leave)
 
 
-def _is_rotten(effect: PutObject, disk: TimedDisk, now: Instant) -> bool:
-    return any(disk.disk.rotten(*chunk, now + 1) is not None for chunk in effect.chunks if isinstance(chunk, FileSlice))
+def _is_corrupt(effect: PutObject, disk: TimedDisk, now: Instant) -> bool:
+    return any(
+        disk.disk.first_corrupt_byte(*chunk, now + 1) is not None
+        for chunk in effect.chunks
+        if isinstance(chunk, FileSlice)
+    )
 
 
 def _read(effect: ObjectEffect, disk: TimedDisk) -> ObjectEffect | None:

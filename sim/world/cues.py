@@ -18,8 +18,8 @@ CUES: Final = ("sends ", "receives ")
 class Cues:
     """This `Watcher` reports a cue for each request that a node sends or receives."""
 
-    def __init__(self, tell: Callable[[Host, str], None]) -> None:
-        self.tell = tell
+    def __init__(self, on_cue: Callable[[Host, str], None]) -> None:
+        self.on_cue = on_cue
         """The callback that receives each cue; it is the same one that receives the notes of a node."""
 
     def began(self, host: Host) -> None: ...
@@ -35,4 +35,4 @@ class Cues:
 
     def _cue(self, host: Host, verb: str, key: bytes) -> None:
         if (api := APIS.get(int.from_bytes(key))) is not None:
-            self.tell(host, f"{verb} {api.name}")
+            self.on_cue(host, f"{verb} {api.name}")

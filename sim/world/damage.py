@@ -8,8 +8,8 @@ from random import Random
 
 from odradek.core.records.batch import scan
 from odradek.core.types import FileName, Instant
-from odradek.sim.world.chance import chosen
 from odradek.sim.world.disk import Disk
+from odradek.sim.world.randomness import chosen
 
 BYTES_MIN = 100
 

@@ -12,7 +12,7 @@ from typing import Final
 
 from odradek.core.errors import Broken
 from odradek.core.types import FileName, Instant
-from odradek.sim.world.chance import between
+from odradek.sim.world.randomness import between
 
 CREATE: Final = "create"
 WRITE: Final = "write"
@@ -39,10 +39,10 @@ class Change:
 class File:
     """A simulated file has a cached copy, a durable copy, and the unsynced changes between them."""
 
-    __slots__ = ("__weakref__", "cache", "changes", "cut", "platter", "scars")
+    __slots__ = ("__weakref__", "cache", "changes", "corruptions", "cut", "platter")
 
     def __init__(self) -> None:
-        self.scars: dict[int, tuple[int, Instant]] = {}
+        self.corruptions: dict[int, tuple[int, Instant]] = {}
         """The corrupted bytes by position, each with its original value and the time of the corruption."""
         self.cut = b""
         """The bytes that the last truncation removed. They may reappear in a torn sector."""
@@ -65,7 +65,7 @@ class Disk:
         self.files: dict[FileName, File] = {}
         self.number = 0
         """The sequence number of the latest `Change`."""
-        self.bad: dict[FileName, list[tuple[int, int]]] = {}
+        self.unreadable: dict[FileName, list[tuple[int, int]]] = {}
         """Ranges that give EIO when read, until they are written again."""
 
     # Operations of a process -------------------------------------------------------------------------------------
@@ -81,7 +81,7 @@ class Disk:
         """Append `data`, or only its first `upto` bytes. Return False and change nothing if the disk is full."""
         if not self._fits(data):
             return False
-        file = self._made(name)
+        file = self._get_or_create(name)
         assert file.cache is not None
         written = data if upto is None else data[:upto]
         self._change(file, WRITE, len(file.cache), written)
@@ -89,8 +89,8 @@ class Disk:
         return True
 
     def read(self, name: FileName, at: int, size: int) -> bytes | None:
-        """At most `size` bytes; None for EIO.  A missing file is an empty one."""
-        for start, stop in self.bad.get(name, ()):
+        """Return at most `size` bytes from position `at`, or None for EIO. A missing file reads as empty."""
+        for start, stop in self.unreadable.get(name, ()):
             if at < stop and start < at + size:
                 return None
         file = self.files.get(name)
@@ -103,7 +103,7 @@ class Disk:
             file.cut = bytes(file.cache[size:])
             del file.cache[size:]
             self._rewritten(name, size)
-            _heal(file, size)
+            _forget_corruption(file, size)
 
     def replace(self, name: FileName, data: bytes) -> bool:
         """Replace the whole file with `data`, durably. Return False if the old and new contents do not both fit."""
@@ -114,8 +114,8 @@ class Disk:
         file.cache = bytearray(data)
         file.platter = bytearray(data)
         file.changes.clear()
-        file.scars.clear()
-        self.bad.pop(name, None)
+        file.corruptions.clear()
+        self.unreadable.pop(name, None)
         return True
 
     def remove(self, name: FileName) -> None:
@@ -123,8 +123,8 @@ class Disk:
         if file is not None and file.cache is not None:
             self._change(file, UNLINK)
             file.cache = None
-            file.scars.clear()
-            self.bad.pop(name, None)
+            file.corruptions.clear()
+            self.unreadable.pop(name, None)
 
     def listing(self) -> tuple[tuple[FileName, int], ...]:
         return tuple(sorted((name, len(file.cache)) for name, file in self.files.items() if file.cache is not None))
@@ -138,8 +138,8 @@ class Disk:
             _apply(file, file.changes.pop(0))
 
     def lose_sync(self, name: FileName) -> None:
-        """A sync failed as on ext4 and XFS: the pages are marked clean, and an unknown part of them reached the
-        platter."""
+        """Simulate a failed sync as on ext4 and XFS: the pages are marked clean, although only an unknown part of them
+        has reached the platter."""
         file = self.files.get(name)
         if file is None:
             return
@@ -152,7 +152,7 @@ class Disk:
         """Return the number of changes that a power cut may lose."""
         return sum(len(file.changes) for file in self.files.values())
 
-    def _made(self, name: FileName) -> File:
+    def _get_or_create(self, name: FileName) -> File:
         file = self.files.get(name)
         if file is None:
             check(name)
@@ -167,9 +167,9 @@ class Disk:
         file.changes.append(Change(self.number, kind, at, data))
 
     def _rewritten(self, name: FileName, at: int) -> None:
-        held = self.bad.get(name)
+        held = self.unreadable.get(name)
         if held is not None:
-            self.bad[name] = [(start, min(stop, at)) for start, stop in held if start < at]
+            self.unreadable[name] = [(start, min(stop, at)) for start, stop in held if start < at]
 
     # Write-back and crashes --------------------------------------------------------------------------------------
 
@@ -182,27 +182,27 @@ class Disk:
                 self.sync(name)
         return before - self.unsynced()
 
-    def power(self, mood: int) -> int:
-        """A power cut.  `mood` 0 keeps everything, 1 loses all unsynced data, any other decides for each sector.
-        Returns the number of unsynced changes."""
+    def power(self, loss_mode: int) -> int:
+        """Simulate a power cut, and return the number of changes that were not synced. A `loss_mode` of 0 keeps
+        everything, 1 loses all unsynced data, and any other decides for each sector."""
         unsynced = self.unsynced()
         for name in sorted(self.files):
             file = self.files[name]
-            if mood == 0:
+            if loss_mode == 0:
                 self.sync(name)
-            elif mood == 1:
+            elif loss_mode == 1:
                 file.changes.clear()
             else:
                 self._survive(file)
             file.cache = None if file.platter is None else bytearray(file.platter)
-            _heal(file, len(file.platter or b""))
+            _forget_corruption(file, len(file.platter or b""))
         self.files = {name: file for name, file in self.files.items() if file.cache is not None}
         return unsynced
 
     def wipe(self) -> None:
         """Replace the disk by an empty one."""
         self.files.clear()
-        self.bad.clear()
+        self.unreadable.clear()
 
     def _survive(self, file: File) -> None:
         """Replay the journal of one file onto its platter, each change kept, dropped or torn by itself."""
@@ -242,19 +242,19 @@ class Disk:
         rng = self.rng
         platter = file.platter
         assert platter is not None
-        fate = between(rng, 0, 9)
+        outcome = between(rng, 0, 9)
         cut = between(rng, 0, len(part))
         garbage = rng.randbytes(len(part))
         filler = (bytes(len(part)), garbage, file.cut[: len(part)].ljust(len(part), b"\0"))[between(rng, 0, 2)]
-        if fate < 4:
+        if outcome < 4:
             _put(platter, at, part)
-        elif fate < 6:
+        elif outcome < 6:
             return
-        elif fate == 6:
+        elif outcome == 6:
             _put(platter, at, part[:cut])
-        elif fate == 7:
+        elif outcome == 7:
             _put(platter, at, part[:cut] + filler[cut:])
-        elif fate == 8:
+        elif outcome == 8:
             _put(platter, at, filler[:cut] + part[cut:])
         else:
             _put(platter, at, filler)
@@ -264,7 +264,7 @@ class Disk:
     def flip(self, name: FileName, at: int, bit: int, now: Instant = 0) -> None:
         """Flip one bit in every copy of the byte, including unsynced changes."""
         file = self.files[name]
-        _scar(file, at, 1, now)
+        _record_corruption(file, at, 1, now)
         for copy in (file.cache, file.platter):
             if copy is not None and at < len(copy):
                 copy[at] ^= 1 << bit
@@ -275,42 +275,43 @@ class Disk:
                 change.data = bytes(data)
 
     def overwrite(self, name: FileName, at: int, data: bytes, now: Instant = 0) -> None:
-        """A write meant for elsewhere lands here, durably."""
+        """Simulate a misdirected write: durably replace the bytes at position `at` with `data`."""
         file = self.files[name]
-        _scar(file, at, len(data), now)
+        _record_corruption(file, at, len(data), now)
         for copy in (file.cache, file.platter):
             if copy is not None and at < len(copy):
                 copy[at : at + len(data)] = data[: len(copy) - at]
 
-    def rotten(self, name: FileName, at: int, size: int, before: Instant) -> int | None:
+    def first_corrupt_byte(self, name: FileName, at: int, size: int, before: Instant) -> int | None:
         """The first byte of a range that was corrupted before an instant; None if there is none."""
         file = self.files[name]
         assert file.cache is not None
         wrong = (
             position
-            for position, (original, when) in file.scars.items()
+            for position, (original, when) in file.corruptions.items()
             if at <= position < at + size and when < before and file.cache[position] != original
         )
         return min(wrong, default=None)
 
-    def spoil(self, name: FileName, at: int, size: int) -> None:
-        """A range gives EIO when it is read, until it is written anew."""
-        self.bad.setdefault(name, []).append((at, at + size))
+    def make_unreadable(self, name: FileName, at: int, size: int) -> None:
+        """Make reads of a range fail with EIO, until the range is written again."""
+        self.unreadable.setdefault(name, []).append((at, at + size))
 
 
-def _scar(file: File, at: int, size: int, now: Instant) -> None:
-    """Remember what these bytes are, before they change."""
+def _record_corruption(file: File, at: int, size: int, now: Instant) -> None:
+    """Remember the original value of these bytes before a fault corrupts them."""
     for position, original in enumerate((file.cache or b"")[at : at + size], at):
-        file.scars.setdefault(position, (original, now))
+        file.corruptions.setdefault(position, (original, now))
 
 
-def _heal(file: File, size: int) -> None:
+def _forget_corruption(file: File, size: int) -> None:
     """Forget the corruption at and after `size`, because the file was truncated there."""
-    file.scars = {position: scar for position, scar in file.scars.items() if position < size}
+    file.corruptions = {position: scar for position, scar in file.corruptions.items() if position < size}
 
 
 def check(name: FileName) -> None:
-    """A file name is made of ids and numbers by the core's own code; another kind is a bug."""
+    """Raise `Broken` unless `name` is a valid file name of the data directory. The core builds names from ids and
+    numbers, so any other name is a bug."""
     fine = name.isascii() and name.isprintable() and name not in DRIVERS_OWN and "\\" not in name
     if not fine or any(not part or part.startswith(".") for part in name.split("/")):
         raise Broken(f"{name!r} is not a file name of the data directory")

@@ -15,12 +15,12 @@ from odradek.core.effects import Append, List, Read, Remove, Replace, Sync, Trun
 from odradek.core.events import Done, Event, Failed
 from odradek.core.types import FileName, Instant, made
 from odradek.sim.world import World
-from odradek.sim.world.chance import between, skewed
 from odradek.sim.world.disk import Disk
+from odradek.sim.world.randomness import between, skewed
 
 DiskEffect = Append | Sync | Read | Truncate | Replace | Remove | List
 US = 1000
-UNTOLD = 1 << 62
+NOT_DELIVERED = 1 << 62
 
 
 class Job:
@@ -63,7 +63,7 @@ class TimedDisk:
     """A timed disk performs the disk effects of one machine's process, with latency and injected faults."""
 
     def __init__(
-        self, world: World, name: str, disk: Disk, options: dict[str, Any], tell: Callable[[Event], None]
+        self, world: World, name: str, disk: Disk, options: dict[str, Any], deliver: Callable[[Event], None]
     ) -> None:
         self.world = world
         self.name = name
@@ -71,20 +71,20 @@ class TimedDisk:
         self.rng: Random = world.stream("spindle", name)
         self.append_us = int(options["append_us_max"])
         self.sync_us = int(options["sync_us_max"])
-        self.tell = tell
+        self.deliver = deliver
         """The callback that receives completions."""
         self.lanes: dict[FileName, Lane] = defaultdict(Lane)
         self.numbers = 0
         self.life = 0
         """A counter of process deaths, by which the jobs of a dead process are recognised."""
-        self.dead = ""
+        self.fatal_error = ""
         """The fatal error after which every effect of this process fails; empty if there was none."""
-        self.excuse = ""
+        self.halt_reason = ""
         """The last fault of this process that may justify a halt."""
         self.failed = False
-        """A write or a sync failed since the last process started."""
-        self.lied = False
-        """An fsync failed since the machine was started: clean pages may be missing on the platter."""
+        """Whether a write or a sync has failed since the last process started."""
+        self.fsync_failed = False
+        """Whether an fsync has failed since the machine started, so that clean pages may be missing on the platter."""
         self.stuck: dict[FileName, tuple[Event, int]] = {}
         """For each file whose append failed with ENOSPC: the failure event, and the number of the last job submitted
         before the node received that event. Appends up to that number fail too (contract, clause 7)."""
@@ -99,7 +99,7 @@ class TimedDisk:
 
     # Asking ------------------------------------------------------------------------------------------------------
 
-    def ask(self, effect: DiskEffect) -> None:
+    def submit(self, effect: DiskEffect) -> None:
         """Submit an effect. Its completion is delivered later."""
         lane = self.lanes[getattr(effect, "file", "")]
         now = self.world.now
@@ -137,10 +137,10 @@ class TimedDisk:
         now = self.world.now
         if now < self.slow_until:
             ns *= self.slow_factor
-            self.world.felt("slow")
+            self.world.took_effect("slow")
         if now < self.hung_until:
             ns += self.hung_until - now
-            self.world.felt("hang")
+            self.world.took_effect("hang")
         return ns
 
     # Completing --------------------------------------------------------------------------------------------------
@@ -151,7 +151,7 @@ class TimedDisk:
         if type(job.effect) is Sync:
             first = lane.syncing.popleft()
             assert first is job, "syncs of one file complete in order"
-            self.tell(self._synced(lane, job))
+            self.deliver(self._synced(lane, job))
             return
         first = lane.moving.popleft()
         assert first is job, "effects of one file complete in order"
@@ -162,7 +162,7 @@ class TimedDisk:
         if after is not None and after.due == job.due and _cumulative(job) and _cumulative(after):
             self.world.count("append done with the next")
             return  # The completion of that effect, success or failure, also stands for this one.
-        self.tell(event)
+        self.deliver(event)
 
     def _cover(self, lane: Lane, job: Job) -> None:
         """Fix which changes are covered by the syncs that waited for this job."""
@@ -175,18 +175,18 @@ class TimedDisk:
         effect = job.effect
         assert isinstance(effect, Sync)
         upto = lane.covered.pop(job.number)
-        if self.dead:
+        if self.fatal_error:
             return Failed(effect.then, "EIO")
         if self._fires("fsync_fail"):
             self.disk.lose_sync(effect.file)
-            self.lied = True
+            self.fsync_failed = True
             return self._fatal(effect.then, "EIO")
         self.disk.sync(effect.file, upto)
         return made(Done, (effect.then, None))
 
     def _performed(self, job: Job) -> Event:
         disk, effect = self.disk, job.effect
-        if self.dead:
+        if self.fatal_error:
             return Failed(effect.then, "EIO")
         if type(effect) is Append:
             return self._appended(job.number, effect, effect.file, b"".join(effect.chunks))
@@ -222,21 +222,21 @@ class TimedDisk:
             return self._fatal(effect.then, "EMFILE")
         if not self.disk.append(file, data):
             event = self._full(effect.then)
-            self.stuck[file] = (event, UNTOLD)
+            self.stuck[file] = (event, NOT_DELIVERED)
             return event
         if self.armed and data and self._fires("misdirect"):
             self._misdirect(file, data)
         return made(Done, (effect.then, None))
 
     def _misdirect(self, file: FileName, data: bytes) -> None:
-        """The disk wrote these bytes over others of its own, and reports success."""
+        """Also write these bytes over a random sector of the same file. The disk still reports success."""
         size = len(self.disk.files[file].cache or b"")
         at = between(self.rng, 0, max(0, size - 1)) // self.disk.sector * self.disk.sector
         self.disk.overwrite(file, at, data[: self.disk.sector], self.world.now)
 
     def _read(self, effect: Read, data: bytes | None) -> Event:
         if data is None or self._fires("read_eio"):
-            self.excuse = "EIO"
+            self.halt_reason = "EIO"
             return Failed(effect.then, "EIO")
         if data and self._fires("flip_read"):
             data = flipped(data, self.rng)
@@ -247,20 +247,21 @@ class TimedDisk:
         return made(Done, (effect.then, data))
 
     def _fatal(self, then: Any, why: str) -> Event:
-        """After this nothing succeeds any more in this process (contract, clause 7)."""
-        self.dead = self.excuse = why
+        """Return a failure after which no effect of this process succeeds any more (contract, clause 7)."""
+        self.fatal_error = self.halt_reason = why
         self.failed = True
         return Failed(then, why)
 
     def _full(self, then: Any) -> Event:
-        self.excuse = "ENOSPC"
-        self.world.felt("full")
+        self.halt_reason = "ENOSPC"
+        self.world.took_effect("full")
         return Failed(then, "ENOSPC")
 
-    def told(self, event: Event) -> None:
-        """The node has received the failure, so later appends are emitted with knowledge of it."""
+    def delivered(self, event: Event) -> None:
+        """Record that the node has received this event. If it is an ENOSPC failure, the node emits later appends with
+        knowledge of it."""
         for file, (first, upto) in self.stuck.items():
-            if first is event and upto == UNTOLD:
+            if first is event and upto == NOT_DELIVERED:
                 self.stuck[file] = (first, self.numbers)
 
     def _fires(self, kind: str) -> bool:
@@ -269,7 +270,7 @@ class TimedDisk:
         self.armed[kind] -= 1
         if not self.armed[kind]:
             del self.armed[kind]
-        self.world.felt(kind)
+        self.world.took_effect(kind)
         return True
 
     def send_slice(self, name: FileName, at: int, size: int) -> bytes | str:
@@ -277,11 +278,11 @@ class TimedDisk:
         "EOF", or nothing if the file was cut or removed meanwhile.  They were read or written just before, so no
         further bit flips on reading."""
         file = self.disk.files.get(name)
-        if self.dead or file is None or file.cache is None:
+        if self.fatal_error or file is None or file.cache is None:
             return ""
         data = self.disk.read(name, at, size)
         if data is None or self._fires("read_eio"):
-            self.excuse = "EIO"
+            self.halt_reason = "EIO"
             return "EIO"
         if len(data) != size:
             return "" if file.cut else "EOF"
@@ -300,16 +301,16 @@ class TimedDisk:
             self.world.count("crash with effects pending")
         self.lanes.clear()
         self.stuck.clear()
-        self.dead = self.excuse = ""
+        self.fatal_error = self.halt_reason = ""
         self.slowest = 0
 
     def _half_done(self, lane: Lane) -> None:
         count = between(self.rng, 0, len(lane.moving))
         part = self.rng.random()
         for _ in range(count):
-            if not self.dead:
+            if not self.fatal_error:
                 self._performed(lane.moving.popleft())
-        if lane.moving and not self.dead and isinstance(lane.moving[0].effect, Append) and part < 0.6:
+        if lane.moving and not self.fatal_error and isinstance(lane.moving[0].effect, Append) and part < 0.6:
             effect = lane.moving[0].effect
             data = b"".join(effect.chunks)
             known = self.stuck.get(effect.file)

@@ -16,10 +16,10 @@ from odradek.core.types import MS, FileName, Instant
 from odradek.sim.checkers.settled import level, spare, unsettled
 from odradek.sim.plans.plan import FaultPlan, Options, Plan
 from odradek.sim.world import World, damage
-from odradek.sim.world.bucket import TROUBLES
-from odradek.sim.world.chance import between, chosen
+from odradek.sim.world.bucket import BUCKET_FAULTS
 from odradek.sim.world.host import Host
 from odradek.sim.world.net import Net
+from odradek.sim.world.randomness import between, chosen
 
 REFUSALS_MAX: Final = 6
 
@@ -46,7 +46,7 @@ the note instead of the planned node."""
 class Kind(NamedTuple):
     """A kind of fault has one function that draws its options, and one that applies it."""
 
-    often: int
+    count_max: int
     """The maximum number of such faults drawn for one run; 0 if only a workload adds them."""
     beyond: bool
     """Whether the fault is beyond the budget: a single node cannot survive it without loss."""
@@ -63,20 +63,21 @@ class Faults:
         self.hosts = hosts
         self.plan = plan
         self.rng = world.stream("faults")
-        self.over = False
+        self.ended = False
         self.beyond = False
         """Whether a fault beyond the budget has struck.  Until then every rule holds, in any plan."""
         self.damaged: list[Callable[[], None]] = []
         """Callbacks that run before the first fault beyond the budget."""
-        self.forgot = False
+        self.lost_records_undetected = False
         """Whether damage has made a node lose records in a way that it cannot detect."""
-        self.was_cut = False
+        self.lost_power = False
         """Whether a machine of a cluster has lost power."""
-        self.lossy: list[Callable[[bool], None]] = []
-        """Called at each power cut, with whether every replica was in sync and has a copy elsewhere."""
+        self.on_power_cut: list[Callable[[bool], None]] = []
+        """Callbacks that run at each power cut. Their argument is whether every replica was in sync and has a copy
+        elsewhere."""
         self.wiped: list[Callable[[Host], None]] = []
         """Called for each machine that lost its disk."""
-        self.parted_until: Instant = -STABLE_MS * MS
+        self.partitioned_until: Instant = -STABLE_MS * MS
         """When the last partition of the cluster is over."""
         self.gone: dict[str, None] = {}
         """Hosts that never come back."""
@@ -95,9 +96,10 @@ class Faults:
         self.aimed.setdefault(fault.options[AFTER_NOTE], []).append(fault)
 
     def noted(self, host: Host, text: str) -> None:
-        """Each note releases the first of the faults that wait for it, and those planned for the same time."""
+        """Trigger the first fault that waits for this note, and all others that wait for it and were planned for the
+        same time."""
         waiting = self.aimed.get(text)
-        first = waiting[0].at_ms if waiting and not self.over else None
+        first = waiting[0].at_ms if waiting and not self.ended else None
         while waiting and waiting[0].at_ms == first:
             fault = waiting.pop(0)
             if fault.options[ON_NOTER]:
@@ -108,23 +110,23 @@ class Faults:
     def _strike(self, fault: FaultPlan) -> None:
         kind = KINDS[fault.kind]
         host = self.hosts[fault.on]
-        if self.over or not granted(fault, self.plan):
+        if self.ended or not is_allowed(fault, self.plan):
             self.world.count("faults refused by the budget")
             return
         self.world.step(fault.on, f"fault {fault.kind} {sorted(fault.options.items())}")
         self.world.count("faults")
         self.world.struck(fault.kind)
         if kind.beyond:
-            self._exceed()
+            self._exceed_budget()
         kind.apply(self, host, fault.options)
 
-    def _exceed(self) -> None:
+    def _exceed_budget(self) -> None:
         if not self.beyond:
             self.beyond = True
             for callback in self.damaged:
                 callback()
 
-    def bury(self) -> None:
+    def kill_permanently(self) -> None:
         """Kill some machines permanently; the others have all their data."""
         for name in self.plan.dead:
             self.gone[name] = None
@@ -140,7 +142,7 @@ class Faults:
         fired: list[bool] = []
 
         def now() -> None:
-            if fired or self.over:
+            if fired or self.ended:
                 return
             fired.append(True)
             self.world.after(int(options["lag_us"]) * 1000, "fault", lambda: self._down(host, options, power))
@@ -152,13 +154,13 @@ class Faults:
             now()
 
     def _down(self, host: Host, options: Options, power: bool) -> None:
-        if self.over:
+        if self.ended:
             return
         if host.node is None:
             if power:
                 self.cut_power(host, int(options["mood"]))
             return
-        self.world.felt("power" if power else "kill")
+        self.world.took_effect("power" if power else "kill")
         self.refusals.pop(host.name, None)
         if power:
             self.cut_power(host, int(options["mood"]))
@@ -169,22 +171,22 @@ class Faults:
 
     def cut_power(self, host: Host, mood: int) -> None:
         elsewhere = len(self.hosts) > 1 and not unsettled(self.hosts.values(), ())
-        self.was_cut |= len(self.hosts) > 1
+        self.lost_power |= len(self.hosts) > 1
         host.power(mood)
         self.world.count("power cuts of a cluster in sync" if elsewhere else "power cuts")
-        for callback in self.lossy:
+        for callback in self.on_power_cut:
             callback(elsewhere)
 
     def wipe(self, host: Host, options: Options, tries: int = WIPE_TRIES) -> None:
         """Take a machine's disk away, as soon as the others have all that it has."""
-        if self.over or not tries:
+        if self.ended or not tries:
             return
         if not level(self.hosts.values()) or not spare(host, self.hosts.values()):
             self.world.after(WIPE_EVERY_MS * MS, "fault", partial(self.wipe, host, options, tries - 1))
             return
-        self.world.felt("wipe")
+        self.world.took_effect("wipe")
         host.wipe()
-        for callback in self.lossy:
+        for callback in self.on_power_cut:
             callback(True)
         for on_wiped in self.wiped:
             on_wiped(host)
@@ -194,15 +196,15 @@ class Faults:
         """Start a process where none runs."""
         if host.node is not None or host.name in self.gone:
             return
-        if host.timed_disk.lied and self.plan.beyond and 2 * self.world.now >= self.plan.safety_ms * MS:
-            self._exceed()
-        elif host.timed_disk.lied and not self.beyond:
+        if host.timed_disk.fsync_failed and self.plan.beyond and 2 * self.world.now >= self.plan.safety_ms * MS:
+            self._exceed_budget()
+        elif host.timed_disk.fsync_failed and not self.beyond:
             # A failed fsync leaves pages that are clean and not on the platter: a restart would trust them, so the
             # machine is rebooted.
             self.cut_power(host, between(self.rng, 0, 9))
-        elif host.timed_disk.failed and self.was_cut:
+        elif host.timed_disk.failed and self.lost_power:
             # It will not vouch for its logs, so a replica that lost records in an earlier power cut may succeed it.
-            for callback in self.lossy:
+            for callback in self.on_power_cut:
                 callback(False)
         host.start()
 
@@ -220,14 +222,15 @@ class Faults:
 
     def give_up(self) -> None:
         """End the run: a node has lost records by damage, and cannot know it."""
-        self.forgot = True
+        self.lost_records_undetected = True
         self.world.interrupt()
         self.world.count("nodes that lost records unawares beyond the budget")
 
     @property
     def given_up(self) -> bool:
-        """Whether no node will ever serve again, or nothing can be demanded of it."""
-        if self.forgot:
+        """Whether the run cannot go on: no node will ever serve again, or a node has lost records without detecting
+        it."""
+        if self.lost_records_undetected:
             return True
         if not self.beyond or len(self.refusals) < len(self.hosts):
             return False
@@ -235,11 +238,11 @@ class Faults:
 
     def heal(self) -> None:
         """End all faults."""
-        self.over = True
+        self.ended = True
         self.net.heal()
         for host in self.hosts.values():
             host.disk.capacity = host.capacity
-            host.disk.bad.clear()
+            host.disk.unreadable.clear()
             if host.bucket is not None:
                 host.bucket.heal()
             timed_disk = host.timed_disk
@@ -251,15 +254,15 @@ class Faults:
 
     def part(self, host: Host, others: list[str], options: Options, kind: str) -> None:
         """Cut one node off from others, in one or both directions, unless the last partition was too recent."""
-        if self.world.now < self.parted_until + STABLE_MS * MS:
+        if self.world.now < self.partitioned_until + STABLE_MS * MS:
             self.world.count("partitions that came too soon")
             return
-        ms, way = int(options["ms"]), options["way"]
-        self.parted_until = self.world.now + ms * MS
+        ms, direction = int(options["ms"]), options["way"]
+        self.partitioned_until = self.world.now + ms * MS
         for other in others:
-            if way in ("in", "both"):
+            if direction in ("in", "both"):
                 self.net.block((other, host.name), ms, kind)
-            if way in ("out", "both"):
+            if direction in ("out", "both"):
                 self.net.block((host.name, other), ms, kind)
 
     def others(self, host: Host) -> list[str]:
@@ -272,7 +275,7 @@ class Faults:
         files = damage.matching(host.disk, options.get("files", "*.log"))
         if not files:
             return ""
-        self.world.felt(kind)
+        self.world.took_effect(kind)
         return chosen(self.rng, files)
 
     def flip(self, host: Host, options: Options) -> None:
@@ -283,9 +286,9 @@ class Faults:
                 at = damage.last_batch_at(host.disk, name) + options["header_byte"]
             host.disk.flip(name, at, between(self.rng, 0, 7), self.world.now)
 
-    def spoil(self, host: Host, options: Options) -> None:
+    def make_unreadable(self, host: Host, options: Options) -> None:
         if name := self._victim(host, options, "read_eio_sticky"):
-            host.disk.spoil(name, between(self.rng, 0, len(host.disk.files[name].cache or b"") - 1), 1)
+            host.disk.make_unreadable(name, between(self.rng, 0, len(host.disk.files[name].cache or b"") - 1), 1)
 
     def misdirect(self, host: Host, options: Options) -> None:
         """Make the next write also land at a wrong position. With the option `files`, misdirect a past write."""
@@ -295,7 +298,7 @@ class Faults:
             damage.misplace(host.disk, name, self.rng, self.world.now)
 
 
-def granted(fault: FaultPlan, plan: Plan) -> bool:
+def is_allowed(fault: FaultPlan, plan: Plan) -> bool:
     """Whether the configured guarantees can be kept despite this fault."""
     if fault.kind == "wipe":
         return len(plan.nodes) >= 3
@@ -347,54 +350,57 @@ def _full(faults: Faults, host: Host, options: Options) -> None:
 def _pause(faults: Faults, host: Host, options: Options) -> None:
     if host.running:
         host.pause(int(options["ms"]))
-        faults.world.felt("pause")
+        faults.world.took_effect("pause")
 
 
 def _clog(faults: Faults, host: Host, options: Options) -> None:
-    way = str(options["way"])
-    if way in ("in", "both"):
+    direction = str(options["way"])
+    if direction in ("in", "both"):
         faults.net.block(("*", host.name), int(options["ms"]))
-    if way in ("out", "both"):
+    if direction in ("out", "both"):
         faults.net.block((host.name, "*"), int(options["ms"]))
 
 
 def _skew(faults: Faults, host: Host, options: Options) -> None:
     host.skew_ms += int(options["by_ms"])
-    faults.world.felt("skew")
+    faults.world.took_effect("skew")
 
 
 def _stop(faults: Faults, host: Host, options: Options) -> None:
     if host.running:
-        faults.world.felt("stop")
+        faults.world.took_effect("stop")
         host.stop()
 
 
 def _write_back(faults: Faults, host: Host, options: Options) -> None:
     if host.disk.write_back():
-        faults.world.felt("write_back")
+        faults.world.took_effect("write_back")
 
 
-def _trouble(rng: Random) -> Options:
+def _draw_bucket_fault(rng: Random) -> Options:
     return {"ms": between(rng, 200, 12_000), "everywhere": rng.random() < 0.7}
 
 
-def _troubled(kind: str, faults: Faults, host: Host, options: Options) -> None:
+def _apply_bucket_fault(kind: str, faults: Faults, host: Host, options: Options) -> None:
     if host.bucket is not None:
-        host.bucket.trouble(kind, int(options["ms"]), "" if options["everywhere"] else host.name)
+        host.bucket.begin_fault(kind, int(options["ms"]), "" if options["everywhere"] else host.name)
 
 
-def of_bucket(plan: Plan, rng: Random) -> tuple[FaultPlan, ...]:
-    """Faults of the object store, for a workload that gives the machines one.  A plan draws none by itself."""
+def bucket_faults(plan: Plan, rng: Random) -> tuple[FaultPlan, ...]:
+    """Draw faults of the object store, for a workload that gives the machines a bucket. A plan draws none by itself."""
     return tuple(
         FaultPlan(
-            at_ms=between(rng, 0, plan.safety_ms), kind=kind, on=chosen(rng, plan.nodes).name, options=_trouble(rng)
+            at_ms=between(rng, 0, plan.safety_ms),
+            kind=kind,
+            on=chosen(rng, plan.nodes).name,
+            options=_draw_bucket_fault(rng),
         )
-        for kind in TROUBLES
+        for kind in BUCKET_FAULTS
         for _ in range(chosen(rng, (0, 0, 1, 3)))
     )
 
 
-WAYS: Final = ("in", "out", "both")
+DIRECTIONS: Final = ("in", "out", "both")
 
 KINDS: Final[dict[str, Kind]] = {
     "kill": Kind(14, False, _crash, lambda f, host, options: f.crash(host, options, power=False)),
@@ -405,13 +411,13 @@ KINDS: Final[dict[str, Kind]] = {
     "clog": Kind(
         8,
         False,
-        lambda rng: {"ms": between(rng, 50, 5000), "way": chosen(rng, WAYS)},
+        lambda rng: {"ms": between(rng, 50, 5000), "way": chosen(rng, DIRECTIONS)},
         _clog,
     ),
     "part": Kind(
         8,
         False,
-        lambda rng: {**_during(200, 8000)(rng), "way": chosen(rng, WAYS), "other": between(rng, 0, 99)},
+        lambda rng: {**_during(200, 8000)(rng), "way": chosen(rng, DIRECTIONS), "other": between(rng, 0, 99)},
         lambda f, host, options: f.part(
             host, [f.others(host)[options["other"] % len(f.others(host))]], options, "part"
         ),
@@ -419,7 +425,7 @@ KINDS: Final[dict[str, Kind]] = {
     "alone": Kind(
         4,
         False,
-        lambda rng: {**_during(500, 12_000)(rng), "way": chosen(rng, WAYS)},
+        lambda rng: {**_during(500, 12_000)(rng), "way": chosen(rng, DIRECTIONS)},
         lambda f, host, options: f.part(host, f.others(host), options, "alone"),
     ),
     "wipe": Kind(
@@ -440,12 +446,12 @@ KINDS: Final[dict[str, Kind]] = {
     "fsync_fail": Kind(2, False, _none, _armed("fsync_fail")),
     "emfile": Kind(1, False, _none, _armed("emfile")),
     "read_eio": Kind(2, True, _none, _armed("read_eio")),
-    "read_eio_sticky": Kind(2, True, _none, lambda f, host, options: f.spoil(host, options)),
+    "read_eio_sticky": Kind(2, True, _none, lambda f, host, options: f.make_unreadable(host, options)),
     "flip_rest": Kind(3, True, _none, lambda f, host, options: f.flip(host, options)),
     "flip_read": Kind(2, True, _none, _armed("flip_read")),
     "misdirect": Kind(2, True, _none, lambda f, host, options: f.misdirect(host, options)),
     "stale_read": Kind(2, True, _none, _armed("stale_read")),
-    **{kind: Kind(0, False, _trouble, partial(_troubled, kind)) for kind in TROUBLES},
+    **{kind: Kind(0, False, _draw_bucket_fault, partial(_apply_bucket_fault, kind)) for kind in BUCKET_FAULTS},
 }
 
 BEYOND: Final = tuple(name for name, kind in KINDS.items() if kind.beyond)

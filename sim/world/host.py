@@ -47,13 +47,14 @@ class Watcher(Protocol):
     """Observes a node after each of its steps, and when it dies."""
 
     def began(self, host: "Host") -> None:
-        """A process started; it has not taken a step."""
+        """Observe a process that has started and has not taken a step yet."""
 
     def stepped(self, host: "Host", event: ev.Event, effects: list[ef.Effect]) -> None:
-        """The node took a step."""
+        """Observe a step that the node has taken."""
 
     def dies(self, host: "Host", power: bool) -> None:
-        """The process is about to die, its memory can still be read; or power is cut where none runs."""
+        """Observe a process that is about to die, while its memory can still be read. This is also called for a power
+        cut of a machine without a process."""
 
 
 class Host:
@@ -65,7 +66,6 @@ class Host:
         "_due",
         "_rate",
         "armed",
-        "awake",
         "boot_at",
         "boot_mono",
         "boots",
@@ -76,7 +76,9 @@ class Host:
         "halted",
         "identity",
         "inbox",
+        "last_pause_end",
         "lives",
+        "longest_pause",
         "mono",
         "name",
         "net",
@@ -91,8 +93,7 @@ class Host:
         "sent",
         "skew_ms",
         "sockets",
-        "stood",
-        "stood_until",
+        "spins",
         "timed_disk",
         "watcher",
         "worker",
@@ -113,7 +114,7 @@ class Host:
         self.worker: SimulatedWorker | None = None
         """The compaction worker. If it is None, nothing is compacted."""
         self.bucket: SimulatedBucket | None = None
-        """Needed by a node with `remote.storage.url`.  The machines of a cluster share one."""
+        """The object store, which a node with `remote.storage.url` needs. The machines of a cluster share one."""
         self.gather_ns = 0
         """If set, an idle process reads a frame this late, and offers the node all frames that have come by then."""
         self.node: Node | None = None
@@ -126,11 +127,12 @@ class Host:
         self.ports: dict[int, bool] = {}
         """For each port on which the process listens, whether it is a port for clients."""
         self.inbox: deque[ev.Event | Socket] = deque()
-        """A socket in it means that its next frame may be read, unless the node has paused it."""
+        """The events that wait for the node. A socket in the queue means that its next frame may be read, unless the
+        node has paused it."""
         self.paused_until: Instant = 0
-        self.stood: Instant = 0
+        self.longest_pause: Instant = 0
         """The longest pause of this process."""
-        self.stood_until: Instant = 0
+        self.last_pause_end: Instant = 0
         """The end of the last pause of any process."""
         self.armed: Instant | None = None
         """The true time for which the timer is set."""
@@ -150,7 +152,7 @@ class Host:
         self.on_halt: Callable[[str], None] | None = None
         self.on_note: Callable[[str], None] | None = None
         self.notes: dict[str, int] = {}
-        self.awake = 0
+        self.spins = 0
         """The number of consecutive wake-ups after which the node was due again at once."""
 
     # The clock ---------------------------------------------------------------------------------------------------
@@ -165,12 +167,12 @@ class Host:
         mono = self.boot_mono + (passed if self._rate == MILLION else passed * self._rate // MILLION)
         return Now(mono, EPOCH_WALL_MS + self.skew_ms + mono // MS)
 
-    def _true(self, mono: Instant) -> Instant:
+    def _to_true_time(self, mono: Instant) -> Instant:
         """The first instant at which this machine's clock shows `mono` or more, or the nanosecond after it."""
         shown = mono - self.boot_mono if mono > self.boot_mono else 0
         passed = shown * MILLION // self._rate
-        short = shown - passed * self._rate // MILLION
-        return self.boot_at + passed + (1 + short // 2 if short else 0)
+        remainder = shown - passed * self._rate // MILLION
+        return self.boot_at + passed + (1 + remainder // 2 if remainder else 0)
 
     # A process ---------------------------------------------------------------------------------------------------
 
@@ -197,10 +199,10 @@ class Host:
         self.halted = None
         self.armed = None
         self._deadline = None
-        self.awake = 0
-        self.stood = 0
+        self.spins = 0
+        self.longest_pause = 0
         self.world.step(self.name, f"starts, life {self.lives}")
-        self.net.back(self.name)
+        self.net.powered_on(self.name)
         self.watcher.began(self)
         self.boots += self.timed_disk.failed
         self.timed_disk.failed = False
@@ -217,24 +219,24 @@ class Host:
             self.post(ev.Stopping())
 
     def kill(self) -> None:
-        """`kill -9`: the page cache survives."""
+        """Kill the process as `kill -9` does: the page cache survives."""
         self._die(power=False)
         self.timed_disk.kill()
 
-    def power(self, mood: int) -> None:
-        """The machine dies, and with it the page cache."""
+    def power(self, loss_mode: int) -> None:
+        """Cut the power: the process dies, and the page cache is lost. `Disk.power` explains `loss_mode`."""
         self._die(power=True)
         self.timed_disk.kill()
-        lost = self.disk.power(mood)
+        lost = self.disk.power(loss_mode)
         self.world.count("power cut with unsynced changes" if lost else "power cut with all synced")
         self.boot_mono = 1_000_000_000 + self.world.steps
         self.boot_at = self.world.now
         self.boots += 1
         self.timed_disk.armed.clear()
-        self.timed_disk.lied = False
+        self.timed_disk.fsync_failed = False
 
     def wipe(self) -> None:
-        """The machine dies, and gets an empty disk with a new directory id."""
+        """Cut the power, and give the machine an empty disk with a new directory id."""
         self.power(1)
         self.disk.wipe()
         self.identity = self.identity._replace(directory_id=self.rng.randbytes(16))
@@ -251,8 +253,8 @@ class Host:
 
     def pause(self, ms: int) -> None:
         """Suspend the process while the clock keeps running."""
-        self.paused_until = self.stood_until = self.world.now + ms * MS
-        self.stood = max(self.stood, ms * MS)
+        self.paused_until = self.last_pause_end = self.world.now + ms * MS
+        self.longest_pause = max(self.longest_pause, ms * MS)
         self.world.at(self.paused_until, self.name, self._drain)
 
     # Events ------------------------------------------------------------------------------------------------------
@@ -267,7 +269,8 @@ class Host:
         self.inbox.append(event)
 
     def deliver(self, event: ev.Event | Socket) -> None:
-        """`post` at the end of an action: if the node's turn would be the next action, it begins at once."""
+        """Pass an event to the node as `post` does, but immediately if its step would be the next action anyway. Call
+        this only at the end of an action."""
         if self.inbox or self.gather_ns or not self.world.is_last():
             self.post(event)
         else:
@@ -297,13 +300,13 @@ class Host:
             if self.node is not node:
                 return
             if not inbox and (deadline := node.deadline) != self._deadline:
-                self._deadline, self._due = deadline, self._true(deadline or 0)
+                self._deadline, self._due = deadline, self._to_true_time(deadline or 0)
         if self._deadline is None:
-            self.awake = 0
+            self.spins = 0
             return
         due = self._due
         if due > now + 1 or self._deadline > self.now.mono:
-            self.awake = 0
+            self.spins = 0
         else:
             self._wake()
             due = now + 1
@@ -322,7 +325,7 @@ class Host:
         return ev.AllDone(dones) if len(dones) > 1 else event
 
     def _offer(self, node: Node) -> None:
-        """Offer the frames that wait, if there are several."""
+        """Offer the node all waiting frames in one event, if there are at least two."""
         ready = [
             candidate
             for candidate in self.sockets.values()
@@ -340,7 +343,7 @@ class Host:
 
     def _step(self, node: Node, event: ev.Event) -> list[ef.Effect]:
         if self.timed_disk.stuck:
-            self.timed_disk.told(event)
+            self.timed_disk.delivered(event)
         now = self._clocks()
         self.mono = now.mono
         try:
@@ -351,14 +354,14 @@ class Host:
                     self._perform(effect)
             self.watcher.stepped(self, event, effects)
         except Exception:
-            self.world.taken = (self.name, event)
+            self.world.failed_step = (self.name, event)
             raise
         return effects
 
     def _wake(self) -> None:
-        self.awake += 1
-        if self.awake > SPIN_MAX:
-            raise Violation("DeadlineMoves", f"{self.name} was woken {self.awake} times and is due again at once")
+        self.spins += 1
+        if self.spins > SPIN_MAX:
+            raise Violation("DeadlineMoves", f"{self.name} was woken {self.spins} times and is due again at once")
         self.inbox.append(WOKE)
 
     # Effects -----------------------------------------------------------------------------------------------------
@@ -368,7 +371,7 @@ class Host:
             self._send(effect.conn, effect.chunks)
             return
         if type(effect) in DISK_EFFECTS:
-            self.timed_disk.ask(effect)  # type: ignore[arg-type]
+            self.timed_disk.submit(effect)  # type: ignore[arg-type]
             return
         if type(effect) is ef.Note:
             self.notes[effect.text] = self.notes.get(effect.text, 0) + 1
@@ -394,7 +397,7 @@ class Host:
                 for chunk in effect.chunks if isinstance(effect, ef.PutObject) else ():
                     if type(chunk) is ef.FileSlice and chunk.file in self.disk.files:
                         self._check_sent(chunk)
-                self.bucket.ask(effect, self.timed_disk, self.node.broker.config.remote_storage_request_timeout_ms)
+                self.bucket.submit(effect, self.timed_disk, self.node.broker.config.remote_storage_request_timeout_ms)
             case ef.Halt(why):
                 self._halt(why)
 
@@ -425,15 +428,17 @@ class Host:
         """Check that no sent record was already corrupt when the node had to verify it: at the fetch, or shortly
         before."""
         assert self.node is not None
-        if not self.disk.files[chunk.file].scars:
+        if not self.disk.files[chunk.file].corruptions:
             return
-        lately = (self.node.limits.fetch_trust_ms + FETCH_WAIT_MS_MAX) * MS + READS_MAX * self.timed_disk.slowest
-        wrong = self.disk.rotten(chunk.file, chunk.at, chunk.size, self.world.now - lately - self.stood)
+        recent_ns = (self.node.limits.fetch_trust_ms + FETCH_WAIT_MS_MAX) * MS + READS_MAX * self.timed_disk.slowest
+        wrong = self.disk.first_corrupt_byte(
+            chunk.file, chunk.at, chunk.size, self.world.now - recent_ns - self.longest_pause
+        )
         if wrong is not None:
             raise Violation("NeverWrongData", f"{self.name} sent byte {wrong} of {chunk.file}, wrong for too long")
 
     def _halt(self, why: str) -> None:
-        """The node halts its process."""
+        """End the process, because its node has emitted `Halt`."""
         self.halted = why
         self.world.step(self.name, f"halts {why!a}")
         self.watcher.dies(self, power=False)
@@ -449,7 +454,7 @@ class Host:
     # Connections -------------------------------------------------------------------------------------------------
 
     def _listen(self, ports: dict[int, bool]) -> None:
-        """The next process listens at these ports alone."""
+        """Replace the listeners of this machine with these ports, for the next process."""
         for port in self.ports:
             del self.net.listeners[self.name, port]
         for port in ports:

@@ -19,14 +19,14 @@ from typing import Any, Final, Protocol
 
 from odradek.core.types import MS, Instant
 from odradek.sim.world import World
-from odradek.sim.world.chance import between, skewed
+from odradek.sim.world.randomness import between, skewed
 
 US = 1000
 OPEN = (0, "")
-"""A path that is not blocked."""
-PATIENCE_MS = 3000
+"""The entry in `Net._blocks` that stands for a path that is not blocked."""
+CONNECT_TIMEOUT_MS = 3000
 END: Final = b""
-"""The last piece of a direction, as a socket reads it."""
+"""The last piece of a direction: it is empty, as the end of the stream is when a socket reads it."""
 PACKETS: Final = 6
 """When a send is split in two, the second part travels in this many packets and arrives with the slowest."""
 UNREAD: Final = 0.3
@@ -37,14 +37,14 @@ class End(Protocol):
     """An endpoint of a connection."""
 
     def arrived(self, conn: "Conn", data: bytes) -> None:
-        """Bytes came."""
+        """Handle bytes that have arrived on the connection."""
 
     def broke(self, conn: "Conn") -> None:
-        """The connection closed in both directions."""
+        """Handle the end of the connection, which is now closed in both directions."""
 
 
 class Listener(Protocol):
-    """Accepts connections."""
+    """This is the interface of an endpoint that accepts connections."""
 
     def accepts(self, port: int) -> bool:
         """Whether a process listens there right now."""
@@ -56,21 +56,33 @@ class Listener(Protocol):
 class Pipe:
     """A pipe is one direction of a connection, with the pieces of data that are in flight."""
 
-    __slots__ = ("conn", "ended", "last", "late", "owed", "queue", "sent", "stuck", "to", "to_server", "way")
+    __slots__ = (
+        "conn",
+        "ended",
+        "held",
+        "last",
+        "not_before",
+        "overdue_since",
+        "path",
+        "queue",
+        "sent",
+        "to",
+        "to_server",
+    )
 
     def __init__(self, conn: "Conn", to_server: bool) -> None:
         self.conn = conn
         self.to_server = to_server
-        self.way = (conn.client, conn.server) if to_server else (conn.server, conn.client)
+        self.path = (conn.client, conn.server) if to_server else (conn.server, conn.client)
         self.last: Instant = 0
         """The arrival time of the last scheduled piece. No later piece arrives before it."""
-        self.late: Instant = 0
-        """Nothing lands before this time, though it was due."""
+        self.not_before: Instant = 0
+        """The time before which no piece is delivered, even if it is due."""
         self.queue: deque[bytes] = deque()
         """The pieces in flight, in order."""
-        self.owed = 0
-        """Deliveries that a clog or a black hole holds back."""
-        self.stuck: Instant = 0
+        self.held = 0
+        """The number of deliveries that a clog or a black hole holds back."""
+        self.overdue_since: Instant = 0
         """Since when a delivery is overdue; 0 if none is."""
         self.ended = False
         """Whether its last piece was sent."""
@@ -80,25 +92,25 @@ class Pipe:
         """The reading endpoint; None when it is gone."""
 
     def hold(self, now: Instant) -> None:
-        """A piece cannot be delivered now."""
-        self.owed += 1
-        self.stuck = self.stuck or now
+        """Hold back one piece, because its path is blocked."""
+        self.held += 1
+        self.overdue_since = self.overdue_since or now
 
-    def land(self) -> None:
+    def deliver(self) -> None:
         """Deliver the oldest piece in flight, whichever piece this timer was set for: the order is kept."""
         if not self.queue:
             return
         conn = self.conn
-        if self.late > conn.net.world.now:
-            conn.net.world.at(self.late, "net", self.land)
+        if self.not_before > conn.net.world.now:
+            conn.net.world.at(self.not_before, "net", self.deliver)
             return
-        if conn.net.troubled and conn.net.blocked(self.way):
+        if conn.net.may_block and conn.net.blocked(self.path):
             self.hold(conn.net.world.now)
             return
-        self.stuck = 0
+        self.overdue_since = 0
         piece = self.queue.popleft()
         if not piece:
-            conn.over(self.to_server)
+            conn.detach(self.to_server)
         elif self.to is not None:
             self.to.arrived(conn, piece)
         else:
@@ -130,12 +142,12 @@ class Conn:
         if self.net.cuts and len(data) > 1:
             size = between(self.rng, 1, len(data) - 1)
             size = size if self.rng.random() < 0.5 or size < 7 else 7
-            self._fly(to_server, data[:size])
-            self._fly(to_server, data[size:], PACKETS)
+            self._enqueue(to_server, data[:size])
+            self._enqueue(to_server, data[size:], PACKETS)
         else:
-            self._fly(to_server, data)
+            self._enqueue(to_server, data)
 
-    def _fly(self, to_server: bool, piece: bytes, packets: int = 1) -> None:
+    def _enqueue(self, to_server: bool, piece: bytes, packets: int = 1) -> None:
         """Queue one piece behind the earlier ones; nothing follows the close.  It arrives with its slowest packet."""
         net, pipe = self.net, self.pipes[to_server]
         world, (low, high) = net.world, net.delay_us
@@ -144,12 +156,12 @@ class Conn:
             return
         pipe.ended = not piece
         pipe.queue.append(piece)
-        if net.troubled and (fault := net.blocked(pipe.way)):
+        if net.may_block and (fault := net.blocked(pipe.path)):
             pipe.hold(world.now)
-            world.felt(fault)
+            world.took_effect(fault)
         else:
             pipe.last = due if due > pipe.last else pipe.last
-            world.at(pipe.last, "net", pipe.land)
+            world.at(pipe.last, "net", pipe.deliver)
 
     def _delay(self) -> Instant:
         return skewed(self.rng, *self.net.delay_us) * US
@@ -159,45 +171,47 @@ class Conn:
         retransmissions, so that may take as long as the clog did."""
         now = self.net.world.now
         for pipe in self.pipes.values():
-            if not pipe.owed or self.net.blocked(pipe.way):
+            if not pipe.held or self.net.blocked(pipe.path):
                 continue
-            pipe.last = max(pipe.last, now + between(self.rng, 0, now - (pipe.stuck or now)))
-            owed, pipe.owed = pipe.owed, 0
-            for _ in range(owed):
+            pipe.last = max(pipe.last, now + between(self.rng, 0, now - (pipe.overdue_since or now)))
+            held, pipe.held = pipe.held, 0
+            for _ in range(held):
                 pipe.last = max(pipe.last, now + self._delay())
-                self.net.world.at(pipe.last, "net", pipe.land)
+                self.net.world.at(pipe.last, "net", pipe.deliver)
 
     # How it ends -------------------------------------------------------------------------------------------------
 
     def close(self, by_server: bool) -> None:
         """Close one end gracefully: the bytes that it has sent still arrive, followed by the close."""
         if self.pipes[by_server].to is not None:
-            self._fly(not by_server, END)
-            self.over(by_server)
+            self._enqueue(not by_server, END)
+            self.detach(by_server)
 
     def died(self, server: bool, power: bool) -> None:
-        """The process of one end is gone, or its whole machine; it learns of nothing."""
+        """Detach an end whose process has died or, with `power`, whose machine has lost power. That end is not
+        notified."""
         mine = self.pipes[server]
         unread, kept = self.rng.random() < UNREAD, self.rng.random()
         if power or (unread and mine.to is not None):
             self._keep(not server, kept)
         if mine.to is not None and not power:
-            self._fly(not server, END)
+            self._enqueue(not server, END)
         mine.to = None
         self._forget()
 
     def reset(self, kept: float) -> None:
         """The network resets the connection: in each direction this share of the bytes in flight arrives, then the
         close."""
-        self.net.world.felt("reset")
+        self.net.world.took_effect("reset")
         for to_server in self.pipes:
             self._keep(to_server, kept)
-            self._fly(to_server, END)
+            self._enqueue(to_server, END)
 
     def _keep(self, to_server: bool, share: float) -> None:
-        """No more retransmissions: held bytes are lost, and only this share of the bytes in flight arrives."""
+        """Stop retransmitting in one direction: held bytes are lost, and only this share of the bytes in flight
+        arrives."""
         pipe = self.pipes[to_server]
-        kept = 0 if pipe.stuck or self.net.blocked(pipe.way) else int(len(pipe.queue) * share)
+        kept = 0 if pipe.overdue_since or self.net.blocked(pipe.path) else int(len(pipe.queue) * share)
         while len(pipe.queue) > kept:
             pipe.queue.pop()
             pipe.ended = False
@@ -205,11 +219,11 @@ class Conn:
     def refuse(self, to_server: bool) -> None:
         """Bytes reached a machine that has no reader for them: it resets the connection, and retransmits nothing."""
         back = self.pipes[not to_server]
-        if back.to is not None and (back.stuck or not back.ended):
+        if back.to is not None and (back.overdue_since or not back.ended):
             self._keep(not to_server, 1)
-            self._fly(not to_server, END)
+            self._enqueue(not to_server, END)
 
-    def over(self, server: bool) -> None:
+    def detach(self, server: bool) -> None:
         """Detach one end, and notify it that the connection has closed."""
         end, self.pipes[server].to = self.pipes[server].to, None
         self._forget()
@@ -235,11 +249,11 @@ class Net:
         self.listeners: dict[tuple[str, int], Listener] = {}
         """The listeners, by host name and port."""
         self.dialled: dict[tuple[str, str], int] = {}
-        self.dark: dict[str, None] = {}
+        self.powered_off: dict[str, None] = {}
         """Machines without power."""
         self._blocks: dict[tuple[str, str], tuple[Instant, str]] = {}
         """By path: until when it is blocked, and by which fault."""
-        self.troubled = False
+        self.may_block = False
         """Whether any path may be blocked."""
         self._refusing: dict[str, Instant] = {}
         self._numbers = 0
@@ -251,7 +265,7 @@ class Net:
         port: int,
         end: End,
         then: Callable[[Conn | None], None],
-        patience_ms: int = PATIENCE_MS,
+        patience_ms: int = CONNECT_TIMEOUT_MS,
     ) -> None:
         """Try to connect; `then` gets the connection, or None when it was refused or timed out."""
         rng = self.world.stream("dial", client, server, str(self.dialled.get((client, server), 0)))
@@ -267,7 +281,7 @@ class Net:
             refused = self._refusing.get(server, 0) > self.world.now
             if listener is None or not listener.accepts(port) or refused:
                 if refused:
-                    self.world.felt("refuse")
+                    self.world.took_effect("refuse")
                 self.world.count("connect refused")
                 then(None)
                 return
@@ -281,29 +295,29 @@ class Net:
 
     # Faults ------------------------------------------------------------------------------------------------------
 
-    def blocked(self, way: tuple[str, str]) -> str:
+    def blocked(self, path: tuple[str, str]) -> str:
         """The fault that blocks the path from one end to the other; empty if none does."""
-        if way[1] in self.dark:
+        if path[1] in self.powered_off:
             return "power"
         if self._blocks:
-            for wider in (way, (way[0], "*"), ("*", way[1])):
+            for wider in (path, (path[0], "*"), ("*", path[1])):
                 until, fault = self._blocks.get(wider, OPEN)
                 if until > self.world.now:
                     return fault
         return ""
 
-    def block(self, way: tuple[str, str], ms: int, fault: str = "clog") -> None:
+    def block(self, path: tuple[str, str], ms: int, fault: str = "clog") -> None:
         """Block one path for a while; "*" is any end."""
         until = self.world.now + ms * MS
-        self._blocks[way] = max((until, fault), self._blocks.get(way, OPEN))
-        self.troubled = True
+        self._blocks[path] = max((until, fault), self._blocks.get(path, OPEN))
+        self.may_block = True
         self.world.at(until, "net", self.unclog)
 
     def unclog(self) -> None:
         """Release the bytes that are no longer blocked."""
         now = self.world.now
-        self._blocks = {way: held for way, held in self._blocks.items() if held[0] > now}
-        self.troubled = bool(self._blocks or self.dark)
+        self._blocks = {path: held for path, held in self._blocks.items() if held[0] > now}
+        self.may_block = bool(self._blocks or self.powered_off)
         for conn in list(self.conns.values()):
             conn.release()
 
@@ -322,26 +336,27 @@ class Net:
         """Delay what this end has sent on the connections that it opened."""
         for conn in self.conns.values():
             if conn.client == client:
-                conn.pipes[True].late = self.world.now + ms * MS
+                conn.pipes[True].not_before = self.world.now + ms * MS
 
     def died(self, name: str, power: bool = False) -> None:
-        """The process behind an end is gone, or with it the machine, until it is `back`."""
+        """End all connections of an endpoint whose process has died. With `power`, the machine is also unreachable
+        until `powered_on` is called."""
         if power:
-            self.dark[name] = None
-            self.troubled = True
+            self.powered_off[name] = None
+            self.may_block = True
         for conn in list(self.conns.values()):
             for server, end in ((True, conn.server), (False, conn.client)):
                 if end == name:
                     conn.died(server, power)
 
-    def back(self, name: str) -> None:
-        """The machine runs."""
-        if name in self.dark:
-            del self.dark[name]
+    def powered_on(self, name: str) -> None:
+        """Make a machine reachable again after a power cut."""
+        if name in self.powered_off:
+            del self.powered_off[name]
             self.unclog()
 
     def heal(self) -> None:
-        """Every fault of the network is over."""
+        """End all faults of the network."""
         self._blocks.clear()
         self._refusing.clear()
         self.unclog()

@@ -30,10 +30,10 @@ class Owner(Protocol):
         """Report a frame as `post` does, but the machine may read the frame before this call returns."""
 
     def size_refused(self, socket: "Socket") -> None:
-        """A frame was announced that is too long."""
+        """Report that the peer has announced a frame that is too long."""
 
     def socket_gone(self, socket: "Socket") -> None:
-        """The connection was closed, by either end."""
+        """Report that either end has closed the connection."""
 
 
 @final
@@ -69,7 +69,7 @@ class Socket:
         """The next frame, and where it comes from, if a node has sent it."""
         assert self.conn is not None
         pipe = self.conn.pipes[self.server]
-        return self.backlog.popleft(), made(Sent, (pipe.way[0], pipe.sent.popleft())) if pipe.sent else None
+        return self.backlog.popleft(), made(Sent, (pipe.path[0], pipe.sent.popleft())) if pipe.sent else None
 
     def close(self) -> None:
         """Close the connection gracefully."""

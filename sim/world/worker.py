@@ -13,8 +13,8 @@ from odradek.core.maintenance.compaction import copying
 from odradek.core.maintenance.compaction.job import CleaningResult
 from odradek.core.maintenance.compaction.streams import DamagedInput
 from odradek.core.types import MS, Buffer, FileName
-from odradek.sim.world.chance import skewed
 from odradek.sim.world.disk_timing import TimedDisk
+from odradek.sim.world.randomness import skewed
 
 STEP_MS_MAX: Final = 150
 KILLED_SHARE: Final = 0.02
@@ -46,7 +46,7 @@ class SimulatedWorker:
             if life != timed_disk.life or self.frozen:
                 return
             if self.rng.random() < (0.5 if self.stopped else KILLED_SHARE):
-                timed_disk.tell(Failed(effect.then, "killed"))
+                timed_disk.deliver(Failed(effect.then, "killed"))
             else:
                 step()
 
@@ -54,11 +54,11 @@ class SimulatedWorker:
 
     def _publish(self, effect: Clean, result: CleaningResult) -> None:
         if not self.finished:
-            self.timed_disk.tell(Done(effect.then, result))
+            self.timed_disk.deliver(Done(effect.then, result))
         elif self.timed_disk.disk.replace(*self.finished.popleft()):
             self._later(effect, lambda: self._publish(effect, result))
         else:
-            self.timed_disk.tell(Failed(effect.then, "ENOSPC"))
+            self.timed_disk.deliver(Failed(effect.then, "ENOSPC"))
 
     def read(self, file: FileName, at: int, size: int) -> bytes:
         data = self.timed_disk.disk.read(file, at, size)

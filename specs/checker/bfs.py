@@ -99,14 +99,14 @@ class Checker:
         level: list[State] = []
         for state in self.spec.initial():
             self.result.generated += 1
-            if self.new(state, None, level) and not self.judged(state):
+            if self.new(state, None, level) and not self.invariants_hold(state):
                 return
             if not self.first_holds(state):
                 return
         self.follow(level)
 
     def follow(self, level: list[State]) -> None:
-        """Visits what these states lead to."""
+        """Visit all states that are reachable from these, level by level."""
         while level:
             self.result.depth += 1
             following: list[State] = []
@@ -140,16 +140,16 @@ class Checker:
         self.follow(level)
 
     def expand(self, state: State, following: list[State], part: Spec | None = None) -> bool:
-        """Visits the successors of a state.  False: something is wrong, or the limit is reached."""
+        """Visit the successors of a state. Returns False if the search must stop, because something is violated."""
         try:
             successors = (part or self.spec).successors(state)
         except EvalError as error:
-            return self.stopped("evaluation of Next", state, error=told(error))
+            return self.stopped("evaluation of Next", state, error=error_text(error))
         if not successors and self.spec.config.deadlock and part is None:
             return self.stopped("deadlock", state)
         self.result.generated += len(successors)
         for after in successors:
-            if self.new(after, state, following) and not self.judged(after):
+            if self.new(after, state, following) and not self.invariants_hold(after):
                 return False
             if self.pairs and not self.pair_holds(state, after):
                 return False
@@ -179,7 +179,7 @@ class Checker:
 
     # -- judgement
 
-    def judged(self, state: State) -> bool:
+    def invariants_hold(self, state: State) -> bool:
         for name, operator, function in self.invariants:
             try:
                 if function(state, None):
@@ -227,7 +227,7 @@ class Checker:
             current = parent
 
 
-def told(error: Exception) -> str:
+def error_text(error: Exception) -> str:
     """Formats an error together with its notes."""
     return "\n".join([str(error), *getattr(error, "__notes__", [])])
 

@@ -65,7 +65,7 @@ def read_config(path: Path) -> Config:
 
 
 def parse_config(text: str, file: str = "<configuration>") -> Config:
-    """Raises SpecError with the line of what is wrong."""
+    """Parse the text of a configuration. Raises SpecError, which names the line of the mistake."""
     config = Reader(text, file).read()
     expected = EXPECT.search(text)
     if expected is not None:

@@ -68,8 +68,8 @@ class Judge:
         return Violation("not an initial state", self.spec.explainer.why(init, (), state, None))
 
     def step(self, before: State, labels: Sequence[Label], after: State, partial: bool = False) -> Violation | None:
-        """None if the labelled actions, in order, may lead from one state to the other.  With `partial` the invariants
-        are not checked."""
+        """Return None if the labelled actions, in order, may lead from one state to the other, and otherwise the
+        violation. With `partial`, the invariants are not checked."""
         if len(labels) == 1:
             name, args = labels[0]
             refusal = self.spec.allows(name, args, before, after)

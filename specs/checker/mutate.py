@@ -70,9 +70,9 @@ class Outcome:
 
     def __str__(self) -> str:
         guard = self.guard
-        place = f"{Path(guard.at.file).name}:{guard.at.line}"
+        location = f"{Path(guard.at.file).name}:{guard.at.line}"
         after = f"in {self.states} states" if self.states else "as planted"
-        name = f"{place} {guard.operator.label}: {guard.text}"
+        name = f"{location} {guard.operator.label}: {guard.text}"
         if self.found is not None:
             note = "  (listed as defensive, and is not)" if guard.defensive else ""
             return f"needed     {name}  ->  {self.found} {after} ({self.config}){note}"
@@ -85,7 +85,7 @@ def guards(spec: Spec) -> list[Guard]:
     """The guards of the actions that Next reaches, in the order of the file."""
     by_conjunct: dict[Expr, Guard] = {}
     for operator in spec.actions():
-        cx = placed(Context(operator.home, {}, None, None), [p.name for p in operator.params])
+        cx = with_locals(Context(operator.home, {}, None, None), [p.name for p in operator.params])
         frame = Frame(cx, {}, operator.label)
         for item in tests(spec, operator.definition.body, cx):
             lines = range(item.at.line, item.at.end_line + 1)
@@ -95,20 +95,23 @@ def guards(spec: Spec) -> list[Guard]:
 
 
 def tests(spec: Spec, node: Expr, cx: Context) -> Iterator[Expr]:
-    """Conjuncts that give no variable a value, down to where actions are called by name."""
+    """Yield the guards of an expression: the conjuncts that give no variable a value. The search stops where an action
+    is called by name."""
     match node:
         case tla.Junction(items=items) if node.is_and:
             for item in items:
                 level = spec.program.facts.level(item, cx)
                 if level == ACTION and isinstance(item, CHOOSERS):
                     yield from tests(spec, item, cx)
-                elif not gives(item) and (level != CONSTANT or spec.program.facts.uses_locals(item, cx)):
+                elif not assigns(item) and (level != CONSTANT or spec.program.facts.uses_locals(item, cx)):
                     yield item
         case tla.Junction(items=items):
             for item in items:
                 yield from tests(spec, item, cx)
         case tla.Quantified(every=False, body=body, bounds=bounds):
-            yield from tests(spec, body, placed(cx, [name for definition in bounds for name in definition.names()]))
+            yield from tests(
+                spec, body, with_locals(cx, [name for definition in bounds for name in definition.names()])
+            )
         case tla.Let(body=body, definitions=definitions):
             for bound in definitions:
                 simple = not bound.bounds and not names_used(bound.body, bound.name)
@@ -120,11 +123,11 @@ def tests(spec: Spec, node: Expr, cx: Context) -> Iterator[Expr]:
             yield from tests(spec, other, cx)
 
 
-def placed(cx: Context, names: Sequence[str]) -> Context:
+def with_locals(cx: Context, names: Sequence[str]) -> Context:
     return cx.bind({name: Local(name) for name in names})
 
 
-def gives(item: Expr) -> bool:
+def assigns(item: Expr) -> bool:
     if isinstance(item, tla.Builtin):
         if item.op == "unchanged":
             return True
@@ -133,15 +136,15 @@ def gives(item: Expr) -> bool:
     return False
 
 
-def leading_to(module: Module, aim: str) -> Module:
-    """Returns the module without the disjuncts that do not lead to the action `aim`."""
-    reaching, before = {aim}, 0
+def leading_to(module: Module, target: str) -> Module:
+    """Return the module without the disjuncts that do not lead to the action `target`."""
+    reaching, before = {target}, 0
     while len(reaching) > before:
         before = len(reaching)
         reaching |= {definition.name for definition in module.definitions if mentions(definition.body, reaching)}
     definitions = [
         evolve(definition, body=narrowed(definition.body, reaching))
-        if definition.name in reaching - {aim}
+        if definition.name in reaching - {target}
         else definition
         for definition in module.definitions
     ]
@@ -201,7 +204,7 @@ class Mutation:
         return bfs.Checker(self.spec(module, config), self.states_max, None)
 
     def spec(self, module: Module, config: Path) -> Spec:
-        return Spec(module, (self.path.parent,), sound(config))
+        return Spec(module, (self.path.parent,), without_bug(config))
 
     def planted(self, guard: Guard) -> Outcome | None:
         """Returns the outcome that is expected by the configuration that disables this guard, or None if there is no
@@ -231,7 +234,7 @@ class Mutation:
         return Outcome(guard, None, unchanged=unchanged and not unfinished, unfinished=tuple(unfinished))
 
 
-def sound(path: Path) -> Config:
+def without_bug(path: Path) -> Config:
     """Reads a configuration, and switches off the bug that it plants, if any."""
     config = read_config(path)
     if "Bug" in config.constants and config.expect is not None:
@@ -245,6 +248,6 @@ def configurations(path: Path) -> list[Path]:
     X_*.cfg. If several are equal without their bugs, only the first is returned."""
     distinct: dict[Path, Config] = {}
     for candidate in [path.with_suffix(".cfg"), *sorted(path.parent.glob(f"{path.stem}_*.cfg"))]:
-        if candidate.exists() and (config := sound(candidate)).expect is None and config not in distinct.values():
+        if candidate.exists() and (config := without_bug(candidate)).expect is None and config not in distinct.values():
             distinct[candidate] = config
     return list(distinct)

@@ -26,7 +26,7 @@ MODEL: Final = "model"
 
 
 def to_json(value: Value) -> Any:
-    """The value as json.dumps takes it; elements in a fixed order."""
+    """Encode a TLA+ value in a form that `json.dumps` accepts, with its elements in a fixed order."""
     kind = value.__class__
     if kind is int or kind is str:
         return [PLAIN, value]
@@ -46,9 +46,9 @@ def to_json(value: Value) -> Any:
     raise TypeError(f"{show(value)} cannot be written as JSON")
 
 
-def from_json(found: Any) -> Value:
-    """Raises ValueError for what `to_json` never writes."""
-    match found:
+def from_json(encoded: Any) -> Value:
+    """Decode a TLA+ value from its JSON form. Raises ValueError for anything that `to_json` never writes."""
+    match encoded:
         case ["=", bool(inner)]:
             return TRUE if inner else FALSE
         case ["=", int(inner) | str(inner)]:
@@ -63,17 +63,17 @@ def from_json(found: Any) -> Value:
             return function({from_json(k): from_json(v) for k, v in inner})
         case ["model", str(inner)]:
             return ModelValue(inner)
-    raise ValueError(f"no TLA+ value is written as {found!r}")
+    raise ValueError(f"no TLA+ value is written as {encoded!r}")
 
 
-def plain(found: Any) -> Value:
+def plain(encoded: Any) -> Value:
     """Any JSON as TLC's Json module reads it: arrays are sequences, objects are records.  Raises ValueError."""
-    if isinstance(found, bool):
-        return TRUE if found else FALSE
-    if isinstance(found, int | str):
-        return from_python(found)
-    if isinstance(found, list):
-        return tuple([plain(x) for x in found])
-    if isinstance(found, dict):
-        return function({key: plain(inner) for key, inner in found.items()})
-    raise ValueError(f"TLC has no value for {found!r}")
+    if isinstance(encoded, bool):
+        return TRUE if encoded else FALSE
+    if isinstance(encoded, int | str):
+        return from_python(encoded)
+    if isinstance(encoded, list):
+        return tuple([plain(x) for x in encoded])
+    if isinstance(encoded, dict):
+        return function({key: plain(inner) for key, inner in encoded.items()})
+    raise ValueError(f"TLC has no value for {encoded!r}")

@@ -22,7 +22,7 @@ from odradek.specs.tla.syntax import Expr, SourceRange, parts
 from odradek.specs.tla.values import EvalError, Value, show
 
 WIDTH_MAX = 400
-"""Characters of one value in a report."""
+"""The most characters of one value in a report."""
 
 VALUES_MAX = 12
 """How many values a report shows."""
@@ -158,7 +158,7 @@ class Explainer:
         return None
 
     def inside(self, node: Expr, frame: Frame, pair: Pair) -> Refusal | None:
-        """A refusal when the condition itself has no value."""
+        """Return a refusal if the condition itself cannot be evaluated, and otherwise None."""
         try:
             self.true(node, frame, pair)
         except PYTHON_ERRORS:
@@ -239,7 +239,8 @@ class Explainer:
         return Refusal(frame.operator, text, node.at, tuple(values.items()), error, arms)
 
     def values(self, node: Expr, frame: Frame, pair: Pair) -> dict[str, str]:
-        """The sides of the comparison, then the names it mentions."""
+        """Return the values to report, by their source text: first the sides of the comparison, then the names that it
+        mentions."""
         by_text: dict[str, str] = {}
         sides = [part.expr for part in parts(node) if not part.binds]
         if isinstance(node, tla.Builtin) and node.op == "unchanged":

@@ -170,7 +170,8 @@ class Spec:
             raise self.explained(error, self.init) from error
 
     def successors(self, state: State, action: str | None = None, args: Sequence[Any] = ()) -> list[State]:
-        """Each next state as often as the action allows it; of the whole Next when no action is named."""
+        """Return the next states of `state`, each as often as the action allows it. Without `action`, the whole Next is
+        used."""
         operator, generator = self.generators.get(action) or self.generator(action)
         for arg in args:
             if type(arg) not in READY:
@@ -206,21 +207,24 @@ class Spec:
         return reached
 
     def refuses(self, action: str, args: Sequence[Value], s: State) -> Refusal:
-        """Why the action has no next state at all: its first false conjunct that mentions no next state."""
+        """Explain why the action has no next state at all: return its first false conjunct that mentions no next
+        state."""
         return self.explainer.why(self.operator(action), args, s, (UNSET,) * len(self.variables))
 
     # -- judging
 
     def check(self, name: str) -> Callable[..., Any]:
-        """The compiled function of an operator: of a state, the next state, and the arguments."""
+        """Return the compiled function of an operator. It takes a state, the next state, and the operator's
+        arguments."""
         if name not in self.checks:
             self.checks[name] = self.program.callable(self.operator(name))
         return self.checks[name]
 
     def allows(self, action: str, args: Sequence[Value], s: State, t: State) -> Refusal | None:
-        """None when `action(*args)` is true of the step from s to t; else why not.
+        """Return None if `action(*args)` is true of the step from `s` to `t`, and otherwise the reason why it is not.
 
-        Arguments are TLA+ values already (see `from_python`).  An action property may be judged too: it takes none.
+        The arguments must be TLA+ values already (see `from_python`). An action property, which takes no arguments, may
+        be checked too.
         """
         function = self.checks.get(action) or self.check(action)
         try:
@@ -236,7 +240,7 @@ class Spec:
         return mark
 
     def holds(self, invariant: str, s: State) -> Refusal | None:
-        """None when the state predicate is true of s; else why not."""
+        """Return None if the state predicate is true of `s`, and otherwise the reason why it is not."""
         function = self.checks.get(invariant) or self.check(invariant)
         try:
             if function(s, None):
@@ -267,11 +271,11 @@ class Spec:
         self.read_in(operator.definition, operator.home, indices, {})
         return tuple(sorted(indices))
 
-    def read_in(self, one: tla.Definition, scope: Scope, found: dict[int, None], seen: dict[int, None]) -> None:
-        if id(one) in seen:
+    def read_in(self, definition: tla.Definition, scope: Scope, found: dict[int, None], seen: dict[int, None]) -> None:
+        if id(definition) in seen:
             return
-        seen[id(one)] = None
-        nodes = [one.body, *[bound.set for bound in one.bounds]]
+        seen[id(definition)] = None
+        nodes = [definition.body, *[bound.set for bound in definition.bounds]]
         while nodes:
             node = nodes.pop()
             nodes += [part.expr for part in tla.parts(node)]
@@ -336,7 +340,7 @@ class Spec:
         return list(zip(self.program.marks, self.program.hits, strict=True))
 
     def actions(self) -> list[Operator]:
-        """The definitions that Next is made of: those at level ACTION which it reaches, itself left out."""
+        """Return the definitions that Next is made of: those at level ACTION that it reaches, without Next itself."""
         reached: dict[Operator, None] = {}
         if self.next is not None:
             self.reach(self.next, reached)

@@ -6,7 +6,7 @@ The permutations come from the SYMMETRY definition of a configuration.
 Invariant: two states that a permutation of the group maps onto each other have the same smallest image.
 """
 
-from odradek.specs.tla.sets import Described
+from odradek.specs.tla.sets import LazySet
 from odradek.specs.tla.values import EvalError, Fn, Value, function, items_of, rank, show
 
 
@@ -57,7 +57,7 @@ def renamed(value: Value, table: dict[Value, Value]) -> Value:
         return frozenset([renamed(x, table) for x in value])
     if kind is Fn:
         return function({renamed(k, table): renamed(v, table) for k, v in value.items()})
-    if isinstance(value, Described):
+    if isinstance(value, LazySet):
         return frozenset([renamed(x, table) for x in value.all()])
     if kind is int or kind is str:
         return value

@@ -27,7 +27,7 @@ from attrs import define, field, frozen
 from odradek.specs.checker.judge import Judge, Violation
 from odradek.specs.checker.notation import from_json, to_json
 from odradek.specs.checker.spec import Label, Spec, State
-from odradek.specs.tla.values import EvalError, Value, apply, placed
+from odradek.specs.tla.values import EvalError, Value, apply, with_value
 
 RECALL: Final = "TraceRecall"
 RESUME: Final = "TraceResume"
@@ -38,7 +38,7 @@ Values = Mapping[str, Value]
 
 
 @frozen
-class Wrong:
+class WrongLine:
     """This class describes the first line of a trace that the specification does not allow."""
 
     line: int
@@ -58,7 +58,7 @@ class Verdict:
     nodes: int = 0
     unexplained: int = 0
     """Lines that change the state without an action: OBSERVE and ASSUME."""
-    wrong: Wrong | None = None
+    wrong: WrongLine | None = None
     header: dict[str, Any] = field(factory=dict)
 
 
@@ -87,9 +87,9 @@ def line(i: int, node: object, labels: Sequence[Label], changed: Mapping[str, Va
     return json.dumps(step | {"partial": True} if partial else step)
 
 
-def resumed(held: Values, now: Values, who: Value, own: Collection[str]) -> dict[str, Value]:
+def resumed(held: Values, now: Values, actor: Value, own: Collection[str]) -> dict[str, Value]:
     """The variables that Recall replaced, as Resume leaves them."""
-    return {name: placed(old, who, apply(now[name], who)) if name in own else old for name, old in held.items()}
+    return {name: with_value(old, actor, apply(now[name], actor)) if name in own else old for name, old in held.items()}
 
 
 def objects(lines: Iterable[str]) -> Iterator[tuple[int, dict[str, Any]]]:
@@ -124,15 +124,14 @@ def validate(lines: Iterable[str], directory: Path, config: Path | None = None) 
         if not isinstance(first["properties"], list):
             raise TraceError('line 1: "properties" must be a list of names')
         spec.config.properties = [name for name in spec.config.properties if name in first["properties"]]
-    verdict = Follower(spec, bool(first.get("initial", True))).follow(entries, Verdict(header=first))
+    verdict = TraceValidator(spec, bool(first.get("initial", True))).follow(entries, Verdict(header=first))
     if not verdict.steps:
         raise TraceError(f"the trace has a header and no machine: nothing walks through {first['module']} in it")
     return verdict
 
 
-class Follower:
-    """This class tracks the state of each node of a trace, and checks each step. It is unrelated to a follower
-    replica."""
+class TraceValidator:
+    """This class tracks the state of each node of a trace, and checks each step."""
 
     def __init__(self, spec: Spec, initial: bool) -> None:
         self.spec, self.judge, self.initial = spec, Judge(spec), initial
@@ -151,7 +150,7 @@ class Follower:
             verdict.steps += 1
             verdict.nodes, verdict.unexplained = len(self.states), self.unexplained
             if violation is not None:
-                verdict.wrong = Wrong(number, step.get("i"), node, violation)
+                verdict.wrong = WrongLine(number, step.get("i"), node, violation)
                 break
         return verdict
 
@@ -175,11 +174,11 @@ class Follower:
             return self.judge.step(before, labels, after, partial)
         return violation or (None if partial else self.judge.invariant(after))
 
-    def recall(self, node: object, before: Values, changed: Values, who: Value, own: Value) -> Violation | None:
+    def recall(self, node: object, before: Values, changed: Values, actor: Value, own: Value) -> Violation | None:
         if node in self.recalled:
             return Violation(f"{RECALL} is not allowed before the {RESUME} of the last one")
-        self.recalled[node] = {name: before[name] for name in changed}, who, own
-        moved = [name for name in changed if name in own and apply(changed[name], who) != apply(before[name], who)]
+        self.recalled[node] = {name: before[name] for name in changed}, actor, own
+        moved = [name for name in changed if name in own and apply(changed[name], actor) != apply(before[name], actor)]
         return Violation(f"{RECALL} changes the acting node's own place in {moved[0]}") if moved else None
 
     def resume(self, node: object, before: State, after: State) -> Violation | None:

@@ -1,1 +1,2 @@
-"""TLA+ itself: parsing, values, compilation to Python.  Knows nothing of Kafka, or of any module in particular."""
+"""This package implements the language TLA+: parsing, values, and compilation to Python. It is independent of Kafka and
+of any particular specification."""

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from odradek.specs.tla import library
 from odradek.specs.tla import syntax as tla
-from odradek.specs.tla.context import Binding, Context, Local, LocalOperator, Replaced, Whole
+from odradek.specs.tla.context import Binding, CompleteState, Context, Local, LocalOperator, Replaced
 from odradek.specs.tla.facts import ACTION, CONSTANT, Facts, is_range, names_used
 from odradek.specs.tla.resume import resumable
 from odradek.specs.tla.scope import Modules, Operator, Standard
@@ -27,7 +27,7 @@ SMALL_MAX: Final = 16
 """The greatest number of nodes in an expression that counts as small."""
 
 SIMPLE: Final = re.compile(r"[A-Za-z_]\w*(\[(\d+|\"\w+\")\])*")
-"""Python text that may be evaluated twice: a name, with constant subscripts."""
+"""The pattern of Python text that is cheap enough to evaluate twice: a name, with constant subscripts."""
 
 
 PLAIN: Final = (
@@ -36,16 +36,16 @@ PLAIN: Final = (
 )
 
 
-def applied_to(node: Expr, function: str, place: str) -> bool:
-    """Whether the expression applies the name `function` to an argument that uses the name `place`. The result may also
-    be true for an inner binding of these names."""
+def applied_to(node: Expr, function: str, variable: str) -> bool:
+    """Return whether the expression applies the name `function` to an argument that uses the name `variable`. The
+    result may also be true for an inner binding of these names."""
     if isinstance(node, tla.Apply) and isinstance(node.function, tla.Name) and node.function.name == function:
-        return names_used(node.arg, place) > 0
-    return any(applied_to(part.expr, function, place) for part in tla.parts(node))
+        return names_used(node.arg, variable) > 0
+    return any(applied_to(part.expr, function, variable) for part in tla.parts(node))
 
 
 def length_of(simple: str) -> str:
-    """The text of Len."""
+    """Return the Python text for Len of a simple expression."""
     return f"(len({simple}) if type({simple}) is tuple else C_std_Len({simple}))"
 
 
@@ -64,7 +64,7 @@ class Calls:
 
     def __init__(self, program: "Program", modules: Modules, facts: Facts) -> None:
         self.program, self.modules, self.facts = program, modules, facts
-        self.made = 0
+        self.names_created = 0
         """The number of Python names created so far, which makes each name unique."""
 
     def value(self, node: Expr, cx: Context) -> str:
@@ -77,8 +77,8 @@ class Calls:
         raise AssertionError(node)
 
     def fresh(self, name: str) -> str:
-        self.made += 1
-        return f"{name}_{self.made}"
+        self.names_created += 1
+        return f"{name}_{self.names_created}"
 
     # -- calls
 
@@ -135,7 +135,7 @@ class Calls:
             raise SpecError(node.at, f"{node.name} takes {len(params)} arguments, not {len(node.args)}")
 
     def operator_argument(self, arg: Expr, arity: int, cx: Context) -> str:
-        """A Python callable that returns values."""
+        """Compile an argument that is an operator into the text of a Python callable that returns TLA+ values."""
         if isinstance(arg, tla.Lambda):
             params = tuple([Param(name, 0) for name in arg.params])
             return self.callable(params, arg.body, cx, condition=False)
@@ -168,7 +168,7 @@ class Calls:
         if primed or any(self.facts.level(arg, cx) == ACTION for arg in node.args if not isinstance(arg, tla.Operator)):
             definition_cx = Context(operator.home, {}, cx.now, cx.next)
             shape = bool(self.facts.operator_shape(operator))
-            return self.in_place(node, operator.definition, definition_cx, cx, shape)
+            return self.inlined(node, operator.definition, definition_cx, cx, shape)
         if level == CONSTANT and not operator.params:
             return self.program.constant_operator(operator)
         quick = self.inline(node, operator, level, cx)
@@ -189,9 +189,11 @@ class Calls:
         one or two comparisons."""
         if cx.depth >= INLINE_DEPTH_MAX or operator.definition.bounds or not is_small(operator.definition.body):
             return None
-        if any(param.arity for param in operator.params) or (level != CONSTANT and not isinstance(cx.now, Whole)):
+        if any(param.arity for param in operator.params) or (
+            level != CONSTANT and not isinstance(cx.now, CompleteState)
+        ):
             return None
-        if level == ACTION and not isinstance(cx.next, Whole):
+        if level == ACTION and not isinstance(cx.next, CompleteState):
             return None
         self.check_arity(node, operator.params)
         texts = [self.value(arg, cx) for arg in node.args]
@@ -203,8 +205,8 @@ class Calls:
         form = self.test if self.facts.operator_shape(operator) else self.value
         return form(operator.definition.body, inner)
 
-    def in_place(self, node: tla.Name, definition: Definition, context: Context, cx: Context, condition: bool) -> str:
-        """The definition's body, its parameters replaced by the arguments as they stand."""
+    def inlined(self, node: tla.Name, definition: Definition, context: Context, cx: Context, condition: bool) -> str:
+        """Compile the body of a definition, with its parameters replaced by the unevaluated arguments."""
         inner = self.replaced(node, definition, context, cx)
         return (self.test if condition else self.value)(definition.body, inner)
 
@@ -233,7 +235,7 @@ class Calls:
     # -- bound names
 
     def loops(self, bounds: tuple[Bound, ...], cx: Context, body: Expr | None = None) -> tuple[str, Context]:
-        """`for …` clauses of a comprehension, and the context of its body."""
+        """Return the `for` clauses of a comprehension over these bounds, and the context of its body."""
         clauses, inner = self.clauses(bounds, cx, body)
         return " ".join(clauses), inner
 
@@ -291,19 +293,19 @@ class Calls:
             return None
         f = self.value(function, cx)
         index, here, there = self.fresh(name), self.fresh(f"{name}_here"), self.fresh(f"{name}_next")
-        at_hand = {**inner.at_hand, (f, index): here}
+        at_hand = {**inner.loop_values, (f, index): here}
         if ends:
             clause = f"for {index}, ({here}, {there}) in neighbours({f})"
             at_hand[f, f"({index} + 1)"] = there
         else:
             clause = f"for {index}, {here} in {'items_of' if bound.set.op == 'domain' else 'elements_of'}({f})"
-        return clause, inner.local(name, index)._replace(at_hand=at_hand)
+        return clause, inner.local(name, index)._replace(loop_values=at_hand)
 
     def target(self, names: list[str], tupled: bool) -> str:
         return "(" + "".join([name + ", " for name in names]) + ")" if tupled else names[0]
 
     def one_pattern(self, bound: Bound, cx: Context) -> tuple[str, Context]:
-        """The parameter of a CHOOSE."""
+        """Return the Python name for the variable of a CHOOSE, and the context that binds it."""
         if bound.tupled:
             raise SpecError(bound.set.at, "CHOOSE <<a, b>> is not supported: choose one name and take its parts")
         name = bound.patterns[0][0]
@@ -329,7 +331,8 @@ class Calls:
         return parts[0] if len(parts) == 1 else "(" + ", ".join(parts) + ")"
 
     def elements(self, node: Expr, cx: Context, in_order: bool = False) -> str:
-        """A Python iterable of a set's elements.  Unless they are `in_order`, one may come more than once."""
+        """Return Python text for an iterable of a set's elements. Without `in_order`, an element may occur more than
+        once."""
         is_span = isinstance(node, tla.Builtin) and node.op == "dots_2"
         if is_span and isinstance(node, tla.Builtin):
             first, last = [self.value(arg, cx) for arg in node.args]
@@ -344,16 +347,16 @@ class Calls:
         py = self.value(node, cx)
         if in_order:
             return f"ordered({py})"
-        return py if self.facts.is_set(node, cx) else self.sure(py)
+        return py if self.facts.is_set(node, cx) else self.checked_set(py)
 
     def calls_range(self, node: tla.Name, cx: Context) -> bool:
-        """Whether this is the set of the values of its one argument."""
+        """Return whether the node calls an operator that is defined as the set of the values of its one argument."""
         called = None if node.path or node.name in cx.env else cx.scope.names.get(node.name)
         if not isinstance(called, Operator) or not len(called.params) == len(node.args) == 1:
             return False
         body = called.definition.body
         return isinstance(body, tla.SetMap) and is_range(body) and names_used(body, called.params[0].name) > 0
 
-    def sure(self, py: str) -> str:
+    def checked_set(self, py: str) -> str:
         """Wraps the text `py` in a run-time check that its value is a set."""
         return f"({py} if {py}.__class__ is frozenset else as_set({py}))" if SIMPLE.fullmatch(py) else f"as_set({py})"

@@ -14,7 +14,7 @@ from odradek.specs.tla.syntax import Definition, Expr, Param
 
 
 @frozen(eq=False)
-class Whole:
+class CompleteState:
     """This view reads a complete state from the Python tuple that is named `py`."""
 
     py: str
@@ -27,7 +27,7 @@ class Whole:
 
 
 @frozen(eq=False)
-class Partly:
+class PartialState:
     """This view reads a state that is under construction. Each variable that already has a value is in a Python
     local."""
 
@@ -39,11 +39,11 @@ class Partly:
     def whole(self) -> str:
         return "(" + "".join([f"{py or 'UNSET'}, " for py in self.locals]) + ")"
 
-    def given(self, index: int, py: str) -> "Partly":
-        return Partly((*self.locals[:index], py, *self.locals[index + 1 :]))
+    def given(self, index: int, py: str) -> "PartialState":
+        return PartialState((*self.locals[:index], py, *self.locals[index + 1 :]))
 
 
-View: TypeAlias = Whole | Partly
+View: TypeAlias = CompleteState | PartialState
 
 
 @frozen(eq=False)
@@ -61,7 +61,7 @@ class LocalOperator:
 
 
 @frozen(eq=False)
-class Growing:
+class RecursiveFunction:
     """This binding is a recursive function, as seen from within its own definition."""
 
     py: str
@@ -103,7 +103,7 @@ class Replaced:
     params: tuple[Param, ...] = ()
 
 
-Binding: TypeAlias = Local | LocalOperator | Growing | Lazy | LazyOperator | Replaced
+Binding: TypeAlias = Local | LocalOperator | RecursiveFunction | Lazy | LazyOperator | Replaced
 
 
 class Context(NamedTuple):
@@ -112,10 +112,10 @@ class Context(NamedTuple):
     scope: Scope
     env: Mapping[str, Binding]
     now: View | None
-    """What an unprimed variable reads.  None: a constant expression."""
+    """The state that an unprimed variable reads, or None in a constant expression."""
 
     next: View | None
-    """What a primed variable reads.  None: no next state here."""
+    """The state that a primed variable reads, or None if there is no next state here."""
 
     previous: str | None = None
     """The Python local that holds `@`."""
@@ -123,7 +123,7 @@ class Context(NamedTuple):
     depth: int = 0
     """The number of inlined operators that enclose this expression."""
 
-    at_hand: Mapping[tuple[str, str], str] = {}
+    loop_values: Mapping[tuple[str, str], str] = {}
     """The locals in which an enclosing loop already holds function values, by (function, argument). All three are
     Python text."""
 
@@ -139,7 +139,7 @@ class Context(NamedTuple):
     def given(self, index: int, py: str) -> "Context":
         """Returns the context in which one more variable of the state under construction has its value, in the local
         `py`."""
-        if isinstance(self.next, Partly):
+        if isinstance(self.next, PartialState):
             return self._replace(next=self.next.given(index, py))
-        assert isinstance(self.now, Partly)
+        assert isinstance(self.now, PartialState)
         return self._replace(now=self.now.given(index, py))

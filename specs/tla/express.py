@@ -15,8 +15,17 @@ from typing import Final
 
 from odradek.specs.tla import syntax as tla
 from odradek.specs.tla.calls import SIMPLE, Calls, length_of
-from odradek.specs.tla.context import Context, Growing, Lazy, LazyOperator, Local, LocalOperator, Partly, Replaced
-from odradek.specs.tla.facts import ACTION, CONSTANT, is_range, names_used, surely
+from odradek.specs.tla.context import (
+    Context,
+    Lazy,
+    LazyOperator,
+    Local,
+    LocalOperator,
+    PartialState,
+    RecursiveFunction,
+    Replaced,
+)
+from odradek.specs.tla.facts import ACTION, CONSTANT, always_evaluates, is_range, names_used
 from odradek.specs.tla.resume import OVER_SEQUENCE, resumable
 from odradek.specs.tla.scope import Constant, Inner, Operator, Standard, Substituted, Variable
 from odradek.specs.tla.syntax import Bound, Definition, Expr, SpecError
@@ -250,7 +259,7 @@ class Expressions(Calls):
             return f"({of[1]} if {of[1]}.__class__ is Fn else {py})"
         if self.facts.is_set(node, cx):
             return py
-        return self.sure(py)
+        return self.checked_set(py)
 
     # -- the next state
 
@@ -270,7 +279,7 @@ class Expressions(Calls):
         return f"(({', '.join(before)}) == ({', '.join(after)}))"
 
     def parts_of(self, node: Expr, cx: Context) -> list[str]:
-        """The variables of `<<a, <<b, c>>, vars>>`, flat."""
+        """Return Python text for each variable of a nested tuple such as `<<a, <<b, c>>, vars>>`, as a flat list."""
         if isinstance(node, tla.TupleLiteral):
             return [py for item in node.items for py in self.parts_of(item, cx)]
         if isinstance(node, tla.Name) and not node.args:
@@ -313,7 +322,7 @@ class Expressions(Calls):
 
     def bound_name(self, node: tla.Name, binding: object, cx: Context) -> str:
         match binding:
-            case Local(py=py) | Growing(py=py):
+            case Local(py=py) | RecursiveFunction(py=py):
                 return py
             case LocalOperator(py=py):
                 return f"{py}({', '.join([self.value(arg, cx) for arg in node.args])})"
@@ -324,12 +333,12 @@ class Expressions(Calls):
             case LazyOperator(py=py, definition=definition, context=context, condition=shape):
                 if self.same_states(binding, cx):
                     return f"{py}({self.arguments(node, definition.params, cx)})"
-                return self.in_place(node, definition, context, cx, shape)
+                return self.inlined(node, definition, context, cx, shape)
             case Replaced(expr=expr, context=context, params=params):
                 if params:
                     definition = Definition(name=node.name, at=node.at, body=expr, params=params)
                     shape = bool(self.facts.condition(expr, context, frozenset([p.name for p in params])))
-                    return self.in_place(node, definition, context, cx, shape)
+                    return self.inlined(node, definition, context, cx, shape)
                 inner = self.deeper(node, context, cx)
                 return self.form(expr, inner)(expr, inner)
         raise AssertionError(binding)
@@ -358,7 +367,9 @@ class Expressions(Calls):
 
     def defined(self, node: tla.Let, definition: Definition, cx: Context) -> tuple[tuple[str, str] | None, Context]:
         """Calls `definition` with what the LET expression shows about how the definition is used."""
-        return self.definition(definition, self.uses(node, definition), cx, surely(node.body, definition.name))
+        return self.definition(
+            definition, self.uses(node, definition), cx, always_evaluates(node.body, definition.name)
+        )
 
     def uses(self, node: tla.Let, definition: Definition) -> int:
         others = [definition_in_let for definition_in_let in node.definitions if definition_in_let is not definition]
@@ -370,42 +381,44 @@ class Expressions(Calls):
         return count + own * 2
 
     def definition(
-        self, one: Definition, uses: int, cx: Context, sure: bool = False
+        self, let_definition: Definition, uses: int, cx: Context, sure: bool = False
     ) -> tuple[tuple[str, str] | None, Context]:
-        """Compiles the LET definition `one`. Returns the name and the text of its Python local, or None if the
-        definition is inlined, and the context that binds it.
+        """Compile one definition of a LET. Returns the name and the text of its Python local, or None if the definition
+        is inlined, and the context that binds it.
 
         `sure` means that the definition is evaluated in any case, so that it need not be lazy.
         """
-        if one.bounds:
-            py = self.fresh(one.name)
-            level = self.function_level(one, cx)
-            assignment = (py, f"later(lambda: {self.function(one, cx)})")
-            return assignment, cx.bind({one.name: Lazy(py, one.body, cx, False, level)})
-        hidden = frozenset([p.name for p in one.params])
-        recursive = names_used(one.body, one.name) > 0
-        level = self.facts.level(one.body, cx, hidden | {one.name})
-        unfinished = isinstance(cx.now, Partly) and level != CONSTANT
-        primed = any(self.facts.is_primed(one.body, param.name, cx.scope) for param in one.params)
-        if level == ACTION or primed or unfinished or (uses <= 1 and not one.params):
-            return None, cx.bind({one.name: Replaced(one.body, cx, one.params)})
-        py = self.fresh(one.name)
-        if not one.params:
-            condition = bool(self.facts.condition(one.body, cx))
-            expr = (self.test if condition else self.value)(one.body, cx)
+        if let_definition.bounds:
+            py = self.fresh(let_definition.name)
+            level = self.function_level(let_definition, cx)
+            assignment = (py, f"later(lambda: {self.function(let_definition, cx)})")
+            return assignment, cx.bind({let_definition.name: Lazy(py, let_definition.body, cx, False, level)})
+        hidden = frozenset([p.name for p in let_definition.params])
+        recursive = names_used(let_definition.body, let_definition.name) > 0
+        level = self.facts.level(let_definition.body, cx, hidden | {let_definition.name})
+        unfinished = isinstance(cx.now, PartialState) and level != CONSTANT
+        primed = any(self.facts.is_primed(let_definition.body, param.name, cx.scope) for param in let_definition.params)
+        if level == ACTION or primed or unfinished or (uses <= 1 and not let_definition.params):
+            return None, cx.bind({let_definition.name: Replaced(let_definition.body, cx, let_definition.params)})
+        py = self.fresh(let_definition.name)
+        if not let_definition.params:
+            condition = bool(self.facts.condition(let_definition.body, cx))
+            expr = (self.test if condition else self.value)(let_definition.body, cx)
             sure = sure or expr.isidentifier()
             text = expr if sure else f"later(lambda: {expr})"
-            return (py, text), cx.bind({one.name: Lazy(py, one.body, cx, condition, level, sure)})
-        condition = bool(self.facts.condition(one.body, cx, hidden | {one.name})) and not recursive
-        inner = cx.bind({one.name: LazyOperator(py, one, cx, False, level)}) if recursive else cx
-        expr = self.callable(one.params, one.body, inner, condition)
+            return (py, text), cx.bind({let_definition.name: Lazy(py, let_definition.body, cx, condition, level, sure)})
+        condition = (
+            bool(self.facts.condition(let_definition.body, cx, hidden | {let_definition.name})) and not recursive
+        )
+        inner = cx.bind({let_definition.name: LazyOperator(py, let_definition, cx, False, level)}) if recursive else cx
+        expr = self.callable(let_definition.params, let_definition.body, inner, condition)
         expr = f"recursive(lambda {py}: {expr})" if recursive else expr
-        return (py, expr), cx.bind({one.name: LazyOperator(py, one, inner, condition, level)})
+        return (py, expr), cx.bind({let_definition.name: LazyOperator(py, let_definition, inner, condition, level)})
 
-    def function_level(self, one: Definition, cx: Context) -> int:
-        names = frozenset([one.name, *[name for bound in one.bounds for name in bound.names()]])
-        sets = [self.facts.level(bound.set, cx) for bound in one.bounds]
-        return max([*sets, self.facts.level(one.body, cx, names)])
+    def function_level(self, definition: Definition, cx: Context) -> int:
+        names = frozenset([definition.name, *[name for bound in definition.bounds for name in bound.names()]])
+        sets = [self.facts.level(bound.set, cx) for bound in definition.bounds]
+        return max([*sets, self.facts.level(definition.body, cx, names)])
 
     # -- functions, sets, records
 
@@ -441,7 +454,7 @@ class Expressions(Calls):
                 return "Records({" + ", ".join([f"{text(n)}: {self.value(e, cx)}" for n, e in fields]) + "})"
             case tla.Apply(function=function, arg=arg):
                 f, at = self.value(function, cx), self.value(arg, cx)
-                return cx.at_hand.get((f, at)) or self.applied(f, at)
+                return cx.loop_values.get((f, at)) or self.applied(f, at)
             case tla.Field(record=inner_expr, name=name):
                 return f"{self.value(inner_expr, cx)}[{text(name)}]"
             case tla.Except():
@@ -471,17 +484,17 @@ class Expressions(Calls):
         other = f"{function}[{arg}] if {function}.__class__ is Fn else apply({function}, {arg})"
         return f"({function}[{arg} - 1] if {inside} else {other})"
 
-    def function(self, one: Definition, cx: Context) -> str:
-        """The value of f[x \\in S] == body."""
-        if not names_used(one.body, one.name):
-            return self.function_literal(one.bounds, one.body, cx)
-        growing = self.fresh(one.name)
-        loops, inner = self.loops(one.bounds, cx)
-        inner = inner.bind({one.name: Growing(growing)})
-        key, names = self.key(one.bounds, inner), [n for b in one.bounds for n in b.names()]
+    def function(self, definition: Definition, cx: Context) -> str:
+        """Return Python text for the value of a function definition, which may be recursive."""
+        if not names_used(definition.body, definition.name):
+            return self.function_literal(definition.bounds, definition.body, cx)
+        growing = self.fresh(definition.name)
+        loops, inner = self.loops(definition.bounds, cx)
+        inner = inner.bind({definition.name: RecursiveFunction(growing)})
+        key, names = self.key(definition.bounds, inner), [n for b in definition.bounds for n in b.names()]
         params = [self.local_of(inner, name) for name in names]
         pattern = params[0] if len(params) == 1 else self.fresh("place")
-        body = self.value(one.body, inner)
+        body = self.value(definition.body, inner)
         if len(params) > 1:
             body = f"(lambda {', '.join(params)}: {body})(*{pattern})"
         return f"defined([{key} {loops}], lambda {growing}, {pattern}: {body})"
@@ -510,7 +523,11 @@ class Expressions(Calls):
 
 
 def extreme_of(node: tla.Choose) -> str | None:
-    """CHOOSE x \\in S : \\A y \\in S : y <= x is the largest of S; with >=, or the sides changed, the smallest."""
+    """Return "largest" or "smallest" if a CHOOSE has the usual form that selects the maximum or the minimum of a set,
+    and otherwise None.
+
+    The form chooses x in S such that y <= x for all y in S. With >=, or with the sides swapped, it selects the minimum.
+    """
     body = node.body
     if not (isinstance(body, tla.Quantified) and body.every and len(body.bounds) == 1 and not node.bound.tupled):
         return None

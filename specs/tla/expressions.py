@@ -21,7 +21,9 @@ PUNCTUATION: Final = frozenset(
 )
 SETS: Final = {"nat_number_set": "Nat", "int_number_set": "Int", "string_set": "STRING", "boolean_set": "BOOLEAN"}
 TEMPORAL: Final = frozenset({"always", "eventually", "leads_to", "plus_arrow", "enabled", "cdot"})
-LONELY: Final = frozenset({"implies", "iff", "equiv", "eq", "neq", "in", "notin", "subseteq", "lt", "gt", "leq", "geq"})
+NON_ASSOCIATIVE: Final = frozenset(
+    {"implies", "iff", "equiv", "eq", "neq", "in", "notin", "subseteq", "lt", "gt", "leq", "geq"}
+)
 """Operators that do not associate with themselves."""
 
 ESCAPE: Final = re.compile(r"\\(.)")
@@ -43,9 +45,9 @@ class Reader:
     # -- the grammar's tree
 
     def at(self, node: tree_sitter.Node) -> SourceRange:
-        row, column = node.start_point
-        end_row, end_column = node.end_point
-        return SourceRange(self.file, row + 1, column + 1, end_row + 1, end_column)
+        line, column = node.start_point
+        end_line, end_column = node.end_point
+        return SourceRange(self.file, line + 1, column + 1, end_line + 1, end_column)
 
     def text(self, node: tree_sitter.Node) -> str:
         return (node.text or b"").decode()
@@ -78,7 +80,7 @@ class Reader:
         return tuple([self.expr(node) for node in nodes])
 
     def argument(self, node: tree_sitter.Node) -> Expr:
-        """An argument may also be an operator: a symbol, a LAMBDA."""
+        """Convert an argument, which may also be an operator: a symbol or a LAMBDA."""
         if node.type in ("infix_op_symbol", "prefix_op_symbol", "postfix_op_symbol"):
             return tla.Operator(at=self.at(node), op=node.named_children[0].type)
         return self.expr(node)
@@ -159,7 +161,7 @@ class Reader:
             if not self.is_infix(inner):
                 continue
             other = self.part(inner, "symbol").type
-            if {symbol, other} == {"land", "lor"} or symbol == other in LONELY:
+            if {symbol, other} == {"land", "lor"} or symbol == other in NON_ASSOCIATIVE:
                 what = f"{symbol} and {other} without parentheses: TLA+ does not say which is first"
                 raise SpecError(self.at(node), what)
 
@@ -172,7 +174,7 @@ class Reader:
         return tla.Builtin(at=self.at(node), op=symbol, args=args)
 
     def read_bound_nonfix_op(self, node: tree_sitter.Node) -> Expr:
-        """`+(a, b)`"""
+        """Convert an operator symbol that is applied like a name, as in `+(a, b)`."""
         symbol = self.part(node, "symbol").named_children[0].type
         return self.applied(node, symbol, self.exprs(self.children(node)[1:]))
 
@@ -313,11 +315,11 @@ class Reader:
         )
 
     def read_let_in(self, node: tree_sitter.Node) -> Expr:
-        inner = [one for one in self.parts(node, "definitions") if one.type != "recursive_declaration"]
+        inner = [child for child in self.parts(node, "definitions") if child.type != "recursive_declaration"]
         for one in inner:
             if one.type not in ("operator_definition", "function_definition"):
                 raise SpecError(self.at(one), f"{one.type.replace('_', ' ')} inside LET is not supported")
-        definitions = tuple([self.definition(one) for one in inner])
+        definitions = tuple([self.definition(child) for child in inner])
         return tla.Let(at=self.at(node), definitions=definitions, body=self.expr(self.part(node, "expression")))
 
     # -- what only a configuration, or TLC, has a use for

@@ -9,7 +9,7 @@ from functools import cache
 from typing import Final
 
 from odradek.specs.tla import syntax as tla
-from odradek.specs.tla.context import Context, Growing, Lazy, LazyOperator, Local, LocalOperator, Replaced
+from odradek.specs.tla.context import Context, Lazy, LazyOperator, Local, LocalOperator, RecursiveFunction, Replaced
 from odradek.specs.tla.scope import Constant, Inner, Modules, Operator, Scope, Standard, Substituted, Variable
 from odradek.specs.tla.syntax import Expr, Param, parts
 
@@ -45,34 +45,34 @@ def names_used(node: Expr, name: str) -> int:
     return count
 
 
-def surely(node: Expr, name: str) -> bool:
+def always_evaluates(node: Expr, name: str) -> bool:
     """Whether a name is evaluated whenever the expression is."""
     match node:
         case tla.Name(path=path, args=args):
             return node.name == name and not path and not args
         case tla.Junction(items=items) | tla.Builtin(op="implies", args=items):
-            return surely(items[0], name)
+            return always_evaluates(items[0], name)
         case tla.Builtin(op="prime" | "unchanged"):
             return False
         case tla.If(test=test, then=then, other=other):
-            return surely(test, name) or (surely(then, name) and surely(other, name))
+            return always_evaluates(test, name) or (always_evaluates(then, name) and always_evaluates(other, name))
         case tla.Case(arms=arms):
-            return surely(arms[0][0], name)
+            return always_evaluates(arms[0][0], name)
         case tla.Quantified(bounds=bounds) | tla.SetMap(bounds=bounds) | tla.FunctionLiteral(bounds=bounds):
-            return surely(bounds[0].set, name)
+            return always_evaluates(bounds[0].set, name)
         case tla.SetFilter(bound=bound) | tla.Choose(bound=bound):
-            return surely(bound.set, name)
+            return always_evaluates(bound.set, name)
         case tla.Except(function=function):
-            return surely(function, name)
+            return always_evaluates(function, name)
         case tla.Let(definitions=definitions, body=body):
-            return all(definition.name != name for definition in definitions) and surely(body, name)
+            return all(definition.name != name for definition in definitions) and always_evaluates(body, name)
         case tla.Lambda() | tla.Operator() | tla.Temporal():
             return False
-    return any(surely(part.expr, name) for part in parts(node))
+    return any(always_evaluates(part.expr, name) for part in parts(node))
 
 
 def is_range(node: tla.SetMap) -> bool:
-    """{f[i] : i \\in DOMAIN f}"""
+    """Return whether the expression is the set of all values of a function: f[i] for each i in DOMAIN f."""
     if len(node.bounds) != 1 or len(node.bounds[0].patterns) != 1 or not isinstance(node.body, tla.Apply):
         return False
     bound, function, index = node.bounds[0], node.body.function, node.body.arg
@@ -203,10 +203,10 @@ class Facts:
             case _:
                 return False
 
-    def all_conditions(self, answers: list[bool | None]) -> bool | None:
-        if False in answers:
+    def all_conditions(self, results: list[bool | None]) -> bool | None:
+        if False in results:
             return False
-        return True if True in answers else None
+        return True if True in results else None
 
     def name_condition(self, node: tla.Name, cx: Context, bound: frozenset[str]) -> bool | None:
         if not node.path:
@@ -217,7 +217,7 @@ class Facts:
                     return condition
                 case Replaced(expr=expr, context=context, params=params):
                     return self.condition(expr, context, frozenset([p.name for p in params]))
-                case Local() | LocalOperator() | Growing():
+                case Local() | LocalOperator() | RecursiveFunction():
                     return False
         _, entity = self.modules.resolve(cx.scope, node.path, node.name, node.at)
         match entity:

@@ -15,7 +15,7 @@ LINES_MAX: Final = 1_000_000
 
 
 def lines_of(name: Value) -> Value:
-    """ndJsonDeserialize: a sequence with one value for each line of the file."""
+    """Implement ndJsonDeserialize: return a sequence with one value for each line of the file."""
     if name.__class__ is not str:
         raise EvalError(f"{show(name)} is no file name")
     entries: list[Value] = []

@@ -81,12 +81,12 @@ def length(q: Value) -> int:
 
 
 def elements_of(q: Value, skip: int = 0) -> Iterator[tuple[int, Value]]:
-    """i and q[i], for i from `skip` + 1 to Len(q)."""
+    """Yield (i, q[i]) for i from `skip` + 1 to Len(q)."""
     return enumerate(sequence(q)[skip:], skip + 1)
 
 
 def neighbours(q: Value, skip: int = 0) -> Iterator[tuple[int, tuple[Value, Value]]]:
-    """i with q[i] and q[i + 1], up to Len(q) - 1, without the pairs within the first `skip` elements."""
+    """Yield (i, (q[i], q[i + 1])) for i up to Len(q) - 1, without the pairs within the first `skip` elements."""
     first = skip or 1
     return enumerate(itertools.pairwise(sequence(q)[first - 1 :]), first)
 
@@ -139,7 +139,7 @@ def is_finite(s: Value) -> Value:
 
 
 def choose(s: Value, test: Callable[[Value], object]) -> Value:
-    """CHOOSE: the first in rank order, so that equal sets give equal choices."""
+    """Implement CHOOSE: return the first suitable element in `rank` order, so that equal sets give equal choices."""
     for value in sorted(ordered(s), key=rank):
         if test(value):
             return value
@@ -160,7 +160,7 @@ def merged(f: Value, g: Value) -> Value:
 
 
 def single(at: Value, value: Value) -> Value:
-    """at :> value"""
+    """Implement `at :> value`, the function with one argument."""
     return function({at: value})
 
 

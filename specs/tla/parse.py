@@ -53,11 +53,11 @@ def refuse_errors(node: tree_sitter.Node, file: str) -> None:
     if not node.has_error:
         return
     if node.is_missing:
-        raise SpecError(place(node, file), f"{node.type} is missing here")
+        raise SpecError(source_range(node, file), f"{node.type} is missing here")
     if node.is_error:
         node = after_units(node)
         text = (node.text or b"").decode().strip().split("\n")[0][:60]
-        raise SpecError(place(node, file), f"cannot be parsed: {text!r}")
+        raise SpecError(source_range(node, file), f"cannot be parsed: {text!r}")
     for child in node.children:
         refuse_errors(child, file)
 
@@ -69,10 +69,10 @@ def after_units(node: tree_sitter.Node) -> tree_sitter.Node:
     return node.children[units[-1] + 1] if units and units[-1] + 1 < len(node.children) else node
 
 
-def place(node: tree_sitter.Node, file: str) -> SourceRange:
-    row, column = node.start_point
-    end_row, end_column = node.end_point
-    return SourceRange(file, row + 1, column + 1, end_row + 1, end_column)
+def source_range(node: tree_sitter.Node, file: str) -> SourceRange:
+    line, column = node.start_point
+    end_line, end_column = node.end_point
+    return SourceRange(file, line + 1, column + 1, end_line + 1, end_column)
 
 
 class ModuleReader(Reader):

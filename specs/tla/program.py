@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from odradek.specs.tla import runtime
 from odradek.specs.tla import syntax as tla
-from odradek.specs.tla.context import Context, Whole
+from odradek.specs.tla.context import CompleteState, Context
 from odradek.specs.tla.express import Expressions
 from odradek.specs.tla.facts import CONSTANT, Facts, names_used
 from odradek.specs.tla.resume import OVER_SEQUENCE
@@ -28,8 +28,8 @@ NESTING_MAX: Final = 16
 PYTHON_ERRORS: Final = (EvalError, KeyError, TypeError, IndexError, ValueError, AttributeError, RecursionError)
 """What Python raises where TLA+ has no value."""
 
-NOW = Whole("s")
-NEXT = Whole("t")
+NOW = CompleteState("s")
+NEXT = CompleteState("t")
 
 
 class Mark(NamedTuple):
@@ -71,13 +71,14 @@ class Program:
     # -- constants
 
     def given(self, name: str, value: Value) -> str:
-        """The Python global that holds a value."""
+        """Store a value in the namespace, and return the name of its Python global."""
         py = f"C_{name}"
         self.namespace[py] = value
         return py
 
     def constant(self, py: str) -> str:
-        """A constant expression, evaluated now.  If that fails it stays as it is, and fails where it is used."""
+        """Evaluate a constant expression now, and return the name of the Python global that holds its value. If the
+        evaluation fails, return the text unchanged, so that it fails where it is used."""
         try:
             value = eval(py, self.namespace)
         except PYTHON_ERRORS:
@@ -87,7 +88,8 @@ class Program:
         return name
 
     def settled(self, py: str) -> str:
-        """A condition on constants, evaluated now.  If that fails it stays as it is."""
+        """Evaluate a condition on constants now, and return "True" or "False". If the evaluation fails, return the text
+        unchanged."""
         try:
             return "True" if eval(py, self.namespace) else "False"
         except PYTHON_ERRORS:
@@ -153,24 +155,24 @@ class Program:
                 *self.body(node.other, cx, condition, indent),
             ]
         if condition and loops(node):
-            return [*self.demanded(node, cx, indent), f"{pad}return True"]
+            return [*self.guard_statements(node, cx, indent), f"{pad}return True"]
         form = self.expressions.test if condition else self.expressions.value
         return [f"{pad}return {form(node, cx)}"]
 
-    def demanded(self, node: Expr, cx: Context, indent: int) -> list[str]:
+    def guard_statements(self, node: Expr, cx: Context, indent: int) -> list[str]:
         """Statements that return False unless a condition holds.  Over a few elements, a `for` statement is much faster
         than `all` of a generator."""
         pad = " " * indent
         match node:
             case tla.Junction(is_and=True, items=items):
-                return [line for item in items for line in self.demanded(item, cx, indent)]
+                return [line for item in items for line in self.guard_statements(item, cx, indent)]
             case tla.Builtin(op="implies", args=(given, then)) if indent < NESTING_MAX:
-                return [f"{pad}if {self.expressions.test(given, cx)}:", *self.demanded(then, cx, indent + 1)]
+                return [f"{pad}if {self.expressions.test(given, cx)}:", *self.guard_statements(then, cx, indent + 1)]
             case tla.Quantified(every=True, bounds=bounds, body=body):
                 clauses, inner = self.expressions.clauses(bounds, cx, body)
                 if indent + len(clauses) < NESTING_MAX and not OVER_SEQUENCE.fullmatch(clauses[0]):
                     heads = [f"{pad}{' ' * depth}{clause}:" for depth, clause in enumerate(clauses)]
-                    return heads + self.demanded(body, inner, indent + len(clauses))
+                    return heads + self.guard_statements(body, inner, indent + len(clauses))
         return [f"{pad}if not {self.expressions.test(node, cx)}: return False"]
 
     def run(self, lines: list[str]) -> None:

@@ -36,7 +36,7 @@ class later(Generic[T]):
 
 
 def recursive(define: Callable[[Any], Callable[..., Any]]) -> Callable[..., Any]:
-    """A LET operator that may call itself."""
+    """Return an operator of a LET that may call itself. `define` receives the operator, and returns its body."""
 
     def call(*args: Value) -> Value:
         return body(*args)
@@ -45,11 +45,11 @@ def recursive(define: Callable[[Any], Callable[..., Any]]) -> Callable[..., Any]
     return call
 
 
-def defined(places: list[Value], body: Callable[[Unfinished, Value], Value]) -> Value:
-    """Returns the value of a recursive function definition. `places` is its domain, and `body` may apply the function
+def defined(arguments: list[Value], body: Callable[[Unfinished, Value], Value]) -> Value:
+    """Return the value of a recursive function definition. `arguments` is its domain, and `body` may apply the function
     to other elements of the domain."""
-    growing = Unfinished(places, body)
-    return function({argument: growing.at(argument) for argument in places})
+    growing = Unfinished(arguments, body)
+    return function({argument: growing.at(argument) for argument in arguments})
 
 
 def no_arm(where: str) -> NoReturn:

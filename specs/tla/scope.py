@@ -89,7 +89,7 @@ class Scope:
 
 @frozen
 class Override:
-    """`Name <- Other` in a configuration."""
+    """This is the replacement of a name by another definition, written `Name <- Other` in a configuration."""
 
     other: str
 

@@ -13,7 +13,7 @@ from typing import Any, Final
 from odradek.specs.tla.values import FALSE, TRUE, EvalError, Fn, Value, domain, function, is_function, rank, show
 
 
-class Described:
+class LazySet:
     """This is the base class of lazy sets. A subclass implements `__contains__`, and also `__iter__` if the set is
     finite."""
 
@@ -37,7 +37,7 @@ class Described:
     def __eq__(self, other: object) -> bool:
         if self is other:
             return True
-        if isinstance(other, frozenset | Described):
+        if isinstance(other, frozenset | LazySet):
             return self.all() == (other if isinstance(other, frozenset) else other.all())
         return False
 
@@ -51,7 +51,7 @@ class Described:
         return show(self.all())
 
 
-class Infinite(Described):
+class Infinite(LazySet):
     """An infinite set (Nat, Int, STRING or Seq(S)) supports only membership tests."""
 
     __slots__ = ("name", "test")
@@ -79,13 +79,13 @@ BOOLEAN: Final = frozenset({TRUE, FALSE})
 
 
 def sequences(base: Value) -> Infinite:
-    """Seq(base)"""
+    """Return the infinite set Seq(base)."""
     contents = as_set(base)
     return Infinite(f"Seq({show(base)})", lambda value: value.__class__ is tuple and all(x in contents for x in value))
 
 
-class Subsets(Described):
-    """SUBSET base"""
+class Subsets(LazySet):
+    """This is the lazy set SUBSET base, which holds all subsets of `base`."""
 
     __slots__ = ("base",)
 
@@ -101,8 +101,8 @@ class Subsets(Described):
         return (frozenset(some) for size in sizes for some in itertools.combinations(elements, size))
 
 
-class Functions(Described):
-    """[base -> range]"""
+class Functions(LazySet):
+    """This is the lazy set [base -> range], which holds all functions from `base` to `range`."""
 
     __slots__ = ("base", "range")
 
@@ -120,8 +120,8 @@ class Functions(Described):
         return (function(dict(zip(arguments, chosen, strict=True))) for chosen in choices)
 
 
-class Records(Described):
-    """[a : S, b : T]"""
+class Records(LazySet):
+    """This is a lazy set of records, such as [a : S, b : T]."""
 
     __slots__ = ("fields",)
 
@@ -139,8 +139,8 @@ class Records(Described):
         return (Fn(zip(names, chosen, strict=True)) for chosen in choices)
 
 
-class Product(Described):
-    """S \\X T"""
+class Product(LazySet):
+    """This is the lazy Cartesian product of some sets."""
 
     __slots__ = ("parts",)
 
@@ -156,8 +156,8 @@ class Product(Described):
         return itertools.product(*[ordered(part) for part in self.parts])
 
 
-class Either(Described):
-    """S \\union T where one of them cannot be listed."""
+class LazyUnion(LazySet):
+    """This is the lazy union of two sets, at least one of which is lazy."""
 
     __slots__ = ("left", "right")
 
@@ -179,12 +179,12 @@ class Either(Described):
 
 
 def is_set(value: Value) -> bool:
-    return value.__class__ is frozenset or isinstance(value, Described | range)
+    return value.__class__ is frozenset or isinstance(value, LazySet | range)
 
 
 def as_set(value: Value) -> Any:
-    """The value, which must be a set, described or listed."""
-    if value.__class__ is frozenset or isinstance(value, Described | range):
+    """Return the value unchanged if it is a set, lazy or not. Raises EvalError otherwise."""
+    if value.__class__ is frozenset or isinstance(value, LazySet | range):
         return value
     raise EvalError(f"{show(value)} is not a set")
 
@@ -193,7 +193,7 @@ def listed(value: Value) -> frozenset[Value]:
     """The set as a frozenset."""
     if value.__class__ is frozenset:
         return value
-    if isinstance(value, Described):
+    if isinstance(value, LazySet):
         return value.all()
     if value.__class__ is range:
         return frozenset(value)
@@ -225,8 +225,8 @@ def union(a: Value, b: Value) -> Value:
     if a.__class__ is frozenset and b.__class__ is frozenset:
         return a | b
     a, b = as_set(a), as_set(b)
-    if isinstance(a, Described) or isinstance(b, Described):
-        return Either(a, b)
+    if isinstance(a, LazySet) or isinstance(b, LazySet):
+        return LazyUnion(a, b)
     return listed(a) | listed(b)
 
 

@@ -15,7 +15,7 @@ from collections.abc import Callable, Sequence
 from typing import Final, TypeAlias
 
 from odradek.specs.tla import syntax as tla
-from odradek.specs.tla.context import Context, Lazy, Local, LocalOperator, Partly, Replaced
+from odradek.specs.tla.context import Context, Lazy, Local, LocalOperator, PartialState, Replaced
 from odradek.specs.tla.facts import ACTION, STATE
 from odradek.specs.tla.program import NOW, Program
 from odradek.specs.tla.scope import Operator, Substituted, Variable
@@ -26,10 +26,10 @@ Rest: TypeAlias = Callable[[Context, int], list[str]]
 far, and an indentation, and returns lines of Python."""
 
 LINES_MAX: Final = 60_000
-"""An action whose branches multiply beyond this is refused."""
+"""The most lines of Python for one action. An action whose branches multiply beyond this is rejected."""
 
 INDENT_MAX: Final = 95
-"""Python's own limit is 100 levels."""
+"""The deepest indentation of compiled code. Python's own limit is 100 levels."""
 
 
 class Steps:
@@ -51,7 +51,7 @@ class Steps:
             py = self.expressions.fresh("first" if first else "steps")
             self.successors[key] = py
             bindings, names = self.expressions.parameters(operator.params)
-            blank = Partly((None,) * self.size)
+            blank = PartialState((None,) * self.size)
             cx = Context(operator.home, bindings, blank if first else NOW, None if first else blank)
             self.lines = 0
             lines = self.act(operator.definition.body, cx, 1, lambda inner, at: self.counted(operator, inner, at))
@@ -67,8 +67,8 @@ class Steps:
 
     def leaf(self, cx: Context, indent: int) -> list[str]:
         """Returns the line that yields the finished state, or that raises an error if a variable has no value."""
-        state = cx.next if isinstance(cx.next, Partly) else cx.now
-        assert isinstance(state, Partly)
+        state = cx.next if isinstance(cx.next, PartialState) else cx.now
+        assert isinstance(state, PartialState)
         pairs = zip(state.locals, self.program.modules.variables, strict=True)
         missing = [name for py, name in pairs if py is None]
         if missing:
@@ -77,14 +77,14 @@ class Steps:
 
     # -- the forms of an action
 
-    def gives(self, node: Expr, cx: Context) -> bool:
+    def may_assign(self, node: Expr, cx: Context) -> bool:
         """Whether the expression may give variables their values; otherwise it only tests."""
         return self.facts.level(node, cx) >= (ACTION if cx.next is not None else STATE)
 
     def act(self, node: Expr, cx: Context, indent: int, rest: Rest) -> list[str]:
         if indent > INDENT_MAX or self.lines > LINES_MAX:
             raise SpecError(node.at, "the action branches too deeply to be enumerated: split it, or nest less")
-        if not self.gives(node, cx):
+        if not self.may_assign(node, cx):
             return self.tested(node, cx, indent, rest)
         match node:
             case tla.Junction(items=items) if node.is_and:
@@ -127,7 +127,7 @@ class Steps:
         if not items:
             return rest(cx, indent)
         guards = 0
-        while guards < len(items) and not self.gives(items[guards], cx):
+        while guards < len(items) and not self.may_assign(items[guards], cx):
             guards += 1
         if guards > 1:
             test = " and ".join([self.guard(item, cx) for item in items[:guards]])
@@ -229,7 +229,7 @@ class Steps:
                     continue
                 lines.append(f"{' ' * indent}{py} = {self.expressions.operator_argument(arg, param.arity, cx)}")
                 inner = inner.bind({param.name: LocalOperator(py)})
-            elif param.name in primed or self.gives(arg, cx):
+            elif param.name in primed or self.may_assign(arg, cx):
                 inner = inner.bind({param.name: Replaced(arg, cx)})
             else:
                 text = self.expressions.value(arg, cx)
@@ -267,7 +267,7 @@ class Steps:
 
     def unset(self, index: int, cx: Context) -> bool:
         state = cx.next if cx.next is not None else cx.now
-        assert isinstance(state, Partly)
+        assert isinstance(state, PartialState)
         return state.locals[index] is None
 
     def assigned(self, op: str, index: int, source: Expr, cx: Context, indent: int, rest: Rest) -> list[str]:

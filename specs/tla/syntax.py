@@ -164,7 +164,7 @@ class TupleLiteral(Expr):
 
 @frozen(eq=False)
 class Apply(Expr):
-    """f[a]; f[a, b] has the tuple <<a, b>> as its argument."""
+    """This is a function application, f[a]. The argument of f[a, b] is the tuple <<a, b>>."""
 
     function: Expr
     arg: Expr
@@ -220,7 +220,8 @@ class Param(NamedTuple):
 
 @frozen(eq=False, kw_only=True)
 class Definition:
-    """name(params) == body; when `bounds` is given, the function name[bounds] == body."""
+    """This is a definition, `name(params) == body`. If `bounds` is given, it defines the function `name[bounds] ==
+    body`."""
 
     name: str
     at: SourceRange
@@ -238,7 +239,7 @@ class Let(Expr):
 
 @frozen(eq=False, kw_only=True)
 class Instance:
-    """INSTANCE module WITH …, under a name or not."""
+    """This is an INSTANCE of a module with its WITH substitutions. `name` is None if the instance has no name."""
 
     name: str | None
     module: str
@@ -317,7 +318,7 @@ def _parts(node: Expr) -> Iterator[Part]:
         case Lambda(params=params, body=body):
             yield Part(body, params)
         case Let(definitions=definitions, body=body):
-            names = tuple([one.name for one in definitions])
+            names = tuple([definition.name for definition in definitions])
             for one in definitions:
                 bound_here = (*[p.name for p in one.params], *[n for b in one.bounds for n in b.names()])
                 yield from [Part(b.set, names) for b in one.bounds]

@@ -156,18 +156,18 @@ class Unfinished:
     """This class stands for a recursive function within its own definition. Its values are computed on demand, and
     cached."""
 
-    __slots__ = ("body", "known", "places")
+    __slots__ = ("arguments", "body", "known")
 
-    def __init__(self, places: list[Value], body: "Callable[[Unfinished, Value], Value]") -> None:
-        self.places, self.body = frozenset(places), body
+    def __init__(self, arguments: list[Value], body: "Callable[[Unfinished, Value], Value]") -> None:
+        self.arguments, self.body = frozenset(arguments), body
         self.known: dict[Value, Value] = {}
 
-    def at(self, place: Value) -> Value:
-        if place not in self.known:
-            if place not in self.places:
-                raise EvalError(f"{show(place)} is not in the domain of the function being defined")
-            self.known[place] = self.body(self, place)
-        return self.known[place]
+    def at(self, argument: Value) -> Value:
+        if argument not in self.known:
+            if argument not in self.arguments:
+                raise EvalError(f"{show(argument)} is not in the domain of the function being defined")
+            self.known[argument] = self.body(self, argument)
+        return self.known[argument]
 
 
 def is_function(value: Value) -> bool:
@@ -175,7 +175,7 @@ def is_function(value: Value) -> bool:
 
 
 def apply(f: Value, at: Value) -> Value:
-    """f[at]"""
+    """Return f[at]. Raises EvalError if `f` is not a function, or `at` is not in its domain."""
     if f.__class__ is tuple:
         if at.__class__ is int and 0 < at <= len(f):
             return f[at - 1]
@@ -299,7 +299,7 @@ def from_python(value: Any) -> Value:
 
 
 def record(**fields: Any) -> Value:
-    """[a |-> 1, b |-> 2]"""
+    """Return the TLA+ record with these fields, such as [a |-> 1, b |-> 2]."""
     return from_python(fields)
 
 
@@ -323,6 +323,6 @@ def show(value: Value) -> str:
     return repr(value)
 
 
-def placed(values: Value, place: Value, value: Value) -> Value:
-    """[values EXCEPT ![place] = value]"""
-    return changed(values, place, lambda _: value)
+def with_value(values: Value, argument: Value, value: Value) -> Value:
+    """Return the function `values` with another value at one argument: [values EXCEPT ![argument] = value]."""
+    return changed(values, argument, lambda _: value)

@@ -23,9 +23,20 @@ from odradek.core.wire.topics import (
     CreatePartitionsTopic,
     CreateTopicsRequest,
 )
+from tests.support.exchanges import (
+    BROKER,
+    TOPIC,
+    alter,
+    batch,
+    booted,
+    create,
+    creation,
+    deletion,
+    init_producer,
+    produce,
+)
 from tests.support.lab import Client, Lab
-from tests.support.talk import BROKER, TOPIC, alter, batch, booted, create, creation, deletion, init_producer, produce
-from tests.support.town import Town
+from tests.support.lab_cluster import LabCluster
 
 
 @pytest.mark.parametrize("durability", ["sync", "replicated", "interval"])
@@ -77,7 +88,7 @@ def test_an_idle_partition_takes_less_than_6_kb() -> None:
 def with_topics(count: int, **more: Any) -> tuple[Lab, Client]:
     lab, client = booted(**more)
     topics = [CreatableTopic(name=f"t{n}", num_partitions=1, replication_factor=1) for n in range(count)]
-    client.ask(CreateTopicsRequest(topics=tuple(topics)), 2)
+    client.request(CreateTopicsRequest(topics=tuple(topics)), 2)
     return lab, client
 
 
@@ -92,7 +103,7 @@ def test_a_change_of_one_topic_costs_the_same_beside_many() -> None:
         lab = Lab().boot(cleans=True)
         client = lab.connect()
         create(client, "wide", count)
-        client.ask(CreateTopicsRequest(topics=tuple(creation(f"t{n}").topics[0] for n in range(count))), 2)
+        client.request(CreateTopicsRequest(topics=tuple(creation(f"t{n}").topics[0] for n in range(count))), 2)
 
         def change() -> None:
             create(client, "x")
@@ -100,9 +111,9 @@ def test_a_change_of_one_topic_costs_the_same_beside_many() -> None:
             more = CreatePartitionsTopic(
                 name="wide", count=len(lab.node.broker.topics["wide"].leaders) + 1, assignments=None
             )
-            assert client.ask(CreatePartitionsRequest(topics=(more,))).results[0].error_code == 0
+            assert client.request(CreatePartitionsRequest(topics=(more,))).results[0].error_code == 0
             init_producer(client)
-            client.ask(deletion("x"))
+            client.request(deletion("x"))
 
         change()
         return calls_of(change)
@@ -132,7 +143,7 @@ def test_a_large_snapshot_is_encoded_in_turns_and_has_the_image_of_its_beginning
     assert not lab.noted("metadata snapshot")
     lab.feed(ev.Woke())
     lab.mono += 1
-    client.ask(deletion("wide"))
+    client.request(deletion("wide"))
     lab.mono += 1
     create(client, "after")
 
@@ -143,11 +154,11 @@ def test_a_large_snapshot_is_encoded_in_turns_and_has_the_image_of_its_beginning
 
 
 def test_a_follower_appends_a_response_of_many_small_batches_in_several_steps(monkeypatch: pytest.MonkeyPatch) -> None:
-    town = Town(limits=Limits(replica_batches_per_step=5))
+    town = LabCluster(limits=Limits(replica_batches_per_step=5))
     assert town.run(20_000, lambda: town.ready)
     placed = tuple(CreatableReplicaAssignment(partition_index=index, broker_ids=(1, 2)) for index in range(8))
     topic = CreatableTopic(name="t", num_partitions=-1, replication_factor=-1, assignments=placed)
-    town.ask(1, CreateTopicsRequest(topics=(topic,)))
+    town.request(1, CreateTopicsRequest(topics=(topic,)))
     town.run(1_000)
     appended: list[int] = []
     step = town.labs[2].node.step
@@ -164,7 +175,7 @@ def test_a_follower_appends_a_response_of_many_small_batches_in_several_steps(mo
     town.run(1_000)
 
     assert max(appended) < 5 + 6
-    assert [leader.high for leader in town.labs[1].node.broker.topics["t"].leaders] == [6] * 8
+    assert [leader.high_watermark for leader in town.labs[1].node.broker.topics["t"].leaders] == [6] * 8
 
 
 def test_the_producers_of_a_log_are_read_again_in_turns() -> None:
@@ -193,7 +204,7 @@ def test_the_periodic_checks_of_many_logs_take_several_steps(monkeypatch: pytest
     seen: Counter[str] = Counter()
     monkeypatch.setattr(Leader, "review", lambda *args: seen.update(["isr"]))
     monkeypatch.setattr(Log, "retain", lambda *args: seen.update(["retention"]))
-    monkeypatch.setattr(choice, "dirt_of", lambda *args: seen.update(["compaction"]) or choice.NO_DIRT)
+    monkeypatch.setattr(choice, "dirt_of", lambda *args: seen.update(["compaction"]) or choice.NOT_DIRTY)
     lab.mono += 300_000 * MS
     lab.act(lab.node.broker.replicas.review)
     assert 0 < max(seen.values()) <= 2_000

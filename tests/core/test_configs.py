@@ -8,10 +8,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.core import configs
-from odradek.core.config.remote import OF_THE_DRIVER
+from odradek.core.config.remote import DRIVER_SETTINGS
 from odradek.core.config.setting import INT_MAX, LONG_MAX, ConfigError, ConfigType, Setting, default, read
-from odradek.core.config.topic import IDLE
 from odradek.core.config.topic import REFUSED as TOPIC_REFUSED
+from odradek.core.config.topic import WITHOUT_EFFECT
 from odradek.core.configs import (
     BROKER,
     TOPIC,
@@ -26,7 +26,7 @@ from odradek.core.configs import (
     with_dynamic,
 )
 
-ROWS = [*BROKER.values(), *TOPIC.values(), *IDLE.values()]
+ROWS = [*BROKER.values(), *TOPIC.values(), *WITHOUT_EFFECT.values()]
 STOCK = """
 process.roles=broker,controller
 node.id=1
@@ -125,14 +125,14 @@ def test_replicas_to_throttle_are_all_or_named_one_by_one() -> None:
 
 
 def test_no_topic_setting_has_two_meanings() -> None:
-    assert len({**TOPIC, **IDLE, **TOPIC_REFUSED}) == len(TOPIC) + len(IDLE) + len(TOPIC_REFUSED)
+    assert len({**TOPIC, **WITHOUT_EFFECT, **TOPIC_REFUSED}) == len(TOPIC) + len(WITHOUT_EFFECT) + len(TOPIC_REFUSED)
 
 
 def test_no_setting_that_a_client_can_change_names_a_class_or_is_a_secret() -> None:
     for row in (
         row
         for row in ROWS
-        if row.dynamic or row.name not in (*configs.AUTHENTICATION, *OF_THE_DRIVER, "remote.storage.url")
+        if row.dynamic or row.name not in (*configs.AUTHENTICATION, *DRIVER_SETTINGS, "remote.storage.url")
     ):
         assert row.type is not ConfigType.PASSWORD
         names = row.name.endswith((".class", ".class.name", ".classes", ".password", ".path", ".url", ".location"))
@@ -353,7 +353,7 @@ def test_a_topic_without_a_cleanup_policy_keeps_its_segments() -> None:
 
 def test_settings_that_mean_nothing_to_any_topic_here_are_accepted_at_all_values_of_kafka() -> None:
     broker = parse_broker({})
-    harmless = {row.name: row.default or "" for row in IDLE.values()}
+    harmless = {row.name: row.default or "" for row in WITHOUT_EFFECT.values()}
     assert topic_config(harmless, broker) == topic_config({}, broker)
 
 

@@ -7,8 +7,8 @@ from odradek.core.errors import Broken, ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.log.facts import LogMoved
 from odradek.core.types import ConnId, Now
+from tests.support.exchanges import batch, booted, create, fetch, fetching, produce, production, read_all, values
 from tests.support.lab import Lab
-from tests.support.talk import batch, booted, create, fetch, fetching, produce, production, read_all, values
 
 STOPPED = ErrorCode.KAFKA_STORAGE_ERROR
 
@@ -68,7 +68,7 @@ def test_a_call_that_waits_for_a_log_is_answered_when_that_is_quarantined():
     lab, client = with_records()
     reader = lab.connect()
     reader.send(fetching("t", (0, 2), wait_ms=10_000), 12)
-    assert not reader.answers()
+    assert not reader.responses_waiting()
 
     lab.feed(ev.Unreadable(slice_of(lab, "t"), 0, "EIO"))
 
@@ -114,7 +114,7 @@ def test_facts_that_never_end_are_a_bug_that_halts_the_step():
     lab, _ = booted(limits=Limits(facts_per_step=5))
     out = Out()
     for _ in range(6):
-        out.tell(LogMoved("nobody"))
+        out.emit(LogMoved("nobody"))
 
     with pytest.raises(Broken):
         lab.node._route(Now(lab.mono, lab.wall), out)
@@ -141,7 +141,7 @@ def test_a_failed_sync_halts_the_node_and_no_call_is_answered():
     client.send(production("t", batch(b"one")), 12)
 
     assert "the data directory failed" in (lab.halted or "")
-    assert not client.answers()
+    assert not client.responses_waiting()
 
 
 def test_an_event_of_a_closed_connection_is_ignored():

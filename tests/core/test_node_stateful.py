@@ -12,8 +12,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
 
 from odradek.core.errors import ErrorCode
-from tests.support.lab import Lab
-from tests.support.talk import (
+from tests.support.exchanges import (
     EARLIEST,
     LATEST,
     batch,
@@ -24,14 +23,15 @@ from tests.support.talk import (
     delete_records,
     deletion,
     fetch,
+    fetched_records,
     fetching,
     find,
     init_producer,
     listed,
     produce,
     read_all,
-    told,
 )
+from tests.support.lab import Lab
 
 NAMES = ("a", "b")
 GROUPS = ("g", "h")
@@ -98,7 +98,7 @@ class Node(RuleBasedStateMachine):
 
     @rule(name=NAME)
     def creates(self, name: str) -> None:
-        code = self.client.ask(creation(name, PARTITIONS)).topics[0].error_code
+        code = self.client.request(creation(name, PARTITIONS)).topics[0].error_code
         assert code == (ErrorCode.TOPIC_ALREADY_EXISTS if name in self.topics else 0)
         self.topics.setdefault(name, [Partition() for _ in range(PARTITIONS)])
 
@@ -106,7 +106,7 @@ class Node(RuleBasedStateMachine):
     def deletes(self, name: str, really: bool) -> None:
         if not really:
             return
-        code = self.client.ask(deletion(name)).responses[0].error_code
+        code = self.client.request(deletion(name)).responses[0].error_code
         assert code == (0 if self.topics.pop(name, None) else UNKNOWN)
         self.offsets = {where: offset for where, offset in self.offsets.items() if where[1] != name}
 
@@ -182,7 +182,7 @@ class Node(RuleBasedStateMachine):
         elif not part.start <= offset <= part.end:
             assert data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE
         else:
-            found = [(record.offset, record.value) for record in told(data) if record.offset >= offset]
+            found = [(record.offset, record.value) for record in fetched_records(data) if record.offset >= offset]
             assert found == list(enumerate(part.values))[offset:]
             assert (data.error_code, data.high_watermark, data.log_start_offset) == (0, part.end, part.start)
 
@@ -210,7 +210,7 @@ class Node(RuleBasedStateMachine):
             wanted = [(index, reader.at[name, index]) for topic, index in named if topic == name]
             topics += fetching(name, *wanted).topics
         body.topics = tuple(topics)
-        answer = self.client.ask(body, 12)
+        answer = self.client.request(body, 12)
         assert (answer.error_code, answer.session_id > 0) == (0, True)
         reader.session, reader.epoch = answer.session_id, reader.epoch + 1
         reader.named.clear()
@@ -226,12 +226,12 @@ class Node(RuleBasedStateMachine):
         elif not part.start <= at <= part.end:
             assert data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE
         elif at < part.end:
-            found = [record for record in told(data) if record.offset >= at]
+            found = [record for record in fetched_records(data) if record.offset >= at]
             assert [record.value for record in found] == part.values[at:]
             reader.at[where] = part.end
             reader.named.add(where)
         else:
-            assert data is None or (data.error_code, told(data)) == (0, [])
+            assert data is None or (data.error_code, fetched_records(data)) == (0, [])
         if data is not None:
             reader.marks[where] = (data.high_watermark, data.log_start_offset)
         if part is not None and (data is None or not data.error_code):

@@ -1,6 +1,6 @@
 """Idle producers are forgotten at the interval of their own setting."""
 
-from tests.support.talk import batch, booted, create, produce
+from tests.support.exchanges import batch, booted, create, produce
 
 
 def test_an_idle_producer_is_forgotten_long_before_the_next_check_of_retention():

@@ -18,7 +18,7 @@ from confluent_kafka import Producer
 
 from odradek.io.base.advice import CLUSTER_COMMAND, recommended_commands, with_connection_options
 from odradek.io.cli.commands import COMMANDS, main
-from odradek.io.cli.terminal import Parser, connection_options, reaching
+from odradek.io.cli.terminal import Parser, add_cluster_options, connection_options
 from odradek.io.client import Client
 from odradek.io.testing import Broker
 from odradek.io.web.registry.service import SchemaRegistry
@@ -234,7 +234,7 @@ def test_a_wrong_command_is_noticed(command):
 
 def test_advice_gets_the_address_and_the_login_but_no_password():
     parser = Parser("odradek", "", "")
-    reaching(parser)
+    add_cluster_options(parser)
     chosen = parser.parse_args(["-b", "h:1", "--command-config", "my file", "-X", "sasl.password=hunter2"])
 
     assert with_connection_options("`odradek topic list`, `odradek log verify d`", connection_options(chosen)) == (

@@ -47,7 +47,7 @@ class GuardedWorld(World):
         super().connect(conn)
         attempt = credentials("PLAIN", "alice" if conn == BYSTANDER else self.user).attempt(0)
         while attempt.request is not None:
-            attempt.answered(self.ask_as_bystander(attempt.request.__wire__.key, 1, attempt.request, conn))
+            attempt.on_response(self.ask_as_bystander(attempt.request.__wire__.key, 1, attempt.request, conn))
 
     def knock(self, data):
         """A client goes some way into a login, with damaged messages, and then sends any requests."""

@@ -36,7 +36,7 @@ def is_probe(code):
 
 def metered_step(node, event, now):
     """`node.step`, which must stay within the bounds above."""
-    turns, traced, profiler = node.broker.turns, tracemalloc.is_tracing(), cProfile.Profile()
+    turns, traced, profiler = node.broker.scheduler, tracemalloc.is_tracing(), cProfile.Profile()
     spent = turns.spent
     tracemalloc.start()
     tracemalloc.reset_peak()

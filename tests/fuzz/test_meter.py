@@ -26,11 +26,11 @@ def test_a_costly_batch_makes_no_costly_step(data):
     world = World()
     world.visit([producing(data)])
 
-    assert world.node.broker.turns.spent > world.node.limits.work_per_turn
+    assert world.node.broker.scheduler.spent > world.node.limits.work_per_turn
 
 
 def test_a_walk_in_one_piece_is_noticed(monkeypatch):
-    monkeypatch.setattr(work.Turns, "compute", lambda self, computation: work.finished(computation))
+    monkeypatch.setattr(work.Scheduler, "compute", lambda self, computation: work.finished(computation))
 
     with pytest.raises(TooCostly, match="calls"):
         World().visit([producing(COSTLY[0])])

@@ -175,7 +175,7 @@ class World:
     def run_out(self):
         """Complete effects until none is left, and give turns to long requests."""
         for _ in range(STEPS_PER_VISIT):
-            if not self.completions and (self.node.life.halted or not self.node.broker.turns.lanes):
+            if not self.completions and (self.node.life.halted or not self.node.broker.scheduler.lanes):
                 return
             self.step(self.completions.popleft() if self.completions else ev.Woke())
         raise AssertionError(f"one visit took more than {STEPS_PER_VISIT} steps")

@@ -9,16 +9,16 @@ import pytest
 from confluent_kafka import KafkaException, Producer
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
 
-from odradek.core.config.broker import ALONE
+from odradek.core.config.broker import SINGLE_NODE_DEFAULTS
 from odradek.core.config.kafka import UNIMPLEMENTED
 from odradek.core.config.setting import ConfigError, read
 from odradek.core.config.topic import ACCEPTED, OWN
 from odradek.core.configs import BROKER
-from odradek.core.quorum.describe import broker_row
+from odradek.core.quorum.describe import broker_setting_named
 from odradek.io.cli.commands import main
 from odradek.io.cli.shims import tools
 from odradek.io.testing import Broker
-from tests.support.apache_kafka import OF_THE_NODE, run_tool
+from tests.support.apache_kafka import NODE_SPECIFIC, run_tool
 from tests.support.jvm import compiled, java
 from tests.support.scraping import wait_until
 
@@ -59,7 +59,7 @@ class Definition(NamedTuple):
 
     @property
     def row(self):
-        return broker_row(self.name) if self.resource == "broker" else ACCEPTED[self.name]
+        return broker_setting_named(self.name) if self.resource == "broker" else ACCEPTED[self.name]
 
 
 @pytest.fixture(scope="module")
@@ -187,9 +187,9 @@ def test_settings_are_changed_and_shown_as_by_kafka(definitions, kafka):
     assert {name: one for name, one in ours[1].items() if name not in OWN} == theirs[1]
     assert theirs[2].keys() <= ours[2].keys()
     assert not (ours[2].keys() - theirs[2].keys()) & {one.name for one in definitions}
-    other_defaults = OTHER_DEFAULTS | ALONE.keys()
+    other_defaults = OTHER_DEFAULTS | SINGLE_NODE_DEFAULTS.keys()
     hidden = {"allow.everyone.if.no.acl.found"}  # Kafka hides the settings of its authorizer like passwords.
-    for name in theirs[2].keys() - OF_THE_NODE - hidden - (other_defaults - same.keys()):
+    for name in theirs[2].keys() - NODE_SPECIFIC - hidden - (other_defaults - same.keys()):
         parts = 4 if name in other_defaults else 5
         assert ours[2][name][:parts] == theirs[2][name][:parts], name
 

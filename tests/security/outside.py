@@ -24,7 +24,7 @@ class Peer:
     def send(self, data):
         self.sock.sendall(data)
 
-    def ask(self, key, body, version=None):
+    def request(self, key, body, version=None):
         """The answer to a request; None when the connection ended instead."""
         version = APIS[key].highest if version is None else version
         self.send(request(key, body, version))
@@ -48,7 +48,7 @@ class Peer:
         return bytes(data)
 
     def is_served(self):
-        answer = self.ask(18, ALIVE, 3)
+        answer = self.request(18, ALIVE, 3)
         return answer is not None and answer.error_code == 0
 
     def stuff(self, data, bytes_max):

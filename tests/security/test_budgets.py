@@ -28,7 +28,7 @@ INT32_MAX = 2**31 - 1
 def answer_bytes(victim, body, version=None):
     client = victim.lab.connect("10.6.6.6")
     client.send(body, version)
-    assert client.answers() == 1, [note for note in victim.lab.notes if "malformed" in note.text]
+    assert client.responses_waiting() == 1, [note for note in victim.lab.notes if "malformed" in note.text]
     return len(victim.lab.sent[client.conn].pop())
 
 
@@ -92,7 +92,7 @@ def test_a_storm_of_list_offsets_leaves_nothing_behind(victim, timestamp):
     client = victim.lab.connect("10.6.6.6")
     for _ in range(300):
         client.send(list_offsets([0, 1], timestamp), 7)
-    assert client.answers() == 300
+    assert client.responses_waiting() == 300
 
     assert not victim.lab.node.broker.parked
     assert not victim.lab.node.broker._readers
@@ -137,16 +137,16 @@ def test_a_fetch_of_thousands_of_partitions_that_do_not_exist_is_answered(victim
 def test_a_fetch_of_more_partitions_than_the_bound_is_refused(victim):
     client = victim.lab.connect("10.6.6.6")
 
-    assert client.ask(fetch_all(range(20_001)), 12).error_code == ErrorCode.INVALID_REQUEST
+    assert client.request(fetch_all(range(20_001)), 12).error_code == ErrorCode.INVALID_REQUEST
 
 
 def test_forgetting_what_was_never_fetched_is_harmless(victim):
     client = victim.lab.connect("10.6.6.6")
-    first = client.ask(fetch_all([0], session_epoch=0), 12)
+    first = client.request(fetch_all([0], session_epoch=0), 12)
     forgotten = (ForgottenTopic(topic="t", partitions=(0, 0, 5, -1)), ForgottenTopic(topic="", partitions=()))
     body = FetchRequest(session_id=first.session_id, session_epoch=1, forgotten_topics_data=forgotten, max_wait_ms=0)
 
-    assert client.ask(body, 12).responses == ()
+    assert client.request(body, 12).responses == ()
     assert victim.lab.node.broker.fetch_sessions.partitions == 0
 
 
@@ -157,7 +157,9 @@ def test_one_produce_of_thousands_of_batches_is_answered_whole(victim):
     data = TopicProduceData(name="t", partition_data=(PartitionProduceData(index=0, records=batch),) * 12_000)
     client = victim.lab.connect("10.6.6.6")
     parts = (
-        client.ask(ProduceRequest(acks=-1, timeout_ms=1000, topic_data=(data,)), 12).responses[0].partition_responses
+        client.request(ProduceRequest(acks=-1, timeout_ms=1000, topic_data=(data,)), 12)
+        .responses[0]
+        .partition_responses
     )
 
     assert [part.base_offset for part in parts] == list(range(12_000))
@@ -173,7 +175,7 @@ def test_a_client_that_fetches_as_a_replica_moves_no_high_watermark(victim, vers
     """CVE-2018-1288: a fetch in a follower's name says how far that follower has come."""
     fill(victim, 10, 3)
     leader = victim.lab.node.broker.topics["t"].leaders[0]
-    before = (leader.high, leader.isr, leader.epoch)
+    before = (leader.high_watermark, leader.isr, leader.epoch)
     part = FetchPartition(partition=0, fetch_offset=2, partition_max_bytes=1000, high_watermark=1)
     topic = FetchTopic(topic="t" if version < 13 else "", topic_id=victim.topic_id, partitions=(part,))
     body = FetchRequest(max_bytes=1000, topics=(topic,), max_wait_ms=0)
@@ -181,10 +183,10 @@ def test_a_client_that_fetches_as_a_replica_moves_no_high_watermark(victim, vers
         body.replica_id = replica
     else:
         body.replica_state = ReplicaState(replica_id=replica, replica_epoch=0)
-    answer = victim.lab.connect("10.6.6.6").ask(body, version)
+    answer = victim.lab.connect("10.6.6.6").request(body, version)
     codes = [answer.error_code] + [part.error_code for topic in answer.responses for part in topic.partitions]
 
     assert ErrorCode.CLUSTER_AUTHORIZATION_FAILED in codes
     assert all(not part.records for topic in answer.responses for part in topic.partitions)
-    assert (leader.high, leader.isr, leader.epoch) == before
+    assert (leader.high_watermark, leader.isr, leader.epoch) == before
     assert victim.unharmed()

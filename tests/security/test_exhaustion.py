@@ -150,7 +150,7 @@ def test_a_connection_with_too_many_requests_in_flight_is_not_read_from(victim):
 
     assert client.conn in victim.lab.paused
     victim.lab.sleep(60_000)
-    assert client.answers() == SMALL.requests_in_flight_per_conn
+    assert client.responses_waiting() == SMALL.requests_in_flight_per_conn
     assert client.conn not in victim.lab.paused
 
 
@@ -193,7 +193,7 @@ def test_topics_that_are_merely_asked_for_stop_at_the_same_cap(victim):
     client = victim.lab.connect("10.6.6.6")
     for number in range(40):
         names = tuple(MetadataRequestTopic(name=f"asked-{number}-{n}") for n in range(3))
-        client.ask(MetadataRequest(topics=names, allow_auto_topic_creation=True))
+        client.request(MetadataRequest(topics=names, allow_auto_topic_creation=True))
 
     assert sum(len(topic.leaders) for topic in victim.lab.node.broker.topics.values()) <= SMALL.partitions_max
     assert victim.unharmed()
@@ -206,7 +206,7 @@ def test_one_request_creates_only_so_many_topics_by_naming_them():
     body = MetadataRequest(topics=names, allow_auto_topic_creation=True)
     created = []
     for _ in range(4):
-        codes = [topic.error_code for topic in victim.bystander.ask(body).topics]
+        codes = [topic.error_code for topic in victim.bystander.request(body).topics]
         assert set(codes) <= {0, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
         created.append(codes.count(0))
 
@@ -220,7 +220,7 @@ def test_a_topic_of_too_many_partitions_costs_nothing(victim, count):
 
     assert victim.create("big", partitions=count).error_code != 0
     grow = CreatePartitionsRequest(topics=(CreatePartitionsTopic(name="t", count=count, assignments=None),))
-    assert victim.bystander.ask(grow).results[0].error_code != 0
+    assert victim.bystander.request(grow).results[0].error_code != 0
     assert victim.state() == before
 
 
@@ -242,7 +242,7 @@ def test_settings_of_one_resource_stop_at_their_cap(victim):
         change = Change(name=name, config_operation=0, value="1048576")
         resource = Resource(resource_type=2, resource_name="t", configs=(change,))
         codes.append(
-            victim.bystander.ask(IncrementalAlterConfigsRequest(resources=(resource,))).responses[0].error_code
+            victim.bystander.request(IncrementalAlterConfigsRequest(resources=(resource,))).responses[0].error_code
         )
 
     assert codes.count(0) == SMALL.configs_per_resource
@@ -250,7 +250,9 @@ def test_settings_of_one_resource_stop_at_their_cap(victim):
 
 
 def test_groups_stop_at_their_cap(victim):
-    codes = [victim.bystander.ask(commit(f"group-{n}", [0]), 9).topics[0].partitions[0].error_code for n in range(40)]
+    codes = [
+        victim.bystander.request(commit(f"group-{n}", [0]), 9).topics[0].partitions[0].error_code for n in range(40)
+    ]
 
     assert all(len(host.shard.groups) <= SMALL.groups_per_shard for host in shards(victim))
     assert codes.count(0) == 2 * SMALL.groups_per_shard
@@ -299,7 +301,7 @@ def test_all_that_members_of_a_group_say_of_themselves_stops_at_its_cap():
     for number in range(12):
         client = victim.lab.connect("10.6.6.6")
         client.send(join("g", instance=f"instance-{number}", metadata=bytes(10_000)), 9)
-        codes += [client.take().error_code for _ in range(client.answers())]
+        codes += [client.take().error_code for _ in range(client.responses_waiting())]
 
     assert codes.count(ErrorCode.GROUP_MAX_SIZE_REACHED) >= 8
     (group,) = [group for host in shards(victim) for group in host.shard.groups.values()]
@@ -333,7 +335,7 @@ def commit_codes(victim, group, partitions, metadata):
     )
     topic = OffsetCommitRequestTopic(name="wide", partitions=parts)
     body = OffsetCommitRequest(group_id=group, generation_id_or_member_epoch=-1, topics=(topic,))
-    return [part.error_code for part in victim.bystander.ask(body, 9).topics[0].partitions]
+    return [part.error_code for part in victim.bystander.request(body, 9).topics[0].partitions]
 
 
 def test_what_a_group_writes_beside_its_offsets_stops_at_its_cap():
@@ -364,7 +366,7 @@ def test_what_all_groups_write_beside_their_offsets_stops_at_the_cap_of_the_node
 
 def test_an_assignment_that_the_node_has_no_room_for_is_refused():
     victim = Victim(limits=attrs.evolve(Limits(), group_bytes_total=40_000))
-    joined = victim.bystander.ask(join("g"), 3)
+    joined = victim.bystander.request(join("g"), 3)
     assert joined.error_code == 0
 
     def sync(size):
@@ -372,7 +374,7 @@ def test_an_assignment_that_the_node_has_no_room_for_is_refused():
         body = SyncGroupRequest(
             group_id="g", generation_id=joined.generation_id, member_id=joined.member_id, assignments=(share,)
         )
-        return victim.bystander.ask(body, 3).error_code
+        return victim.bystander.request(body, 3).error_code
 
     assert sync(60_000) == ErrorCode.MESSAGE_TOO_LARGE
     assert sync(10_000) == 0
@@ -381,7 +383,7 @@ def test_an_assignment_that_the_node_has_no_room_for_is_refused():
 
 def test_offsets_of_a_group_stop_at_their_cap(victim):
     victim.create("wide", partitions=8)
-    answer = victim.bystander.ask(commit("g", range(8), "wide"), 9)
+    answer = victim.bystander.request(commit("g", range(8), "wide"), 9)
     codes = [part.error_code for part in answer.topics[0].partitions]
 
     assert any(codes)
@@ -403,7 +405,7 @@ def test_producer_ids_leave_nothing_behind(victim):
     client = victim.lab.connect("10.6.6.6")
     before = len(b"".join(map(bytes, victim.lab.files.values())))
     body = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=1)
-    ids = [client.ask(body, 4).producer_id for _ in range(900)]
+    ids = [client.request(body, 4).producer_id for _ in range(900)]
 
     assert len(set(ids)) == 900
     assert len(b"".join(map(bytes, victim.lab.files.values()))) < before + 1000
@@ -411,7 +413,7 @@ def test_producer_ids_leave_nothing_behind(victim):
 
 def test_fetch_sessions_stop_at_their_slots(victim):
     client = victim.lab.connect("10.6.6.6")
-    ids = [client.ask(tail_fetch(0, session_epoch=0), 12).session_id for _ in range(50)]
+    ids = [client.request(tail_fetch(0, session_epoch=0), 12).session_id for _ in range(50)]
 
     assert len(victim.lab.node.broker.fetch_sessions) == 3
     assert sum(1 for one in ids if one) == 3, "beyond the cap a fetch is served without a session"
@@ -419,10 +421,10 @@ def test_fetch_sessions_stop_at_their_slots(victim):
 
 def test_partitions_in_fetch_sessions_stop_at_their_cap(victim):
     client = victim.lab.connect("10.6.6.6")
-    first = client.ask(tail_fetch(0, partitions=10, session_epoch=0), 12)
-    second = client.ask(tail_fetch(0, partitions=10, session_epoch=0), 12)
-    too_many = client.ask(tail_fetch(0, partitions=11, session_epoch=0), 12)
-    grown = client.ask(tail_fetch(0, partitions=10, session_id=first.session_id, session_epoch=1), 12)
+    first = client.request(tail_fetch(0, partitions=10, session_epoch=0), 12)
+    second = client.request(tail_fetch(0, partitions=10, session_epoch=0), 12)
+    too_many = client.request(tail_fetch(0, partitions=11, session_epoch=0), 12)
+    grown = client.request(tail_fetch(0, partitions=10, session_id=first.session_id, session_epoch=1), 12)
 
     assert first.session_id != 0
     assert second.session_id == 0
@@ -437,9 +439,9 @@ def test_requests_that_wait_stop_at_their_cap_and_are_answered_at_once_beyond_it
             client.send(tail_fetch(), 12)
 
     assert len(victim.lab.node.broker.parked) == SMALL.parked_requests
-    assert sum(client.answers() for client in clients) > 0
+    assert sum(client.responses_waiting() for client in clients) > 0
     victim.lab.sleep(60_000)
-    assert sum(client.answers() for client in clients) == 12
+    assert sum(client.responses_waiting() for client in clients) == 12
     assert not victim.lab.node.broker.parked
     assert victim.unharmed()
 
@@ -459,7 +461,7 @@ def test_a_fetch_that_must_look_at_a_file_is_answered_though_there_is_no_room_to
     client.send(fetch_of(partition=0, offset=50, min_bytes=1 << 20), 12)
 
     assert reads, "it did not have to look at a file"
-    assert client.answers() == 1
+    assert client.responses_waiting() == 1
 
 
 def test_an_idle_connection_is_closed_and_a_waiting_one_is_not(victim):
@@ -479,5 +481,5 @@ def test_events_of_connections_that_are_gone_are_passed_over(victim):
     client.raw(b"\0\x12\0\0\0\0\0\1\xff\xff")
     victim.lab.feed(ev.Closed(ConnId(client.conn)), ev.Closed(ConnId(999_999)))
 
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     assert victim.unharmed()

@@ -36,7 +36,7 @@ def test_a_frame_cut_at_any_byte_ends_its_connection_and_changes_nothing(victim,
         before = victim.state()
         for size in range(len(frame)):
             client = victim.attack(frame[:size])
-            assert (client.is_closed, client.answers()) == (True, 0), (version, size)
+            assert (client.is_closed, client.responses_waiting()) == (True, 0), (version, size)
         assert victim.state() == before
     assert victim.unharmed()
 
@@ -53,7 +53,7 @@ def test_every_length_replaced_by_a_lie_is_answered_or_ends_the_connection(victi
                 client = victim.attack(head + lie(key, version, data, length, size))
                 waits = client.conn in [call.session.conn for call in victim.lab.node.broker.parked]
                 held = any(session.calls for session in victim.lab.node.broker.sessions.values())
-                assert client.is_closed or client.answers() == 1 or waits or held or key == 0
+                assert client.is_closed or client.responses_waiting() == 1 or waits or held or key == 0
                 if size in (-2, HUGE):
                     assert client.is_closed or length.field.kind == "string"
                 client.close()
@@ -126,7 +126,7 @@ def test_tagged_fields_that_lie_or_are_too_many_end_the_connection(victim, tags)
 def test_unknown_tagged_fields_within_the_bounds_are_passed_over(victim):
     tags = uvarint(64) + b"".join(tag(n, b"?") for n in range(64))
 
-    assert victim.attack(b"\0\x12\0\3\0\0\0\1\xff\xff" + tags + b"\2a\2b" + tags).answers() == 1
+    assert victim.attack(b"\0\x12\0\3\0\0\0\1\xff\xff" + tags + b"\2a\2b" + tags).responses_waiting() == 1
 
 
 # Row 8 ----------------------------------------------------------------------------------------------------------------
@@ -156,7 +156,7 @@ def test_nothing_inside_a_request_is_read_by_recursion(victim, opening):
 
     for key, body in ((11, join), (33, alter)):
         client = victim.attack(frame_of(key, 2, body))
-        assert client.is_closed or client.answers() == 1
+        assert client.is_closed or client.responses_waiting() == 1
     assert victim.unharmed()
 
 
@@ -176,7 +176,7 @@ def test_every_array_null_empty_or_with_the_same_element_twice_is_survived(key, 
         for name, value in odd.items():
             client = victim.attack(frame_of(key, version, whole(cls, version, victim.topic_id, path, value)))
             victim.lab.sleep(30_000)
-            assert client.is_closed or client.answers() == 1, (path[-1].name, name)
+            assert client.is_closed or client.responses_waiting() == 1, (path[-1].name, name)
             client.close()
             victim.create("t")
     assert victim.unharmed()
@@ -206,7 +206,7 @@ def test_every_field_at_the_ends_of_its_range_is_survived(key, version, client_i
             victim.lab.sleep(30_000)
             acks_0 = path[-1].name == "acks"
             waits = key == JOIN_GROUP or path[-1].name in ("max_wait_ms", "timeout_ms")
-            assert client.is_closed or client.answers() == 1 or acks_0 or waits, (path[-1].name, value)
+            assert client.is_closed or client.responses_waiting() == 1 or acks_0 or waits, (path[-1].name, value)
             client.close()
             victim.create("t")
     assert victim.unharmed()

@@ -31,7 +31,7 @@ def test_an_illegal_topic_name_is_refused_by_create_topics_and_not_created_by_me
 
     assert victim.create(name).error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
     asked = MetadataRequest(topics=(MetadataRequestTopic(name=name),), allow_auto_topic_creation=True)
-    assert victim.bystander.ask(asked).topics[0].error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
+    assert victim.bystander.request(asked).topics[0].error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
     assert victim.state() == before
 
 
@@ -74,7 +74,7 @@ def test_group_and_client_ids_are_in_no_file_name(victim, name):
         client_id=name,
     )
 
-    assert client.answers() == 2 or client.is_closed
+    assert client.responses_waiting() == 2 or client.is_closed
     assert all(file.endswith(".log") for file in set(victim.lab.files) - before)
     assert files_are_named_by_ids(victim)
     assert victim.unharmed()
@@ -85,7 +85,7 @@ def test_groups_whose_names_look_alike_do_not_share_offsets(victim):
 
     partition = OffsetCommitRequestPartition(partition_index=0, committed_offset=41, committed_metadata="")
     topics = (OffsetCommitRequestTopic(name="t", partitions=(partition,)),)
-    victim.bystander.ask(OffsetCommitRequest(group_id="g", topics=topics, generation_id_or_member_epoch=-1), 9)
+    victim.bystander.request(OffsetCommitRequest(group_id="g", topics=topics, generation_id_or_member_epoch=-1), 9)
     for other in ("ｇ", "G", "g\0", "g ", " g", "g\u200b"):
         asked = OffsetFetchRequest(groups=(OffsetFetchRequestGroup(group_id=other, topics=None),))
-        assert victim.bystander.ask(asked, 9).groups[0].topics == (), other
+        assert victim.bystander.request(asked, 9).groups[0].topics == (), other

@@ -24,7 +24,7 @@ def test_offsets_committed_to_be_kept_for_ever_are_stored(victim, retention_ms):
     topics = (OffsetCommitRequestTopic(name="t", partitions=(partition,)),)
     body = OffsetCommitRequest(group_id="g", member_id="", retention_time_ms=retention_ms, topics=topics)
 
-    assert victim.bystander.ask(body, 2).topics[0].partitions[0].error_code == 0
+    assert victim.bystander.request(body, 2).topics[0].partitions[0].error_code == 0
     assert victim.unharmed()
 
 

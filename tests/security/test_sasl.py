@@ -34,9 +34,9 @@ from odradek.io.client.admin.users import upsertion
 from odradek.io.client.errors import NotAuthenticated
 from odradek.io.testing import SERVE, Broker, BrokerFailed, Cluster
 from tests.security.outside import PATIENCE_S, Peer, resident
+from tests.support.exchanges import batch, creation, produced, production
 from tests.support.logins import ADD_SCRAM, PLAIN_USERS, SCRAM, Issuer
 from tests.support.pki import Authority
-from tests.support.talk import batch, creation, produced, production
 
 
 def basic(pair):

@@ -32,7 +32,7 @@ ANY_TEXT = ("errors.deadletterqueue.topic.name.prefix",)
 def change(client, kind, name, setting, value, operation=0):
     one = Change(name=setting, config_operation=operation, value=value)
     resource = Resource(resource_type=kind, resource_name=name, configs=(one,))
-    return client.ask(IncrementalAlterConfigsRequest(resources=(resource,))).responses[0].error_code
+    return client.request(IncrementalAlterConfigsRequest(resources=(resource,))).responses[0].error_code
 
 
 def accepted(kind, name, setting):
@@ -53,7 +53,7 @@ def use(victim):
             victim.produce(build([Record(0, victim.lab.wall, b"k", bytes(size))], compression=codec), client=client)
     for timestamp in (-1, -2, -3, victim.lab.wall):
         partition = ListOffsetsPartition(partition_index=0, timestamp=timestamp)
-        client.ask(ListOffsetsRequest(topics=(ListOffsetsTopic(name="t", partitions=(partition,)),)), 7)
+        client.request(ListOffsetsRequest(topics=(ListOffsetsTopic(name="t", partitions=(partition,)),)), 7)
     victim.fetch("t", 0)
     victim.lab.sleep(700_000)
     client.close()
@@ -62,7 +62,7 @@ def use(victim):
 def comes_back(victim):
     """The node stops, starts again from its files, and knows its topics."""
     again = Lab(files=victim.lab.stop(), config=CONFIG).boot()
-    names = [topic.name for topic in again.connect().ask(MetadataRequest(topics=None)).topics]
+    names = [topic.name for topic in again.connect().request(MetadataRequest(topics=None)).topics]
     assert {"t", "safe"} <= set(names)
     return True
 

@@ -113,7 +113,7 @@ def test_requests_that_come_byte_by_byte_are_answered_and_hold_up_nobody(attacke
 
 def wide_topic(healthy, partitions=1000):
     topic = CreatableTopic(name="wide", num_partitions=partitions, replication_factor=1)
-    assert healthy.ask(CREATE_TOPICS, CreateTopicsRequest(topics=(topic,))).topics[0].error_code == 0
+    assert healthy.request(CREATE_TOPICS, CreateTopicsRequest(topics=(topic,))).topics[0].error_code == 0
 
 
 FLOODS = {
@@ -233,7 +233,7 @@ def test_fetches_of_everything_by_peers_that_never_read_do_not_fill_memory(attac
     for index in range(20):
         part = PartitionProduceData(index=index, records=batch)
         data = TopicProduceData(name="wide", partition_data=(part,))
-        told = healthy.ask(PRODUCE, ProduceRequest(acks=-1, timeout_ms=9000, topic_data=(data,)), 8)
+        told = healthy.request(PRODUCE, ProduceRequest(acks=-1, timeout_ms=9000, topic_data=(data,)), 8)
         assert told.responses[0].partition_responses[0].error_code == 0
     before = resident(broker)
     peers = [Peer(broker) for _ in range(20)]

@@ -19,8 +19,8 @@ from odradek.io.client.admin.tokens import create_token
 from odradek.io.client.errors import ClientError, NotAuthenticated
 from odradek.io.testing import Broker, BrokerFailed
 from tests.security.outside import ALIVE, PATIENCE_S, Peer, request, resident
+from tests.support.exchanges import batch, creation, fetched, fetching, produced, production, values
 from tests.support.pki import Authority
-from tests.support.talk import batch, creation, fetched, fetching, produced, production, values
 
 LISTENER = {"listeners": "SSL://127.0.0.1:0"}
 

@@ -20,7 +20,7 @@ class Victim:
         self.bystander = self.lab.connect("10.0.0.1")
         self.topic_id = self.create("t").topic_id
         self.create("safe", partitions=1)
-        self.bystander.ask(FindCoordinatorRequest(coordinator_keys=("g",)))
+        self.bystander.request(FindCoordinatorRequest(coordinator_keys=("g",)))
         self.said = 0
 
     def create(self, name, partitions=2, **configs):
@@ -30,7 +30,7 @@ class Victim:
             replication_factor=1,
             configs=tuple(CreatableTopicConfig(name=k.replace("_", "."), value=v) for k, v in configs.items()),
         )
-        (result,) = self.bystander.ask(CreateTopicsRequest(topics=(topic,))).topics
+        (result,) = self.bystander.request(CreateTopicsRequest(topics=(topic,))).topics
         return result
 
     def attack(self, frame):
@@ -43,12 +43,12 @@ class Victim:
         """What becomes of one batch for partition 0: the response's partition."""
         data = TopicProduceData(name=topic, partition_data=(PartitionProduceData(index=0, records=bytes(batch)),))
         body = ProduceRequest(acks=-1, timeout_ms=1000, topic_data=(data,))
-        return (client or self.lab.connect("10.6.6.6")).ask(body, 12).responses[0].partition_responses[0]
+        return (client or self.lab.connect("10.6.6.6")).request(body, 12).responses[0].partition_responses[0]
 
     def fetch(self, topic="t", offset=0, **fields):
         part = FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=1 << 20)
         body = FetchRequest(max_bytes=1 << 20, topics=(FetchTopic(topic=topic, partitions=(part,)),), **fields)
-        return self.bystander.ask(body, 12).responses[0].partitions[0]
+        return self.bystander.request(body, 12).responses[0].partitions[0]
 
     def end(self, topic="t"):
         """The end of partition 0."""

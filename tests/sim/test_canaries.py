@@ -8,8 +8,8 @@ import pytest
 
 from odradek.core.log.log import Log
 from odradek.core.log.store import Store
-from odradek.sim.canaries import CANARIES, look, planted
-from odradek.sim.canaries.hunt import clean, kill
+from odradek.sim.canaries import CANARIES, planted, run_planted
+from odradek.sim.canaries.hunt import clean, hunt_once
 from odradek.sim.canaries.planted import TIED
 from odradek.sim.run import OK
 
@@ -34,10 +34,10 @@ def test_a_planted_bug_is_found_in_its_recorded_seed(canary):
     """A change of the core shifts the steps of every plan.  Then it is enough that a new hunt finds the bug."""
     known = RECORDED[canary.id]
 
-    outcome = look(canary, known["seed"])
+    outcome = run_planted(canary, known["seed"])
 
     if outcome.rule not in (*canary.rules, TIED) or outcome.steps > STEPS_GROWN * known["steps"]:
-        assert any(kill(canary, str(number)).seed for number in range(HUNTS)), f"{outcome.rule}: {outcome.what}"
+        assert any(hunt_once(canary, str(number)).seed for number in range(HUNTS)), f"{outcome.rule}: {outcome.what}"
         warnings.warn(f"run `sim canaries --only {canary.id} --record tests/sim/canaries.json`", stacklevel=1)
 
 
@@ -54,7 +54,7 @@ def test_the_clean_build_finds_nothing_in_as_many_steps_of_that_seed(canary):
 @pytest.mark.extended
 @pytest.mark.parametrize("canary", NULLS, ids=named)
 def test_a_change_that_is_none_is_not_reported(canary):
-    outcome = look(canary, f"{canary.id}-test")
+    outcome = run_planted(canary, f"{canary.id}-test")
 
     assert outcome.code == OK, f"{outcome.rule}: {outcome.what}"
 

@@ -4,7 +4,7 @@ from functools import cache
 
 import pytest
 
-from odradek.sim.plans.draw import draw_plan, shape
+from odradek.sim.plans.draw import command_options, draw_plan
 from odradek.sim.report.box import box
 from odradek.sim.report.fleet import quickly, total
 from odradek.sim.run import OK
@@ -25,7 +25,9 @@ def outcome_of(seed, nodes, workloads):
 def test_a_seed_breaks_no_rule(seed, nodes, workloads):
     outcome = outcome_of(seed, nodes, workloads)
 
-    assert outcome.code == OK, "\n" + box(outcome, seed, f"sim run --seed {seed}{shape(SAFETY_MS, nodes, workloads)}")
+    assert outcome.code == OK, "\n" + box(
+        outcome, seed, f"sim run --seed {seed}{command_options(SAFETY_MS, nodes, workloads)}"
+    )
 
 
 @pytest.mark.extended

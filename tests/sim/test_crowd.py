@@ -48,8 +48,8 @@ def test_batches_that_stay_staged_are_caught(monkeypatch):
 
 @pytest.mark.interpreted
 def test_a_request_that_gets_the_offset_of_its_neighbour_is_caught(monkeypatch):
-    joined = ProduceRun.joined
-    monkeypatch.setattr(ProduceRun, "joined", lambda run, call, form, got: joined(run, call, form, run.calls[0][2]))
+    joined = ProduceRun.try_add
+    monkeypatch.setattr(ProduceRun, "try_add", lambda run, call, form, got: joined(run, call, form, run.calls[0][2]))
 
     assert perform(plan(1)).code != OK
 

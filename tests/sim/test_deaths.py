@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.metadata.duties import ControllerDuties
+from odradek.core.metadata.duties import ControllerTasks
 from odradek.sim.checkers.waits import LONGEST
 from odradek.sim.plans.draw import draw_deaths
 from odradek.sim.report.box import box
@@ -26,7 +26,7 @@ def test_after_a_death_every_partition_takes_the_next_record_soon(seed):
 
 
 def test_a_controller_that_waits_for_the_end_of_a_session_is_too_slow(monkeypatch):
-    monkeypatch.setattr(ControllerDuties, "_miss", lambda *_: None)
+    monkeypatch.setattr(ControllerTasks, "_miss", lambda *_: None)
 
     outcome = perform(draw_deaths("1", SHORT_MS))
 

@@ -63,8 +63,8 @@ def test_an_aimed_fault_strikes_right_after_its_note():
 
     perform(attrs.evolve(draw_plan("7", 5000, within=True), faults=(fault,)), steps.append)
 
-    noted = next(step for step in steps if step.event is not None and "generation begun" in step.said)
-    assert [step.time for step in steps if step.said.startswith("fault pause")] == [noted.time + 7000]
+    noted = next(step for step in steps if step.event is not None and "generation begun" in step.text)
+    assert [step.time for step in steps if step.text.startswith("fault pause")] == [noted.time + 7000]
 
 
 def test_faults_wait_only_for_notes_that_the_core_has():

@@ -3,16 +3,16 @@
 import pytest
 
 from odradek.sim.canaries.edits import Edit, edited
-from odradek.sim.plans.draw import draw_plan, shape
+from odradek.sim.plans.draw import command_options, draw_plan
 
 
 def test_a_function_that_was_imported_by_name_changes_and_changes_back():
     edit = Edit("odradek.sim.plans.draw", " --nodes {nodes}", " --brokers {nodes}")
 
     with edited(edit.module, edit.source()):
-        assert "--brokers 3" in shape(5000, 3)
+        assert "--brokers 3" in command_options(5000, 3)
 
-    assert "--nodes 3" in shape(5000, 3)
+    assert "--nodes 3" in command_options(5000, 3)
 
 
 def test_a_property_changes():

@@ -70,7 +70,7 @@ def test_an_assertion_of_the_node_is_a_crash_with_its_place(monkeypatch):
 
     assert (outcome.code, outcome.rule) == (CRASH, "AssertionError")
     assert "two fields differ at test_run.py" in outcome.what
-    assert "Traceback" in outcome.trail
+    assert "Traceback" in outcome.traceback_text
 
 
 def test_a_broken_rule_is_told_by_its_name(monkeypatch):
@@ -97,7 +97,7 @@ def test_who_never_finishes_is_named(monkeypatch):
 
 def test_beyond_the_budget_a_run_ends_when_no_client_makes_progress():
     run = Run(attrs.evolve(SHORT, beyond=True, tied=False))
-    run.faults._exceed()
+    run.faults._exceed_budget()
     run.world.at(5_000 * MS, "test", run.hosts["n1"].kill)
     run.faults.up = lambda host: None
 

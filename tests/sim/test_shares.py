@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 
 from odradek.sim.canaries.shares import busy
-from odradek.sim.clients.sharers import AGAIN, DRAINED, LETTERS
+from odradek.sim.clients.sharers import DEAD_LETTERS, DRAINED, REDELIVERED
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.run import OK, perform
 
@@ -31,7 +31,7 @@ def sharing(seed, nodes=1):
 
 @pytest.mark.extended
 def test_a_few_seeds_take_every_action_and_finish_every_record():
-    seeds = [seed for seed in range(1, 30) if any(topic.name == LETTERS for topic in sharing(seed).topics)]
+    seeds = [seed for seed in range(1, 30) if any(topic.name == DEAD_LETTERS for topic in sharing(seed).topics)]
 
     outcomes = [perform(sharing(seed, nodes), hashed=False) for seed, nodes in zip(seeds, (1, 1, 1, 3), strict=False)]
 
@@ -39,4 +39,4 @@ def test_a_few_seeds_take_every_action_and_finish_every_record():
     tallies = sum((Counter(one.tallies) for one in outcomes), Counter())
     assert tallies[DRAINED] == len(outcomes)
     assert [name for name in ACTIONS if not tallies[f"spec SharePartition.{name}"]] == []
-    assert tallies[AGAIN]
+    assert tallies[REDELIVERED]

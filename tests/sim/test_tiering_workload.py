@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.sim.plans.draw import draw_plan, shape
+from odradek.sim.plans.draw import command_options, draw_plan
 from odradek.sim.report.box import box
 from odradek.sim.report.fleet import total
 from odradek.sim.run import OK, perform
@@ -17,7 +17,9 @@ def test_the_seeds_break_no_rule_and_take_every_action():
     tallies = []
     for seed, nodes, workloads in RUNS:
         outcome = perform(draw_plan(seed, SAFETY_MS, nodes=nodes, workloads=workloads), hashed=False)
-        assert outcome.code == OK, box(outcome, seed, f"sim run --seed {seed}{shape(SAFETY_MS, nodes, workloads)}")
+        assert outcome.code == OK, box(
+            outcome, seed, f"sim run --seed {seed}{command_options(SAFETY_MS, nodes, workloads)}"
+        )
         tallies.append(outcome.tallies)
 
     met = total(tallies)

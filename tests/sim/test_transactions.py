@@ -12,7 +12,7 @@ from odradek.sim import run
 from odradek.sim.canaries.transactions import focused
 from odradek.sim.checkers.refinement.coverage import shares
 from odradek.sim.main import BAD_COMMAND, TXN_MODULES, main
-from odradek.sim.plans.draw import draw_plan, shape
+from odradek.sim.plans.draw import command_options, draw_plan
 from odradek.sim.plans.plan import configured, from_json
 from odradek.sim.report.box import box
 from odradek.sim.report.fleet import quickly, total
@@ -59,7 +59,9 @@ def missing(tallies):
 def test_the_output_of_a_pipeline_is_exactly_its_input(seed, nodes):
     outcome = outcome_of(seed, nodes)
 
-    assert outcome.code == OK, box(outcome, seed, f"sim run --seed {seed}{shape(SAFETY_MS, nodes, WORKLOADS)}")
+    assert outcome.code == OK, box(
+        outcome, seed, f"sim run --seed {seed}{command_options(SAFETY_MS, nodes, WORKLOADS)}"
+    )
     assert outcome.tallies["records copied exactly once"]
 
 

@@ -4,7 +4,7 @@ import attrs
 import pytest
 
 from odradek.sim.main import BAD_COMMAND, main
-from odradek.sim.plans.draw import draw_plan, shape
+from odradek.sim.plans.draw import command_options, draw_plan
 from odradek.sim.plans.plan import ClientPlan, from_json, to_json
 from odradek.sim.run import OK, perform
 from odradek.sim.workloads.table import WORKLOADS, Workload
@@ -20,7 +20,7 @@ def counting(run):
         run.world.count("extra programs")
         yield from ()
 
-    run.programs["extra"] = run.finals["last"] = program
+    run.programs["extra"] = run.final_programs["last"] = program
 
 
 @pytest.fixture(autouse=True)
@@ -46,7 +46,7 @@ def test_the_programs_of_a_workload_run():
 
 
 def test_the_command_that_repeats_a_run_names_its_workloads():
-    assert shape(5000, 3, ("a", "b")) == " --safety-ms 5000 --nodes 3 --workload a,b"
+    assert command_options(5000, 3, ("a", "b")) == " --safety-ms 5000 --nodes 3 --workload a,b"
 
 
 def test_an_unknown_workload_is_refused_with_the_known_ones(capsys):

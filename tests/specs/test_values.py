@@ -5,7 +5,7 @@ import pickle
 
 import pytest
 
-from odradek.specs.tla.sets import BOOLEAN, NAT, Either, Functions, Product, Records, Subsets, ordered
+from odradek.specs.tla.sets import BOOLEAN, NAT, Functions, LazyUnion, Product, Records, Subsets, ordered
 from odradek.specs.tla.values import (
     FALSE,
     TRUE,
@@ -74,8 +74,8 @@ def test_a_described_set_knows_its_members_without_listing_them():
 
     assert frozenset({3, 199}) in huge
     assert frozenset({200}) not in huge
-    assert 7 in Either(NAT, frozenset({"a"}))
-    assert "a" in Either(NAT, frozenset({"a"}))
+    assert 7 in LazyUnion(NAT, frozenset({"a"}))
+    assert "a" in LazyUnion(NAT, frozenset({"a"}))
 
 
 def test_a_described_set_in_a_state_is_the_same_state_as_the_listed_one(spec_of):

@@ -1,7 +1,6 @@
-"""A real Apache Kafka for tests: one node with both roles, started from its jars.
+"""This module runs a real Apache Kafka for tests: one node with both roles, started from its jars.
 
-Knows: the settings that a single node needs, and the classes of Kafka's tools.  Does not know: what is asked of it.
-Invariant: when the block ends, the process and its files are gone.
+Invariant: when the `with` block ends, the process and its files are gone.
 """
 
 import shutil
@@ -31,7 +30,7 @@ ONE_NODE = {
     "share.coordinator.state.topic.replication.factor": "1",
     "share.coordinator.state.topic.min.isr": "1",
 }
-OF_THE_NODE = {"listeners", "controller.quorum.voters", "controller.listener.names", "log.dirs"}
+NODE_SPECIFIC = {"listeners", "controller.quorum.voters", "controller.listener.names", "log.dirs"}
 
 SHARED = {
     # Quick answers, and ACLs that restrict nothing until a test creates one.
@@ -57,8 +56,10 @@ SHARED = {
 
 
 class ApacheKafka:
-    """`with ApacheKafka() as kafka:`; it serves after about five seconds.  `config` overrides its settings.
-    A bench turns `quick` off: see `QUICK_START`."""
+    """This context manager runs one Kafka node, which serves after about five seconds.
+
+    `config` overrides its settings. A benchmark must turn `quick` off (see `QUICK_START`).
+    """
 
     def __init__(self, config: Mapping[str, str] | None = None, quick: bool = True) -> None:
         self._quick = quick
@@ -88,7 +89,7 @@ class ApacheKafka:
     @property
     def portable_config(self) -> dict[str, str]:
         """Its settings without addresses and directories: for an Odradek that must behave the same."""
-        return {name: value for name, value in self.config.items() if name not in OF_THE_NODE}
+        return {name: value for name, value in self.config.items() if name not in NODE_SPECIFIC}
 
     def log(self) -> str:
         return (self.home / "log").read_text(errors="replace")
@@ -117,7 +118,7 @@ class ApacheKafka:
         self._launch()
 
     def kill_and_start(self) -> None:
-        """`kill -9`, and a new process on the same files."""
+        """Kill the process as `kill -9` does, and start a new one on the same files."""
         assert self._process is not None
         self._process.kill()
         self._process.wait()

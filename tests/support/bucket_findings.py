@@ -1,4 +1,4 @@
-"""What health says about the buckets of nodes in a `Lab`, and helpers that provoke it."""
+"""These helpers return the health findings about the buckets of nodes in a `Lab`, and provoke such findings."""
 
 import json
 from types import SimpleNamespace
@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from odradek.core.requests.node_state import _state
 from odradek.io.tools.health.bucket import unreadable_records
 from odradek.io.tools.health.evidence import parse_state
-from tests.support.talk import TOPIC, alter
+from tests.support.exchanges import TOPIC, alter
 from tests.support.tiers import (
     CHECK_MS,
     stored,

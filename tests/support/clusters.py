@@ -1,4 +1,4 @@
-"""A view of a cluster for the rules of groups, without a node."""
+"""This module fakes the metadata of a cluster, so that the rules of groups can be tested without a node."""
 
 from itertools import count
 
@@ -8,8 +8,9 @@ from odradek.core.quorum import records as r
 from odradek.core.quorum.image import GROUP_RESOURCE, Image
 
 
-class PaperCluster:
-    """Partition `n` of every topic has one replica, on broker `n` modulo the number of racks."""
+class FakeCluster:
+    """This is a metadata image and its `ClusterView`, with one broker for each entry of `racks`. Partition `n` of every
+    topic has one replica, on broker `n` modulo the number of brokers."""
 
     def __init__(self, settings: dict[str, str] | None = None, racks: tuple[str | None, ...] = (None,)) -> None:
         config = parse_broker(settings or {})

@@ -1,4 +1,4 @@
-"""A compacted topic "t" on one node, and single passes over given batches, for tests."""
+"""These helpers test compaction: on a compacted topic "t" of one node, or in single passes over given batches."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -9,8 +9,8 @@ from odradek.core.maintenance.compaction.copying import clean
 from odradek.core.maintenance.compaction.job import CleaningJob, CleaningResult
 from odradek.core.records.batch import Header, parse, place, scan
 from odradek.core.records.build import Record, build, records
+from tests.support.exchanges import TS, create, fetch, fetched_records, produce
 from tests.support.lab import Lab, MemoryFiles
-from tests.support.talk import TS, create, fetch, produce, told
 
 BACKOFF_MS = 100
 EAGER = {"cleanup_policy": "compact", "segment_bytes": "1024", "min_cleanable_dirty_ratio": "0"}
@@ -19,18 +19,19 @@ LARGE = "z=" + "z" * 930
 
 
 def keyed(text: str, ts: int = TS, **more: Any) -> bytearray:
-    """A batch from words: `k=v` is a value, `k` a tombstone, `=v` has no key."""
+    """Build a batch from words: `k=v` is a record with a key and a value, `k` is a tombstone, and `=v` has no key."""
     parts = [word.encode().partition(b"=") for word in text.split()]
     found = [Record(i, ts + i, key or None, value if sign else None) for i, (key, sign, value) in enumerate(parts)]
     return build(found, **more)
 
 
-def spelled(found: Iterable[Record]) -> str:
-    """The opposite of `keyed`, with offsets, and without the LARGE records."""
+def records_text(to_format: Iterable[Record]) -> str:
+    """Format records in the notation of `keyed`, each with its offset. The LARGE records are left out."""
     return " ".join(
-        f"{one.offset}:{(one.key or b'').decode()}" + ("" if one.value is None else f"={one.value.decode()}")
-        for one in found
-        if one.key != b"z"
+        f"{record.offset}:{(record.key or b'').decode()}"
+        + ("" if record.value is None else f"={record.value.decode()}")
+        for record in to_format
+        if record.key != b"z"
     )
 
 
@@ -38,7 +39,7 @@ def job_over(name: str, segments: list[Segment], revision: int, **changes: Any) 
     job = CleaningJob(
         name=name,
         revision=revision,
-        inputs=tuple((one.file, one.summary) for one in segments),
+        inputs=tuple((segment.file, segment.summary) for segment in segments),
         start=0,
         dirty=0,
         purge_end=0,
@@ -61,7 +62,7 @@ def job_over(name: str, segments: list[Segment], revision: int, **changes: Any) 
 
 
 class Passes:
-    """Closed segments, one for each list of batches."""
+    """This class runs passes of compaction over closed segments in memory. Each list of batches becomes one segment."""
 
     def __init__(self, *segments: list[bytearray]) -> None:
         self.files: dict[str, bytearray] = {}
@@ -87,13 +88,13 @@ class Passes:
             for segment, (summary, _) in zip(new, result.outputs, strict=True):
                 assert len(self.files[log_file("t", summary.base, self.revision)]) == summary.size
                 segment.restore(summary)
-            self.segments = new + [one for one in self.segments if one.base >= new[-1].next]
+            self.segments = new + [old for old in self.segments if old.base >= new[-1].next]
             self.dirty = result.clean_end
         return result
 
     @property
     def data(self) -> bytes:
-        return b"".join(self.files[one.file] for one in self.segments)
+        return b"".join(self.files[segment.file] for segment in self.segments)
 
     @property
     def headers(self) -> list[Header]:
@@ -102,11 +103,12 @@ class Passes:
     @property
     def records(self) -> list[Record]:
         data = self.data
-        return [one for at, header in scan(data) if not header.is_control for one in records(data[at:])]
+        return [record for at, header in scan(data) if not header.is_control for record in records(data[at:])]
 
 
 class Compacted:
-    """`settings` are those of the topic, with underscores in place of dots."""
+    """This is one node with the compacted topic "t", and a client. `settings` are those of the topic, with underscores
+    in place of dots."""
 
     def __init__(self, broker: dict[str, str] | None = None, cleans: bool = True, **settings: str) -> None:
         self.config = {"log.cleaner.backoff.ms": str(BACKOFF_MS), **(broker or {})}
@@ -140,12 +142,13 @@ class Compacted:
 
 
 def read_through(client: Any, offset: int = 0, topic: str = "t") -> str:
-    """What a consumer gets that goes on after the last record, and knows nothing of batch headers."""
+    """Return, as text, the records that a simple consumer reads: one that continues after the last record, and ignores
+    batch headers."""
     found: list[Record] = []
     while offset < (data := fetch(client, topic, offset)).high_watermark:
-        got = [one for one in told(data) if one.offset >= offset]
+        got = [record for record in fetched_records(data) if record.offset >= offset]
         assert got, f"no record for offset {offset}"
         found += got
         offset = got[-1].offset + 1
     assert data.error_code == 0
-    return spelled(found)
+    return records_text(found)

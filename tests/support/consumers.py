@@ -1,4 +1,5 @@
-"""Members of a consumer group (KIP-848), of both protocols, that talk to one node in a `Lab`."""
+"""These are members of a consumer group (KIP-848), of both protocols, that send their requests to one node in a
+`Lab`."""
 
 from typing import Any
 
@@ -25,7 +26,7 @@ from odradek.core.wire.membership import (
     SyncGroupRequestAssignment,
 )
 from odradek.core.wire.structs import decode_versioned, encode_versioned
-from tests.support.talk import booted, create, find
+from tests.support.exchanges import booted, create, find
 
 SETTINGS = {
     "group.consumer.assignment.interval.ms": "0",
@@ -35,10 +36,10 @@ SETTINGS = {
 
 
 class Scene:
-    """A node with the topic `t`, and the group `g`.  Settings have underscores in place of dots."""
+    """This is a node with the topic `t` and the group `g`. Settings have underscores in place of dots."""
 
     def __init__(self, partitions: int = 4, limits: Any = None, **settings: Any) -> None:
-        self.options = {"config": SETTINGS | {name.replace("_", "."): str(it) for name, it in settings.items()}}
+        self.options = {"config": SETTINGS | {name.replace("_", "."): str(item) for name, item in settings.items()}}
         self.options |= {} if limits is None else {"limits": limits}
         self.lab, self.client = booted(**self.options)
         self.names: dict[bytes, str] = {}
@@ -62,18 +63,21 @@ class Scene:
     def group(self) -> Any:
         return self.shard.groups["g"]
 
-    def told(self) -> list[str]:
+    def history_texts(self) -> list[str]:
         return [event.text for event in self.group.history]
 
     def described(self) -> Any:
-        return self.client.ask(ConsumerGroupDescribeRequest(group_ids=("g",)), 1).groups[0]
+        return self.client.request(ConsumerGroupDescribeRequest(group_ids=("g",)), 1).groups[0]
 
     def listed(self, **filters: Any) -> list[tuple[str, str]]:
-        return [(one.group_type, one.group_state) for one in self.client.ask(ListGroupsRequest(**filters), 5).groups]
+        return [
+            (group.group_type, group.group_state)
+            for group in self.client.request(ListGroupsRequest(**filters), 5).groups
+        ]
 
-    def joined(self, name: str, **said: Any) -> "Consumer":
-        member = Consumer(self, name, **said)
-        assert member.beat() == ErrorCode.NONE, member.answer
+    def joined(self, name: str, **fields: Any) -> "Consumer":
+        member = Consumer(self, name, **fields)
+        assert member.beat() == ErrorCode.NONE, member.response
         return member
 
     def settled(self, *names: str) -> list["Consumer"]:
@@ -89,40 +93,43 @@ class Scene:
 
 
 class Consumer:
-    """`owned` has names of topics and partitions.  It gives up at once what a response takes away."""
+    """This is a member that uses the protocol of KIP-848, and gives up revoked partitions at once. `owned` holds its
+    partitions as (topic name, index)."""
 
-    def __init__(self, scene: Scene, name: str, **said: Any) -> None:
+    def __init__(self, scene: Scene, name: str, **fields: Any) -> None:
         self.scene, self.id, self.epoch = scene, name, 0
-        self.said = {"rebalance_timeout_ms": 10_000, "subscribed_topic_names": ("t",)} | said
+        self.fields = {"rebalance_timeout_ms": 10_000, "subscribed_topic_names": ("t",)} | fields
         self.owned: set[tuple[str, int]] = set()
-        self.answer: Any = None
+        self.response: Any = None
 
     @property
     def numbers(self) -> list[int]:
         return sorted([partition for _, partition in self.owned])
 
     def request(self, **fields: Any) -> ConsumerGroupHeartbeatRequest:
-        """A full heartbeat."""
+        """Build a full heartbeat."""
         owned = [
             ConsumerGroupHeartbeatRequestTopicPartitions(topic_id=topic_id, partitions=numbers)
             for topic_id, name in self.scene.names.items()
             if (numbers := tuple(sorted([number for topic, number in self.owned if topic == name])))
         ]
         own = {"group_id": "g", "member_id": self.id, "member_epoch": self.epoch, "topic_partitions": tuple(owned)}
-        return ConsumerGroupHeartbeatRequest(**own | self.said | fields)
+        return ConsumerGroupHeartbeatRequest(**own | self.fields | fields)
 
-    def ask(self, version: int = 1, **fields: Any) -> ErrorCode:
+    def send_heartbeat(self, version: int = 1, **fields: Any) -> ErrorCode:
         """Send a heartbeat, and do not act on its response."""
-        self.answer = self.scene.client.ask(self.request(**fields), version)
-        return ErrorCode(self.answer.error_code)
+        self.response = self.scene.client.request(self.request(**fields), version)
+        return ErrorCode(self.response.error_code)
 
     def beat(self, **fields: Any) -> ErrorCode:
-        code = self.ask(**fields)
+        code = self.send_heartbeat(**fields)
         if not code:
-            self.epoch = self.answer.member_epoch
-        if not code and self.answer.assignment is not None:
-            topics = self.answer.assignment.topic_partitions
-            self.owned = {(self.scene.names[bytes(it.topic_id)], one) for it in topics for one in it.partitions}
+            self.epoch = self.response.member_epoch
+        if not code and self.response.assignment is not None:
+            topics = self.response.assignment.topic_partitions
+            self.owned = {
+                (self.scene.names[bytes(item.topic_id)], index) for item in topics for index in item.partitions
+            }
         return code
 
     def poll(self) -> None:
@@ -131,16 +138,16 @@ class Consumer:
 
     def leave(self, epoch: int = -1) -> ErrorCode:
         self.owned = set()
-        return self.ask(member_epoch=epoch)
+        return self.send_heartbeat(member_epoch=epoch)
 
 
-def _listed(places: Any) -> tuple[ConsumerProtocolTopicPartition, ...]:
-    return (ConsumerProtocolTopicPartition(topic="t", partitions=tuple(sorted([at for _, at in places]))),)
+def _listed(partitions: Any) -> tuple[ConsumerProtocolTopicPartition, ...]:
+    return (ConsumerProtocolTopicPartition(topic="t", partitions=tuple(sorted([at for _, at in partitions]))),)
 
 
 class ClassicConsumer:
-    """A cooperative consumer of `t`, with a connection of its own.  As a leader it deals the partitions in turn, and
-    withholds those that another member still owns."""
+    """This is a cooperative member of the classic protocol that consumes `t`, with its own connection. As the group's
+    leader it assigns the partitions round robin, and withholds those that another member still owns."""
 
     def __init__(self, scene: Scene, instance: str | None = None, user_data: bytes | None = None) -> None:
         self.scene, self.instance, self.user_data = scene, instance, user_data
@@ -154,9 +161,9 @@ class ClassicConsumer:
             self.lab, self.client, self.waits = self.scene.lab, self.scene.lab.connect(), False
         if not self.waits:
             self._send(self.joining() if self.must_join else self._from(HeartbeatRequest))
-        while self.waits and self.client.answers():
+        while self.waits and self.client.responses_waiting():
             self.waits = False
-            self._take(self.client.take())
+            self._on_response(self.client.take())
 
     def _from(self, kind: Any, **more: Any) -> Any:
         return kind(group_id="g", generation_id=self.epoch, member_id=self.id, group_instance_id=self.instance, **more)
@@ -171,36 +178,44 @@ class ClassicConsumer:
         own |= {"session_timeout_ms": 45_000, "rebalance_timeout_ms": 10_000, "group_instance_id": self.instance}
         return JoinGroupRequest(group_id="g", **{"member_id": self.id} | own | fields)
 
-    def _take(self, answer: Any) -> None:
-        code = self.code = answer.error_code
+    def _on_response(self, response: Any) -> None:
+        code = self.code = response.error_code
         if code == ErrorCode.MEMBER_ID_REQUIRED:
-            self.id = answer.member_id
+            self.id = response.member_id
             self._send(self.joining())
         elif code:
             self.must_join = True
             if code in (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.ILLEGAL_GENERATION):
                 self.id, self.owned = self.id if code == ErrorCode.ILLEGAL_GENERATION else "", set()
-        elif hasattr(answer, "leader"):
-            self.id, self.epoch = answer.member_id, answer.generation_id
-            self._send(self._from(SyncGroupRequest, assignments=self._dealt(answer.members)))
-        elif hasattr(answer, "assignment"):
-            topics = decode_versioned(ConsumerProtocolAssignment, answer.assignment)[0].assigned_partitions
-            given = {(it.topic, one) for it in topics for one in it.partitions}
+        elif hasattr(response, "leader"):
+            self.id, self.epoch = response.member_id, response.generation_id
+            self._send(self._from(SyncGroupRequest, assignments=self._assignments(response.members)))
+        elif hasattr(response, "assignment"):
+            topics = decode_versioned(ConsumerProtocolAssignment, response.assignment)[0].assigned_partitions
+            given = {(item.topic, index) for item in topics for index in item.partitions}
             self.must_join, self.owned = not self.owned <= given, given
 
-    def _dealt(self, members: Any) -> tuple[SyncGroupRequestAssignment, ...]:
-        said = {one.member_id: decode_versioned(ConsumerProtocolSubscription, one.metadata)[0] for one in members}
-        owners = {one: who for who, it in said.items() for one in it.owned_partitions[0].partitions}
+    def _assignments(self, members: Any) -> tuple[SyncGroupRequestAssignment, ...]:
+        subscriptions = {
+            member.member_id: decode_versioned(ConsumerProtocolSubscription, member.metadata)[0] for member in members
+        }
+        owners = {
+            index: member_id
+            for member_id, item in subscriptions.items()
+            for index in item.owned_partitions[0].partitions
+        }
         count, shares = len(self.scene.lab.node.broker.topics["t"].leaders), []
-        for at, who in enumerate(sorted(said)):
-            places = [("t", one) for one in range(at, count, len(said)) if owners.get(one, who) == who]
-            share = ConsumerProtocolAssignment(assigned_partitions=_listed(places), user_data=self.user_data)
+        for at, who in enumerate(sorted(subscriptions)):
+            partitions = [
+                ("t", index) for index in range(at, count, len(subscriptions)) if owners.get(index, who) == who
+            ]
+            share = ConsumerProtocolAssignment(assigned_partitions=_listed(partitions), user_data=self.user_data)
             shares.append(SyncGroupRequestAssignment(member_id=who, assignment=encode_versioned(share, 1)))
         return tuple(shares)
 
     def leave(self) -> None:
         self.owned = set()
-        self.scene.client.ask(LeaveGroupRequest(group_id="g", members=(MemberIdentity(member_id=self.id),)))
+        self.scene.client.request(LeaveGroupRequest(group_id="g", members=(MemberIdentity(member_id=self.id),)))
 
 
 def owned_by(*members: Any) -> list[int]:

@@ -1,4 +1,4 @@
-"""A bucket of a `Lab` or a `Town`, as a restore reads it."""
+"""These helpers read the bucket of a `Lab` or a `LabCluster` as a restore does."""
 
 from odradek.core.events import MISSING
 from odradek.core.records.batch import scan
@@ -7,14 +7,14 @@ from odradek.io.broker.objects.store import StoreFailure
 from odradek.io.tools.backup.bucket import Bucket
 from odradek.io.tools.backup.from_bucket import clusters_in
 from odradek.io.tools.backup.lost_cluster import LostCluster
-from tests.support.compacting import spelled
+from tests.support.compacting import records_text
 
 ROUND_MS = 1000
 DESCRIBING = {"remote.storage.description.interval.ms": str(ROUND_MS), "offsets.topic.num.partitions": "1"}
 
 
 class StoreInMemory:
-    """What a restore uses of an `ObjectStore`."""
+    """This is the part of `ObjectStore` that a restore uses, backed by a dictionary."""
 
     def __init__(self, objects: dict[str, bytes]) -> None:
         self.objects = objects
@@ -33,17 +33,17 @@ class StoreInMemory:
 
 
 def lost(objects: dict[str, bytes]) -> LostCluster:
-    """The cluster, if it were lost now."""
+    """Return the cluster that a restore would find in these objects, if the real one were lost now."""
     (found,) = clusters_in(Bucket(StoreInMemory(dict(objects)), 0), "", None)
     return found
 
 
 def saved(objects: dict[str, bytes], topic: str = "t") -> str:
-    """The records of a topic's first partition that a restore finds, as `compacting.spelled`."""
+    """Return the records that a restore finds for a topic's first partition, formatted by `compacting.records_text`."""
     log = lost(objects).logs(topic)[0]
     data = b"".join(log.batches(log.start))
-    found = (one for at, header in scan(data) if not header.is_control for one in records(data[at:]))
-    return spelled(one for one in found if one.offset >= log.start)
+    found = (record for at, header in scan(data) if not header.is_control for record in records(data[at:]))
+    return records_text(record for record in found if record.offset >= log.start)
 
 
 def names(objects: dict[str, bytes], kind: str) -> list[str]:

@@ -6,7 +6,7 @@ python -m tests.support.downloads
 from tests.support import go, jvm, seaweed
 
 POMS = ("kafka", "flink", "debezium")
-"""Those of Spark and Spring are not needed by the suite."""
+"""The Maven projects whose jars are downloaded. The suite does not need those of Spark and Spring."""
 
 if __name__ == "__main__":
     for name in POMS:

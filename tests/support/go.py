@@ -1,7 +1,4 @@
-"""Go for tests: the program in `tests/go/`, built with the modules that its `go.mod` and `go.sum` pin.
-
-Knows: the `go` command.  Does not know: what the program does.
-"""
+"""This module builds the Go program in `tests/go/`, with the modules that its `go.mod` and `go.sum` pin."""
 
 import re
 import subprocess
@@ -20,13 +17,13 @@ def why_no_go() -> str | None:
     if reason := missing("go"):
         return reason
     # In the module's folder, `go` downloads the version that go.mod asks for, unless GOTOOLCHAIN forbids it.
-    asked = subprocess.run(["go", "list", "-m"], cwd=MODULE, capture_output=True, timeout=BUILD_TIMEOUT_S, check=False)
+    probe = subprocess.run(["go", "list", "-m"], cwd=MODULE, capture_output=True, timeout=BUILD_TIMEOUT_S, check=False)
     wanted = re.findall(r"(?m)^go (\S+)", (MODULE / "go.mod").read_text())[0]
-    return f"needs go {wanted} or newer on PATH" if asked.returncode else None
+    return f"needs go {wanted} or newer on PATH" if probe.returncode else None
 
 
 def built() -> Path:
-    """The program.  Skips the test without a Go that is new enough."""
+    """Return the path of the program, and build it if necessary. Skips the test without a Go that is new enough."""
     if reason := why_no_go():
         unavailable(reason)
 

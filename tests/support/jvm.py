@@ -1,7 +1,5 @@
-"""Java for tests: jars at the versions that a `pom.xml` in `tests/jvm/` pins, and small programs of our own.
-
-Knows: Maven, javac, the flags with which a JVM starts fastest.  Does not know: what the programs do.
-"""
+"""This module provides Java for tests: jars at the versions that a `pom.xml` in `tests/jvm/` pins, and small programs
+of our own."""
 
 import os
 from pathlib import Path
@@ -13,7 +11,7 @@ QUICK_START = (
     *("-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"),
     *("-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote"),
 )
-"""Never measure speed with these."""
+"""The flags with which a JVM starts fastest. Never measure speed with them."""
 
 COPY_DEPENDENCIES = "org.apache.maven.plugins:maven-dependency-plugin:2.8:copy-dependencies"
 DOWNLOAD_TIMEOUT_S = 480
@@ -33,7 +31,7 @@ def jars(name: str = "kafka") -> str:
 
 
 def compiled(*sources: Path, using: str = "kafka") -> str:
-    """The class path with these Java files, and with the jars of `using`."""
+    """Compile these Java files, and return a class path with their classes and the jars of `using`."""
     need("java", "javac", "mvn")
     libraries = jars(using)
 

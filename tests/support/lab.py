@@ -1,6 +1,7 @@
-"""One node in a test: time moves only when the test says so, the disk is a dictionary, clients speak wire bytes.
+"""This module runs one node inside a test. Time moves only when the test says so, the disk is a dictionary, and clients
+send real wire bytes.
 
-Knows: the contract of effects, performed at once and in order.  Does not know: faults (that is the simulator's work).
+Effects are performed at once and in order. Random faults are left to the simulator.
 """
 
 from collections import deque
@@ -28,11 +29,12 @@ ADDRESS = ("127.0.0.1", 9092)
 IDENTITY = Identity("lab", b"directory of lab")
 
 zeroes = cache(bytes)
-"""All nodes share the content of their reserve files: a thousand nodes would take gigabytes."""
+"""Return zero bytes from a cache. All nodes share the content of their reserve files, because a thousand nodes would
+otherwise take gigabytes."""
 
 
 class Act(NamedTuple):
-    """What is to be done in a step of its own."""
+    """This is a timer that calls a function in a step of its own."""
 
     what: Callable[[Now, Out], Any]
 
@@ -41,7 +43,7 @@ class Act(NamedTuple):
 
 
 class MemoryFiles:
-    """The files of a pass of compaction, in a dictionary."""
+    """This class keeps the files of a compaction pass in a dictionary."""
 
     def __init__(self, files: dict[str, bytearray]) -> None:
         self.files = files
@@ -59,8 +61,11 @@ class MemoryFiles:
 
 
 class Lab:
-    """One node and its environment.  `files` and `objects` may be handed to the next one: a restart.  `hold` and
-    `fail` also see the effects on objects; a put that is held has arrived."""
+    """A lab is one node with its environment: a clock, a disk, a bucket and connections.
+
+    To restart the node, pass `files` and `objects` to a new lab. The hooks `hold` and `fail` delay and fail effects,
+    including those on objects. A put that is held has already reached the bucket.
+    """
 
     def __init__(
         self,
@@ -92,7 +97,7 @@ class Lab:
         self.fail: Callable[[ef.Effect], str | None] = lambda effect: None
         self.syncs: list[str] = []
         self.gives_turns = True
-        """Whether `feed` also runs long requests to their end; if not, each `Woke` is one turn."""
+        """Whether `feed` also runs long requests to their end. If not, each `Woke` gives them one turn."""
 
     # Running -----------------------------------------------------------------------------------------------------
 
@@ -107,11 +112,11 @@ class Lab:
         while self.queue:
             for effect in self.node.step(self.queue.popleft(), Now(self.mono, self.wall)):
                 self.perform(effect)
-            if not self.queue and self.gives_turns and self.node.broker.turns.lanes and self.halted is None:
+            if not self.queue and self.gives_turns and self.node.broker.scheduler.lanes and self.halted is None:
                 self.queue.append(ev.Woke())
 
     def act(self, what: Callable[[Now, Out], Any]) -> None:
-        """Let a part of the node do this, in a step of its own."""
+        """Call a function with the node's time and output, in a step of its own."""
         self.node.broker.timers.set(Act(what), self.mono)
         self.feed(ev.Woke())
 
@@ -228,20 +233,20 @@ class Lab:
 
 
 class Client:
-    """One connection."""
+    """This is a client with one connection to the node of a `Lab`."""
 
     def __init__(self, lab: Lab, conn: int) -> None:
         self.lab = lab
         self.conn = conn
         self.correlation = 0
-        self.asked: deque[tuple[int, int, int]] = deque()
+        self.pending: deque[tuple[int, int, int]] = deque()
 
     def send(self, body: Any, version: int | None = None, client_id: str | None = "lab") -> None:
-        """Ask without waiting."""
+        """Send a request without waiting for its response."""
         api = NAMES[type(body).__name__.removesuffix("Request")]
         version = api.highest if version is None else version
         self.correlation += 1
-        self.asked.append((api.key, version, self.correlation))
+        self.pending.append((api.key, version, self.correlation))
         frame = b"".join(bytes(c) for c in encode_request(api.key, version, self.correlation, client_id, body))  # type: ignore[arg-type]
         self.raw(frame[4:])
 
@@ -249,20 +254,20 @@ class Client:
         """Send a frame as it is."""
         self.lab.feed(ev.Received(ConnId(self.conn), memoryview(bytearray(frame))))
 
-    def answers(self) -> int:
+    def responses_waiting(self) -> int:
         return len(self.lab.sent[self.conn])
 
     def take(self) -> Any:
-        """The next answer, which must be there."""
+        """Return the next response, which must have arrived."""
         frame = self.lab.sent[self.conn].popleft()
-        key, version, correlation = self.asked.popleft()
+        key, version, correlation = self.pending.popleft()
         assert int.from_bytes(frame[:4], "big") == len(frame) - 4
         got, body = decode_response(key, version, memoryview(frame)[4:])
         assert got == correlation
         return body
 
-    def ask(self, body: Any, version: int | None = None) -> Any:
-        """Ask, and the answer."""
+    def request(self, body: Any, version: int | None = None) -> Any:
+        """Send a request and return its response, which must come without any time passing."""
         self.send(body, version)
         return self.take()
 

@@ -1,9 +1,9 @@
-"""The state of a group shard as records, to compare two of them."""
+"""These helpers build the state of a group shard, and turn it into records so that two states can be compared."""
 
 from odradek.core.coordinator.out import Budget, Record
 from odradek.core.features.groups.ledger import GroupLedger
 from odradek.core.features.groups.live_records import LedgerRestatement
-from odradek.core.features.groups.memory_budget import Room
+from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.features.groups.schema import OffsetCommitValue, OffsetKey
 
 
@@ -14,7 +14,7 @@ def restated(ledger: GroupLedger) -> list[Record]:
 
 def ledger_with(offsets: dict[tuple[str, str, int], int]) -> GroupLedger:
     """A ledger with these offsets, by group, topic and partition."""
-    ledger = GroupLedger(10, Room(1 << 30))
+    ledger = GroupLedger(10, CoordinatorMemory(1 << 30))
     for name, offset in offsets.items():
         ledger.put(OffsetKey(*name), OffsetCommitValue(offset=offset))
     return ledger

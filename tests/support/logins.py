@@ -1,4 +1,4 @@
-"""Nodes with SASL on the bench, clients that log in to them, and an issuer of tokens."""
+"""This module provides nodes with SASL in a `Lab`, clients that log in to them, and an issuer of tokens."""
 
 import json
 import time
@@ -44,16 +44,16 @@ def log_in(client, *arguments, **more):
     attempt = credentials(*arguments, **more).attempt(client.lab.wall)
     while attempt.request is not None:
         client.send(attempt.request)
-        if not client.answers():
+        if not client.responses_waiting():
             client.lab.sleep(100)
         client.last = client.take()
-        attempt.answered(client.last)
+        attempt.on_response(client.last)
     return client
 
 
 def is_served(client):
     client.send(MetadataRequest(topics=()))
-    return bool(client.answers() and client.take().brokers)
+    return bool(client.responses_waiting() and client.take().brokers)
 
 
 def principal(client):
@@ -71,7 +71,7 @@ class Issuer:
         self.key_set = json.dumps({"keys": [public | {"kid": kid}]})
 
     def token(self, **claims):
-        """A claim that is None is left out."""
+        """Return a signed token with these claims. A claim that is None is left out."""
         claims = {"sub": "alice", "exp": int(time.time()) + 3600} | claims
         given = {name: value for name, value in claims.items() if value is not None}
         return jwt.encode(given, self.key, self.algorithm, {"kid": self.kid})

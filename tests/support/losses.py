@@ -1,4 +1,5 @@
-"""An unclean election on three real nodes, after which one of them cuts acknowledged records."""
+"""This module stages an unclean election on three real nodes, after which one of them truncates acknowledged
+records."""
 
 import subprocess
 import sys
@@ -26,15 +27,16 @@ def run_command(cluster: Cluster, *words: str) -> str:
 
 
 def cut_after_an_election(cluster: Cluster) -> None:
-    """Partition `events-0` keeps the record `kept`.  Node 2 had `AWKWARD` after it, and sets those records aside."""
-    one, two, three = cluster.nodes
+    """Force an unclean election after which partition `events-0` has only the record `kept`. Node 2 had `AWKWARD` after
+    it, and sets those records aside."""
+    first, second, third = cluster.nodes
     run_command(cluster, "topic", "create", "events", "-c", "min.insync.replicas=1")
     run_command(cluster, "partition", "reassign", "events:0=2,3", "--wait")
-    write(one.bootstrap_servers, "events", [{"value": b"kept"}])
-    three.stop()
-    write(one.bootstrap_servers, "events", [record | {"partition": 0} for record in AWKWARD])
-    two.stop()
-    three.start()
+    write(first.bootstrap_servers, "events", [{"value": b"kept"}])
+    third.stop()
+    write(first.bootstrap_servers, "events", [record | {"partition": 0} for record in AWKWARD])
+    second.stop()
+    third.start()
     run_command(cluster, "partition", "elect", "--unclean", "events:0")
-    two.start()
-    wait_until(Path(two.data_dir, LOSSES_FILE).exists, "node 2 records no loss")
+    second.start()
+    wait_until(Path(second.data_dir, LOSSES_FILE).exists, "node 2 records no loss")

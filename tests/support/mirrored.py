@@ -1,4 +1,5 @@
-"""A mirror for tests of the broker's side: it sends the batches that a test makes up."""
+"""This module tests the broker's side of mirroring, with a scripted mirror that sends the batches that a test makes
+up."""
 
 from typing import Any
 
@@ -7,8 +8,8 @@ from odradek.core.records.batch import place, scan
 from odradek.core.records.build import Record, build
 from odradek.core.types import TopicPartition
 from odradek.core.wire import mirrors as w
-from tests.support.talk import TS, fetched, fetching, produced, production, told
-from tests.support.town import Town
+from tests.support.exchanges import TS, fetched, fetched_records, fetching, produced, production
+from tests.support.lab_cluster import LabCluster
 
 TOPIC = "copy"
 
@@ -30,22 +31,23 @@ def source_marker(offset: int, producer: int, commit: bool) -> bytes:
 
 
 class ScriptedMirror:
-    """A cluster of `count` nodes.  With `attach` it has the mirrored topic, with a replica on each."""
+    """This is a cluster of `count` nodes, with methods that send it a mirror's requests. With `attach` it starts with
+    the mirrored topic, which has a replica on each node."""
 
     def __init__(self, count: int = 1, attach: bool = True, **settings: str) -> None:
-        self.town = Town(count, **settings)
-        assert self.town.run(20_000, lambda: self.town.ready)
+        self.cluster = LabCluster(count, **settings)
+        assert self.cluster.run(20_000, lambda: self.cluster.ready)
         self.count = count
         self.generation = self.resets = 0
         if attach:
             assert not self.attach().error_code
 
-    def ask(self, body: Any, node: int | None = None) -> Any:
-        return self.town.ask(node or min(self.town.labs), body, ms=70_000)
+    def request(self, body: Any, node: int | None = None) -> Any:
+        return self.cluster.request(node or min(self.cluster.labs), body, ms=70_000)
 
     def alter(self, operation: int, **fields: Any) -> w.MirrorChangeResult:
         change = w.MirrorChange(**{"name": TOPIC, "operation": operation, **fields})
-        return self.ask(w.AlterMirrorsRequest(topics=(change,))).topics[0]
+        return self.request(w.AlterMirrorsRequest(topics=(change,))).topics[0]
 
     def attach(self, settings: dict[str, str] | None = None, **fields: Any) -> w.MirrorChangeResult:
         configs = tuple(w.MirrorSetting(name=name, value=value) for name, value in (settings or {}).items())
@@ -60,49 +62,49 @@ class ScriptedMirror:
         self.resets += 1
 
     def appending(self, end: int, *batches: bytes, timeout_ms: int = 5000, **fields: Any) -> w.AppendMirrorsRequest:
-        one = w.MirrorAppend(**{"resets": self.resets, "expected_end": end, "records": b"".join(batches), **fields})
-        topic = w.MirrorAppendTopic(name=TOPIC, generation=self.generation, partitions=(one,))
+        append = w.MirrorAppend(**{"resets": self.resets, "expected_end": end, "records": b"".join(batches), **fields})
+        topic = w.MirrorAppendTopic(name=TOPIC, generation=self.generation, partitions=(append,))
         return w.AppendMirrorsRequest(timeout_ms=timeout_ms, topics=(topic,))
 
     def append(self, end: int, *batches: bytes, **fields: Any) -> w.MirrorPosition:
-        return self.ask(self.appending(end, *batches, **fields), self.leader).topics[0].partitions[0]
+        return self.request(self.appending(end, *batches, **fields), self.leader).topics[0].partitions[0]
 
     def described(self) -> w.DescribedMirror:
-        return self.ask(w.DescribeMirrorsRequest(with_partitions=True), self.leader).topics[0]
+        return self.request(w.DescribeMirrorsRequest(with_partitions=True), self.leader).topics[0]
 
     def promote(self) -> None:
         assert not self.alter(w.PROMOTE).error_code
-        assert self.town.run(30_000, lambda: not any(self.log(node).mirrored for node in self.town.labs))
+        assert self.cluster.run(30_000, lambda: not any(self.log(node).mirrored for node in self.cluster.labs))
 
     @property
     def leader(self) -> int:
         """The node that leads partition 0, as soon as there is one."""
-        labs = self.town.labs
-        assert self.town.run(60_000, lambda: any(lab.node.broker.led(TOPIC, 0) for lab in labs.values()))
-        return next(node for node, lab in labs.items() if lab.node.broker.led(TOPIC, 0))
+        labs = self.cluster.labs
+        assert self.cluster.run(60_000, lambda: any(lab.node.broker.local_leader(TOPIC, 0) for lab in labs.values()))
+        return next(node for node, lab in labs.items() if lab.node.broker.local_leader(TOPIC, 0))
 
     @property
     def followers(self) -> list[int]:
-        return [node for node in self.town.labs if node != self.leader]
+        return [node for node in self.cluster.labs if node != self.leader]
 
     def log(self, node: int | None = None) -> Any:
-        broker = self.town.labs[node or self.leader].node.broker
+        broker = self.cluster.labs[node or self.leader].node.broker
         return broker.replicas.by_partition[TopicPartition(broker.topics[TOPIC].id, 0)].log
 
     def start(self, node: int) -> None:
-        self.town.up(node)
-        assert self.town.run(60_000, lambda: self.town.ready)
+        self.cluster.up(node)
+        assert self.cluster.run(60_000, lambda: self.cluster.ready)
 
     def fetch(self, offset: int, **more: Any) -> Any:
-        return fetched(self.town.ask(self.leader, fetching(TOPIC, (0, offset), **more), 12))
+        return fetched(self.cluster.request(self.leader, fetching(TOPIC, (0, offset), **more), 12))
 
     def offsets(self) -> list[int]:
-        """Of all records that a consumer gets, markers included."""
+        """Return the offsets of all records that a consumer gets, including transaction markers."""
         found, at = [], self.log().start
         while (data := self.fetch(at)).high_watermark > at:
-            found += [record.offset for record in told(data) if record.offset >= at]
+            found += [record.offset for record in fetched_records(data) if record.offset >= at]
             at = [header.next_offset for _, header in scan(data.records)][-1]
         return found
 
     def produce(self, data: bytes) -> Any:
-        return produced(self.town.ask(self.leader, production(TOPIC, data), 12))
+        return produced(self.cluster.request(self.leader, production(TOPIC, data), 12))

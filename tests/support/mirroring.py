@@ -1,4 +1,4 @@
-"""`odradek mirror` as processes, for tests with real servers."""
+"""This module runs `odradek mirror` as a process, for tests with real servers."""
 
 import json
 import subprocess
@@ -12,7 +12,7 @@ TIMEOUT_S = 240
 
 
 class MirrorProcess:
-    """`with MirrorProcess(folder, "--from", …) as mirror:` runs `odradek mirror run`, with its log in the folder."""
+    """This context manager runs `odradek mirror run` with these options, and writes its log into the folder."""
 
     def __init__(self, folder: Path, *options: object, program: tuple[str, ...] = PROGRAM) -> None:
         self._file = folder / "mirror.log"
@@ -37,7 +37,7 @@ class MirrorProcess:
 
 
 def mirror_command(verb: str, *options: object) -> list[Any]:
-    """The objects that a verb prints; it must succeed."""
+    """Run a subcommand of `odradek mirror`, which must succeed, and return the JSON objects that it prints."""
     command = [*COMMAND, verb, "-o", "json", *map(str, options)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:]

@@ -11,7 +11,7 @@ from threading import Thread
 
 
 class MockBucket(ThreadingHTTPServer):
-    """Keeps `objects` by their paths, and the method, path and headers of all `requests`."""
+    """This server stores `objects` by their paths, and records the method, path and headers of all `requests`."""
 
     def __init__(self, tls: ssl.SSLContext | None = None) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
@@ -20,8 +20,8 @@ class MockBucket(ThreadingHTTPServer):
         self.endpoint = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_address[1]}"
         self.objects: dict[str, bytes | None] = {}
         self.requests: list[tuple[str, str, dict[str, str]]] = []
-        self.on_the_way: Callable[[bytes], bytes | None] = bytes
-        """Gives what is stored for the body of a put; None for nothing."""
+        self.transform_put: Callable[[bytes], bytes | None] = bytes
+        """A function that turns the body of a put into what is stored. If it returns None, nothing is stored."""
         self.refusal: tuple[int, str] | None = None
         """The status and the error code with which every get is answered."""
         Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
@@ -41,7 +41,7 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_PUT(self) -> None:
         body = self.rfile.read(int(self.headers["Content-Length"]))
-        self.server.objects[self.path] = self.server.on_the_way(body)
+        self.server.objects[self.path] = self.server.transform_put(body)
         self._respond(200, b"")
 
     def do_GET(self) -> None:

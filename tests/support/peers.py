@@ -1,6 +1,8 @@
-"""What tests need beside Python: programs of the machine, and a cache for what is downloaded or built.
+"""This module provides what tests need besides Python: programs of the machine, and a cache for what is downloaded or
+built.
 
-Knows: where the cache is (`ODRADEK_TEST_CACHE`, or the user's cache directory).  Does not know: what is in it.
+The cache is in `ODRADEK_TEST_CACHE`, or else in the user's cache directory.
+
 Invariant: an entry of the cache is complete or absent, also when several test processes want it at once.
 """
 

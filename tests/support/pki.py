@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 
 class Authority:
-    """A certificate authority with its files in a folder; `file` has its own certificate."""
+    """This is a certificate authority that keeps its files in a folder. `file` is the path of its own certificate."""
 
     def __init__(self, folder, name="ca"):
         self.folder = Path(folder)
@@ -34,7 +34,7 @@ class Authority:
         return self.written(name, private + certificate.public_bytes(Encoding.PEM))
 
     def settings(self, name, **more):
-        """Those of a node or a client with a new certificate."""
+        """Issue a new certificate, and return the TLS settings of a node or a client that uses it."""
         return {"ssl.keystore.location": self.issue(name, **more), "ssl.truststore.location": self.file}
 
     def written(self, name, data):
@@ -44,9 +44,9 @@ class Authority:
 
     def _signed(self, subject, key, days, *extensions):
         now = datetime.now(UTC)
-        made = x509.CertificateBuilder().issuer_name(self.name).subject_name(subject).public_key(key.public_key())
-        made = made.not_valid_before(now - timedelta(2)).not_valid_after(now + timedelta(days))
+        builder = x509.CertificateBuilder().issuer_name(self.name).subject_name(subject).public_key(key.public_key())
+        builder = builder.not_valid_before(now - timedelta(2)).not_valid_after(now + timedelta(days))
         own = x509.SubjectKeyIdentifier.from_public_key(key.public_key())
-        for one in (*extensions, own, x509.AuthorityKeyIdentifier.from_issuer_public_key(self.key.public_key())):
-            made = made.add_extension(one, critical=isinstance(one, x509.BasicConstraints))
-        return made.serial_number(x509.random_serial_number()).sign(self.key, SHA256())
+        for extension in (*extensions, own, x509.AuthorityKeyIdentifier.from_issuer_public_key(self.key.public_key())):
+            builder = builder.add_extension(extension, critical=isinstance(extension, x509.BasicConstraints))
+        return builder.serial_number(x509.random_serial_number()).sign(self.key, SHA256())

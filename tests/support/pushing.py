@@ -1,9 +1,9 @@
-"""Subscriptions to client metrics, and pushes in OpenTelemetry's format."""
+"""These helpers subscribe to client metrics, and push them in OpenTelemetry's format."""
 
 import struct
 
 from odradek.core.wire.telemetry import GetTelemetrySubscriptionsRequest, PushTelemetryRequest
-from tests.support.talk import alter
+from tests.support.exchanges import alter
 
 
 def field(number, data):
@@ -15,7 +15,7 @@ def field(number, data):
 
 
 def metric(name, value, delta=False, **labels):
-    """A gauge, or with `delta` the growth of a counter."""
+    """Encode a gauge or, with `delta`, the increase of a counter."""
     number = b"\x31" + struct.pack("<q", value) if isinstance(value, int) else b"\x21" + struct.pack("<d", value)
     pairs = (field(1, key.encode()) + field(2, field(1, text.encode())) for key, text in labels.items())
     point = field(1, number + b"".join(field(7, pair) for pair in pairs))
@@ -31,9 +31,9 @@ def subscribe(client, name="all", metrics="*", interval="1000", **more):
 
 
 def subscribed(client, instance=bytes(16)):
-    return client.ask(GetTelemetrySubscriptionsRequest(client_instance_id=instance))
+    return client.request(GetTelemetrySubscriptionsRequest(client_instance_id=instance))
 
 
-def push(client, told, data, **more):
-    own = {"client_instance_id": told.client_instance_id, "subscription_id": told.subscription_id}
-    return client.ask(PushTelemetryRequest(metrics=data, **own | more)).error_code
+def push(client, subscription, data, **more):
+    own = {"client_instance_id": subscription.client_instance_id, "subscription_id": subscription.subscription_id}
+    return client.request(PushTelemetryRequest(metrics=data, **own | more)).error_code

@@ -1,7 +1,4 @@
-"""The figures of a node on the bench, as a dictionary.
-
-Knows: how a survey is driven to its end.  Does not know: which figures there are.
-"""
+"""These helpers read the metrics of a node in a `Lab` into a dictionary."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable
@@ -19,7 +16,7 @@ class Seen(NamedTuple):
 
 
 def families(lab: Lab, tables: Iterable[Table]) -> dict[str, Family]:
-    """Each figure by its name."""
+    """Return each metric family of these tables by its name."""
     walk = survey(Seen(lab.node, Counter(note.text for note in lab.notes)), tables, spell)
     while True:
         try:
@@ -33,7 +30,7 @@ def spell(names: tuple[str, ...]) -> Callable[[list[Key]], list[str]]:
 
 
 def readings(lab: Lab, tables: Iterable[Table]) -> dict[str, Any]:
-    """Each reading by `name`, or `name{label=value,…}`.  No two have the same."""
+    """Return each value under the key `name` or `name{label=value,…}`. Asserts that no key occurs twice."""
     found = [
         (f"{name}{{{labels}}}" if labels else name, value)
         for name, family in families(lab, tables).items()

@@ -1,12 +1,9 @@
-"""Earlier releases of Odradek, for rolling upgrades to this one.
+"""This module starts earlier releases of Odradek, for tests of rolling upgrades to this one.
 
-    python releases.py serve …       this code, acting as an earlier release
+Real releases are the archives in `tests/released/`, and any commit of this repository. There is also a made-up one:
+`python releases.py serve …` runs the present code as an earlier release. It then has no levels of `odradek.version`,
+and one version less of every API that clients use and that has several, so that nodes must agree on what both know.
 
-It then has no levels of `odradek.version`, and one version less of every API that clients use and that has several,
-so that nodes must agree on what both know.  Real ones are archives in `tests/released/`, and any commit of this
-repository.
-
-Knows: the tables that say what a release can do.  Does not know: clusters, clients.
 Invariant: the made-up release differs only in the versions and features that it advertises.
 """
 
@@ -60,7 +57,8 @@ def unpack(archive: bytes, home: Path) -> None:
 
 
 def become_earlier() -> None:
-    """Change the tables, before they are read."""
+    """Turn this process into the made-up earlier release, by changing the tables of features and APIs before they are
+    read."""
     del FEATURES[level.FEATURE]
     for key, api in APIS.items():
         if api.settled > api.lowest and "broker" in api.listeners:

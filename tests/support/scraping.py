@@ -17,7 +17,7 @@ def http_port(ready_line: str) -> int:
 
 
 def get(port: int, path: str, timeout_s: float = WAIT_S_MAX) -> tuple[int, str]:
-    """The status and the body."""
+    """Request a path from a local HTTP server, and return the status and the body."""
     with closing(HTTPConnection("127.0.0.1", port, timeout=timeout_s)) as connection:
         connection.request("GET", path)
         response = connection.getresponse()
@@ -46,7 +46,8 @@ def scrape(port: int, timeout_s: float = WAIT_S_MAX) -> dict[str, float]:
 
 
 def wait_until(holds: Callable[[], Any], what: str) -> None:
-    """Poll a condition; a server that does not listen yet counts as no."""
+    """Poll until a condition holds, or raise TimeoutError. A connection error counts as false, because the server may
+    not listen yet."""
     end = time.monotonic() + WAIT_S_MAX
     while time.monotonic() < end:
         with suppress(ConnectionError):

@@ -1,6 +1,5 @@
-"""SeaweedFS as an S3 server for tests, and a proxy that makes it fail.
+"""This module runs SeaweedFS as an S3 server for tests, and a proxy that makes it fail.
 
-Knows: how it is installed and started.  Does not know: what is stored.
 Invariant: every listener is on the loopback address, and the settings for a node always have keys and an endpoint.
 """
 
@@ -40,15 +39,17 @@ def program() -> str:
         if not shutil.which("micromamba"):
             unavailable("needs weed (SeaweedFS) on PATH, or micromamba to install it from conda-forge")
         with tempfile.TemporaryDirectory() as home:
-            places = ("--root-prefix", f"{home}/root", "--prefix", f"{home}/weed")
-            run(["micromamba", "create", "-qy", *places, "-c", "conda-forge", PACKAGE.read_text().strip()], DOWNLOAD_S)
+            prefixes = ("--root-prefix", f"{home}/root", "--prefix", f"{home}/weed")
+            run(
+                ["micromamba", "create", "-qy", *prefixes, "-c", "conda-forge", PACKAGE.read_text().strip()], DOWNLOAD_S
+            )
             shutil.copy(f"{home}/weed/bin/weed", into)
 
     return str(cached("seaweedfs", [PACKAGE], install) / "weed")
 
 
 def settings(port: int, prefix: str) -> dict[str, str]:
-    """Those of a node whose bucket is served at this port."""
+    """Return the settings of a node whose bucket is served at this port."""
     return {
         "remote.storage.url": f"s3://{BUCKET}/{prefix}",
         "remote.storage.endpoint": f"http://127.0.0.1:{port}",
@@ -96,7 +97,8 @@ OPTIONS = (
 
 
 def _serves(server: subprocess.Popen[bytes], port: int, puts: int) -> bool:
-    """The first put creates the bucket.  One of the next waits until the server has volumes, for about 15 s."""
+    """Wait until the server accepts puts, and return whether it did in time. The first put creates the bucket. One of
+    the next waits until the server has volumes, for about 15 s."""
     store, until = open_store(settings(port, "probe"), 10_000), time.monotonic() + START_S
     while server.poll() is None and time.monotonic() < until:
         with suppress(StoreFailure):
@@ -108,18 +110,19 @@ def _serves(server: subprocess.Popen[bytes], port: int, puts: int) -> bool:
 
 
 class Proxy(ThreadingHTTPServer):
-    """Passes requests to the server at `behind`.  `shares` says how often it does each of these instead:
+    """This proxy forwards requests to the server at `upstream_port`, and injects faults.
 
-    `delay`: pass it on after up to `delay_s`; `busy`: answer 503; `deny`: answer 403; `drop`: close the connection;
-    `lose`: pass it on, and close the connection without the response.  `counts` has how often each happened.  While it
-    `withholds`, all requests for records get 503.
+    `shares` gives the probability of each fault: `delay` forwards the request after up to `delay_s`, `busy` responds
+    with 503, `deny` responds with 403, `drop` closes the connection, and `lose` forwards the request and closes the
+    connection without the response. `counts` has how often each happened. While `withholds` is true, all requests for
+    records get 503.
     """
 
     request_queue_size = 128
 
-    def __init__(self, behind: int, seed: int = 0) -> None:
-        super().__init__(("127.0.0.1", 0), _Passing)
-        self.behind = behind
+    def __init__(self, upstream_port: int, seed: int = 0) -> None:
+        super().__init__(("127.0.0.1", 0), _ProxyHandler)
+        self.upstream_port = upstream_port
         self.port = self.server_address[1]
         self.shares: dict[str, float] = {}
         self.delay_s = 0.5
@@ -129,7 +132,7 @@ class Proxy(ThreadingHTTPServer):
         Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
     def server_bind(self) -> None:
-        """Without the look-up of a name that its base class makes."""
+        """Bind without the look-up of a name that the base class makes."""
         self.socket.bind(self.server_address)
         self.server_address = self.socket.getsockname()
 
@@ -138,9 +141,9 @@ class Proxy(ThreadingHTTPServer):
         self.server_close()
 
     def handle_error(self, request: object, client_address: object) -> None:
-        """Killed nodes break their connections."""
+        """Ignore errors, because killed nodes break their connections."""
 
-    def fate(self) -> str:
+    def draw_behaviour(self) -> str:
         drawn = self.rng.random()
         for name, share in self.shares.items():
             if (drawn := drawn - share) < 0:
@@ -148,40 +151,40 @@ class Proxy(ThreadingHTTPServer):
         return "pass"
 
 
-class _Passing(BaseHTTPRequestHandler):
+class _ProxyHandler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
     server: Proxy
 
     def do_GET(self) -> None:
         size = int(self.headers.get("Content-Length", 0))
-        body, fate = self.rfile.read(size), self.server.fate()
+        body, behaviour = self.rfile.read(size), self.server.draw_behaviour()
         if self.server.withholds and self.command == "GET" and self.path.endswith(".log"):
-            fate = "busy"
-        self.server.counts[fate] += 1
-        if fate == "drop" or len(body) < size:
+            behaviour = "busy"
+        self.server.counts[behaviour] += 1
+        if behaviour == "drop" or len(body) < size:
             self.close_connection = True
-        elif fate == "deny":
-            self._answer(403, [], f"<Error><Code>InvalidAccessKeyId</Code><Id>{KEY_ID}</Id></Error>".encode())
-        elif fate == "busy":
-            self._answer(503, [], b"<Error><Code>SlowDown</Code></Error>")
+        elif behaviour == "deny":
+            self._respond(403, [], f"<Error><Code>InvalidAccessKeyId</Code><Id>{KEY_ID}</Id></Error>".encode())
+        elif behaviour == "busy":
+            self._respond(503, [], b"<Error><Code>SlowDown</Code></Error>")
         else:
-            time.sleep(self.server.rng.random() * self.server.delay_s if fate == "delay" else 0)
-            link = http.client.HTTPConnection("127.0.0.1", self.server.behind, timeout=60)
+            time.sleep(self.server.rng.random() * self.server.delay_s if behaviour == "delay" else 0)
+            link = http.client.HTTPConnection("127.0.0.1", self.server.upstream_port, timeout=60)
             try:
                 link.request(self.command, self.path, body, dict(self.headers))
                 response = link.getresponse()
                 data = response.read()
             finally:
                 link.close()
-            if fate == "lose":
+            if behaviour == "lose":
                 self.close_connection = True
             else:
-                self._answer(response.status, response.getheaders(), data)
+                self._respond(response.status, response.getheaders(), data)
 
     do_PUT = do_POST = do_DELETE = do_GET
 
-    def _answer(self, status: int, headers: list[tuple[str, str]], body: bytes) -> None:
+    def _respond(self, status: int, headers: list[tuple[str, str]], body: bytes) -> None:
         self.send_response_only(status)
         for name, value in headers:
             if name.lower() not in ("content-length", "transfer-encoding", "connection"):
@@ -191,4 +194,4 @@ class _Passing(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def log_message(self, format: str, *args: object) -> None:
-        """Silent."""
+        """Log nothing."""

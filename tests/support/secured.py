@@ -1,4 +1,4 @@
-"""A node with an authorizer, its users, their ACLs and quotas, and requests that name resources."""
+"""These helpers start a node with an authorizer, and manage its users, ACLs and quotas."""
 
 from odradek.core.config.access import STANDARD_AUTHORIZER
 from odradek.core.security.acl import (
@@ -16,8 +16,8 @@ from odradek.core.security.acl import (
 from odradek.core.wire import quotas
 from odradek.core.wire.acls import AclCreation, CreateAclsRequest, DeleteAclsFilter, DeleteAclsRequest
 from odradek.sim.clients.contents import codes
+from tests.support.exchanges import create, find
 from tests.support.lab import Lab
-from tests.support.talk import create, find
 
 SETTINGS = {
     "authorizer.class.name": STANDARD_AUTHORIZER,
@@ -25,7 +25,7 @@ SETTINGS = {
     "offsets.topic.num.partitions": "1",
 }
 CODELESS = {(35, 1), (35, 2)}
-"""DescribeLogDirs before version 3 is refused with an empty list."""
+"""The API keys and versions whose denial has no error code: before version 3, DescribeLogDirs returns an empty list."""
 
 
 def as_user(client, name="app"):
@@ -44,23 +44,26 @@ def secured(*topics, **more):
 
 
 def acl(text, **more):
-    """`READ TOPIC t`, allowed for `app`."""
+    """Parse a text such as `READ TOPIC t` into an ACL that allows this to the user `app`. `more` replaces fields of the
+    ACL."""
     operation, kind, name = [*text.split(), CLUSTER_NAME][:3]
     made = Acl(ResourceType[kind], name, PatternType.LITERAL, "User:app", "*", Operation[operation], Permission.ALLOW)
     return made._replace(**more)
 
 
 def granting(*acls):
-    acls = [acl(one) if isinstance(one, str) else one for one in acls]
-    return CreateAclsRequest(creations=tuple(AclCreation(**as_fields(one, CREATION)) for one in acls))
+    acls = [acl(entry) if isinstance(entry, str) else entry for entry in acls]
+    return CreateAclsRequest(creations=tuple(AclCreation(**as_fields(entry, CREATION)) for entry in acls))
 
 
 def grant(root, *acls):
-    assert codes(root.ask(granting(*acls))) == set()
+    assert codes(root.request(granting(*acls))) == set()
 
 
 def revoking(*filters):
-    return DeleteAclsRequest(filters=[DeleteAclsFilter(**as_fields(one, FILTER)) for one in filters or [AclFilter()]])
+    return DeleteAclsRequest(
+        filters=[DeleteAclsFilter(**as_fields(entry, FILTER)) for entry in filters or [AclFilter()]]
+    )
 
 
 def limiting(entity, **values):
@@ -73,4 +76,4 @@ def limiting(entity, **values):
 
 
 def limit(root, entity, **values):
-    assert codes(root.ask(limiting(entity, **values))) == set()
+    assert codes(root.request(limiting(entity, **values))) == set()

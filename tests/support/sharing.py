@@ -1,23 +1,24 @@
-"""Members of share groups, for tests with a `Lab`."""
+"""This module has members of share groups, for tests with a `Lab`."""
 
 from typing import Any
 
 from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.wire import share as wire
 from odradek.core.wire import share_offsets
+from tests.support.exchanges import alter, batch, booted, create, fetched_records, find, produce
 from tests.support.lab import Client, Lab
-from tests.support.talk import alter, batch, booted, create, find, produce, told
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 
 SMALL = {"share.coordinator.state.topic.num.partitions": "2", "offsets.topic.num.partitions": "2"}
 
 Ack = tuple[int, ...]
-"""First offset, last offset, and one type or one for each offset."""
+"""An acknowledgement batch: the first offset, the last offset, and either one type or one type for each offset."""
 
 
 class Sharer:
-    """One member, with a connection of its own.  It fetches the partitions `indexes` of one topic."""
+    """This is one member of a share group, with its own connection. It fetches the partitions `indexes` of one
+    topic."""
 
     def __init__(self, lab: Lab, topic_id: bytes, name: str = "a", group: str = "g", indexes: tuple[int, ...] = (0,)):
         self.lab, self.client = lab, lab.connect()
@@ -32,22 +33,22 @@ class Sharer:
             member_epoch=self.epoch if epoch is None else epoch,
             subscribed_topic_names=topics or None,
         )
-        answer = self.client.ask(request, 1)
-        if not answer.error_code:
-            self.epoch = max(0, answer.member_epoch)
-        if answer.assignment is not None:
-            self.assigned = {bytes(it.topic_id): it.partitions for it in answer.assignment.topic_partitions}
-        return answer
+        response = self.client.request(request, 1)
+        if not response.error_code:
+            self.epoch = max(0, response.member_epoch)
+        if response.assignment is not None:
+            self.assigned = {bytes(item.topic_id): item.partitions for item in response.assignment.topic_partitions}
+        return response
 
     def join(self, *topics: str) -> "Sharer":
         """Join, and wait for an assignment."""
-        answer = self.beat(*topics or ("t",), epoch=0)
+        response = self.beat(*topics or ("t",), epoch=0)
         for _ in range(5):
-            assert answer.error_code == 0, answer
+            assert response.error_code == 0, response
             if self.assigned:
                 return self
-            self.lab.sleep(answer.heartbeat_interval_ms)
-            answer = self.beat()
+            self.lab.sleep(response.heartbeat_interval_ms)
+            response = self.beat()
         raise AssertionError(self.lab.notes[-5:])
 
     def leave(self) -> None:
@@ -61,7 +62,7 @@ class Sharer:
         return {"group_id": self.group, "member_id": self.name, "share_session_epoch": epoch}
 
     def fetching(self, *acks: Ack, epoch: int | None = None, **fields: Any) -> wire.ShareFetchRequest:
-        """Acknowledgements are for the first partition."""
+        """Build a ShareFetch request. Its acknowledgements are for the first partition."""
         batches = _batches(wire.ShareFetchRequestAcknowledgementBatch, acks)
         partitions = [wire.FetchPartition(partition_index=index) for index in self.indexes]
         partitions[0].acknowledgement_batches = batches
@@ -71,10 +72,10 @@ class Sharer:
         )
 
     def fetch(self, *acks: Ack, **fields: Any) -> Any:
-        """The answer for the first partition."""
-        answer = self.client.ask(self.fetching(*acks, **fields), 2)
-        assert answer.error_code == 0, answer
-        return answer.responses[0].partitions[0]
+        """Send a ShareFetch request, and return the first partition of the response."""
+        response = self.client.request(self.fetching(*acks, **fields), 2)
+        assert response.error_code == 0, response
+        return response.responses[0].partitions[0]
 
     def take(self, *acks: Ack, **fields: Any) -> list[tuple[int, int, int]]:
         """Fetch without errors: the first and last offset and the delivery count of each acquired range."""
@@ -90,9 +91,9 @@ class Sharer:
         return wire.ShareAcknowledgeRequest(topics=topics, is_renew_ack=renews, **self._ids(epoch))
 
     def ack(self, *acks: Ack, epoch: int | None = None) -> int:
-        """The error code of the request, or else of its partition."""
-        answer = self.client.ask(self.acking(*acks, epoch=epoch), 2)
-        return answer.error_code or answer.responses[0].partitions[0].error_code
+        """Send a ShareAcknowledge request. Returns the error code of the response, or else that of its partition."""
+        response = self.client.request(self.acking(*acks, epoch=epoch), 2)
+        return response.error_code or response.responses[0].partitions[0].error_code
 
 
 def _batches(kind: Any, acks: tuple[Ack, ...]) -> tuple[Any, ...]:
@@ -100,17 +101,21 @@ def _batches(kind: Any, acks: tuple[Ack, ...]) -> tuple[Any, ...]:
 
 
 def acquired(data: Any) -> list[tuple[int, int, int]]:
-    return [(it.first_offset, it.last_offset, it.delivery_count) for it in data.acquired_records]
+    return [(item.first_offset, item.last_offset, item.delivery_count) for item in data.acquired_records]
 
 
 def delivered(data: Any) -> list[bytes | None]:
-    """The values that a client passes on."""
-    return [it.value for it in told(data) if any(first <= it.offset <= last for first, last, _ in acquired(data))]
+    """Return the values of the acquired records, which a client passes to the application."""
+    return [
+        item.value
+        for item in fetched_records(data)
+        if any(first <= item.offset <= last for first, last, _ in acquired(data))
+    ]
 
 
 def configure(client: Client, group: str = "g", **settings: str | None) -> None:
-    answer = alter(client, GROUP_RESOURCE, group, **settings)
-    assert answer.error_code == 0, answer
+    response = alter(client, GROUP_RESOURCE, group, **settings)
+    assert response.error_code == 0, response
 
 
 def fill(client: Client, *sizes: int, index: int = 0) -> None:
@@ -134,9 +139,11 @@ def queue(
 
 def positions(client: Client, group: str = "g") -> dict[tuple[str, int], tuple[int, int]]:
     """The start offset and the lag of each partition."""
-    asked = (share_offsets.DescribeShareGroupOffsetsRequestGroup(group_id=group),)
-    (told,) = client.ask(share_offsets.DescribeShareGroupOffsetsRequest(groups=asked), 1).groups
-    assert told.error_code == 0, told
+    groups = (share_offsets.DescribeShareGroupOffsetsRequestGroup(group_id=group),)
+    (described,) = client.request(share_offsets.DescribeShareGroupOffsetsRequest(groups=groups), 1).groups
+    assert described.error_code == 0, described
     return {
-        (it.topic_name, one.partition_index): (one.start_offset, one.lag) for it in told.topics for one in it.partitions
+        (item.topic_name, partition.partition_index): (partition.start_offset, partition.lag)
+        for item in described.topics
+        for partition in item.partitions
     }

@@ -1,4 +1,4 @@
-"""A broker whose data directory is a small file system that only its process sees."""
+"""This module gives a broker a small file system as its data directory, which only its process sees."""
 
 import os
 import shutil
@@ -32,6 +32,6 @@ def fill(broker, topic):
     subprocess.run([*odradek, "topic", "create", topic, "-c", "segment.bytes=1048576", *where], check=True)
     records = (b"x" * 100_000 + b"\n") * 400
     produce = [*odradek, "produce", topic, "--timeout", "3", *where]
-    said = subprocess.run(produce, input=records, capture_output=True, check=False).stderr.decode()
-    assert "KAFKA_STORAGE_ERROR" in said, said
-    assert "is full: it takes no records" in said, said
+    stderr = subprocess.run(produce, input=records, capture_output=True, check=False).stderr.decode()
+    assert "KAFKA_STORAGE_ERROR" in stderr, stderr
+    assert "is full: it takes no records" in stderr, stderr

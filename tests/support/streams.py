@@ -1,9 +1,10 @@
-"""Members of a streams group (KIP-1071) that talk to one node in a `Lab`, and their topologies."""
+"""This module has members of a streams group (KIP-1071) that send their requests to one node in a `Lab`, and their
+topologies."""
 
 from typing import Any
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.streams.schema import ACTIVE, STANDBY, duties_in, lists_of, task_lists
+from odradek.core.features.groups.streams.schema import ACTIVE, STANDBY, lists_of, role_tasks_in, task_lists
 from odradek.core.wire import streams as wire
 from tests.support.consumers import Scene
 
@@ -19,8 +20,8 @@ def internal(name: str, partitions: int = 0, factor: int = 0, **settings: str) -
 
 def part(name: str, *inputs: Any, sinks: tuple[str, ...] = (), logs: tuple[Any, ...] = (), joined: bool = False) -> Any:
     """A subtopology.  An input is the name of a source topic, or an `internal` topic."""
-    sources = tuple([it for it in inputs if isinstance(it, str)])
-    others = tuple([it for it in inputs if not isinstance(it, str)])
+    sources = tuple([item for item in inputs if isinstance(item, str)])
+    others = tuple([item for item in inputs if not isinstance(item, str)])
     join = wire.CopartitionGroup(
         source_topics=tuple(range(len(sources))), repartition_source_topics=tuple(range(len(others)))
     )
@@ -42,17 +43,17 @@ COUNTING = topology(part("0", "t", logs=(internal("log", cleanup_policy="compact
 
 
 class StreamsScene(Scene):
-    """Its members are threads of Kafka Streams."""
+    """This is a `Scene` whose members are threads of Kafka Streams."""
 
     def __init__(self, partitions: int = 4, limits: Any = None, **settings: Any) -> None:
         super().__init__(partitions, limits, **QUICK | settings)
 
     def described(self) -> Any:
-        return self.client.ask(wire.StreamsGroupDescribeRequest(group_ids=("g",)), 0).groups[0]
+        return self.client.request(wire.StreamsGroupDescribeRequest(group_ids=("g",)), 0).groups[0]
 
-    def joined(self, name: str, **said: Any) -> Any:
-        member = StreamThread(self, name, **said)
-        assert member.beat() == ErrorCode.NONE, member.answer
+    def joined(self, name: str, **fields: Any) -> Any:
+        member = StreamThread(self, name, **fields)
+        assert member.beat() == ErrorCode.NONE, member.response
         return member
 
     def partitions(self, topic: str) -> int:
@@ -61,15 +62,16 @@ class StreamsScene(Scene):
 
 
 class StreamThread:
-    """Its process is the first letter of its name.  It gives up at once what a response takes away."""
+    """This is a member of a streams group that gives up revoked tasks at once. Its process id is the first letter of
+    its name."""
 
-    def __init__(self, scene: Scene, name: str, **said: Any) -> None:
+    def __init__(self, scene: Scene, name: str, **fields: Any) -> None:
         self.scene, self.id, self.epoch = scene, name, 0
-        self.said = {"rebalance_timeout_ms": 10_000, "topology": COUNTING, "process_id": name[0]} | said
+        self.join_fields = {"rebalance_timeout_ms": 10_000, "topology": COUNTING, "process_id": name[0]} | fields
         self.owned: set[Any] = set()
         self.endpoints_epoch = -1
         self.version = 1
-        self.answer: Any = None
+        self.response: Any = None
 
     @property
     def active(self) -> list[int]:
@@ -81,23 +83,23 @@ class StreamThread:
 
     @property
     def statuses(self) -> dict[int, str]:
-        return {it.status_code: it.status_detail for it in self.answer.status}
+        return {item.status_code: item.status_detail for item in self.response.status}
 
-    def ask(self, owned: Any = None, **fields: Any) -> ErrorCode:
+    def send_heartbeat(self, owned: Any = None, **fields: Any) -> ErrorCode:
         """Send a heartbeat, and do not act on its response."""
         own = {"group_id": "g", "member_id": self.id, "member_epoch": self.epoch}
-        own |= {"instance_id": self.said.get("instance_id"), "endpoint_information_epoch": self.endpoints_epoch}
+        own |= {"instance_id": self.join_fields.get("instance_id"), "endpoint_information_epoch": self.endpoints_epoch}
         own |= task_lists(self.owned if owned is None else owned, wire.StreamsGroupHeartbeatRequestTaskIds)
-        request = wire.StreamsGroupHeartbeatRequest(**own | ({} if self.epoch else self.said) | fields)
-        self.answer = self.scene.client.ask(request, self.version)
-        return ErrorCode(self.answer.error_code)
+        request = wire.StreamsGroupHeartbeatRequest(**own | ({} if self.epoch else self.join_fields) | fields)
+        self.response = self.scene.client.request(request, self.version)
+        return ErrorCode(self.response.error_code)
 
     def beat(self, **fields: Any) -> ErrorCode:
-        code = self.ask(**fields)
+        code = self.send_heartbeat(**fields)
         if not code:
-            self.epoch, self.endpoints_epoch = self.answer.member_epoch, self.answer.endpoint_information_epoch
-        if not code and self.answer.active_tasks is not None:
-            self.owned = set(duties_in(lists_of(self.answer)))
+            self.epoch, self.endpoints_epoch = self.response.member_epoch, self.response.endpoint_information_epoch
+        if not code and self.response.active_tasks is not None:
+            self.owned = set(role_tasks_in(lists_of(self.response)))
         return code
 
     def poll(self) -> None:
@@ -106,4 +108,4 @@ class StreamThread:
 
     def leave(self, epoch: int = -1, **fields: Any) -> ErrorCode:
         self.owned = set()
-        return self.ask(member_epoch=epoch, **fields)
+        return self.send_heartbeat(member_epoch=epoch, **fields)

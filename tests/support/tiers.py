@@ -1,4 +1,4 @@
-"""Tiered topics in a `Lab` or a `Town`."""
+"""These helpers set up and read tiered topics in a `Lab` or a `LabCluster`."""
 
 from typing import Any
 
@@ -12,9 +12,20 @@ from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.batch import parse, scan
 from odradek.core.types import TopicPartition
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
+from tests.support.exchanges import (
+    batch,
+    create,
+    creation,
+    fetched,
+    fetched_records,
+    fetching,
+    listing,
+    produce,
+    produced,
+    production,
+)
 from tests.support.lab import Client, Lab
-from tests.support.talk import batch, create, creation, fetched, fetching, listing, produce, produced, production, told
-from tests.support.town import Town
+from tests.support.lab_cluster import LabCluster
 
 CHECK_MS = 1000
 STORE = {
@@ -26,7 +37,7 @@ STORE = {
 }
 TIERED = {"remote_storage_enable": "true", "segment_bytes": "1024", "local_retention_bytes": "1", "retention_ms": "-1"}
 GARBAGE_MS = 700_000
-"""After this time garbage is gone."""
+"""The time after which unused objects have been deleted from the bucket."""
 SMALL = Limits(tier_chunk_bytes=400, tier_part_bytes=800, tier_page_entries=3, tier_scan_ms=80_000)
 
 
@@ -40,7 +51,7 @@ def value(offset: int) -> bytes:
 
 
 def fill(lab: Lab, client: Client, offsets: range, name: str = "t") -> None:
-    """One batch for each offset.  Its timestamp is that of the node's clock."""
+    """Produce one batch for each offset, with the time of the node's clock as its timestamp."""
     for offset in offsets:
         assert produce(client, name, batch(value(offset), ts=lab.wall)).base_offset == offset
 
@@ -61,10 +72,10 @@ def log_of(lab: Lab, name: str = "t") -> Log:
 
 
 def waited(lab: Lab, client: Client, body: Any, version: int | None = None, ms: int = 2000) -> Any:
-    """The response to a request that may wait."""
+    """Send a request, let up to `ms` pass until its response comes, and return the response."""
     client.send(body, version)
     for _ in range(ms // 10):
-        if client.answers():
+        if client.responses_waiting():
             break
         lab.sleep(10)
     return client.take()
@@ -81,7 +92,7 @@ def read_from(lab: Lab, client: Client, offset: int) -> list[bytes]:
     while offset < log_of(lab).end:
         data = read(lab, client, offset)
         assert data.error_code == 0, data
-        found += [record.value for record in told(data) if record.offset >= offset]
+        found += [record.value for record in fetched_records(data) if record.offset >= offset]
         offset = list(scan(bytes(data.records)))[-1][1].next_offset
     return found
 
@@ -91,8 +102,8 @@ def offset_for(lab, client, timestamp, **more):
 
 
 def deleting(offset):
-    asked = DeleteRecordsTopic(name="t", partitions=(DeleteRecordsPartition(offset=offset),))
-    return DeleteRecordsRequest(topics=(asked,), timeout_ms=1000)
+    topic = DeleteRecordsTopic(name="t", partitions=(DeleteRecordsPartition(offset=offset),))
+    return DeleteRecordsRequest(topics=(topic,), timeout_ms=1000)
 
 
 def delete_before(lab, client, offset):
@@ -118,27 +129,27 @@ def append(lab, data):
     lab.act(lambda now, out: log.append(buffer, parse(buffer), log.latest_epoch, now, out))
 
 
-class TieredTown(Town):
-    """Brokers 1 to `replicas` with the topic `t`, and a controller of its own."""
+class TieredCluster(LabCluster):
+    """This is a cluster with the tiered topic `t` on brokers 1 to `replicas`, and a dedicated controller."""
 
     def __init__(self, replicas: int = 3, **settings: str) -> None:
         roles = dict.fromkeys(range(1, replicas + 1), "broker") | {replicas + 1: "controller"}
         super().__init__(replicas + 1, roles, min_insync_replicas="1", **STORE)
-        self.decider = replicas + 1
+        self.controller_id = replicas + 1
         assert self.run(30_000, lambda: self.ready)
         request = creation("t", **TIERED | settings)
         request.topics[0].replication_factor = replicas
-        assert self.ask(1, request).topics[0].error_code == 0
+        assert self.request(1, request).topics[0].error_code == 0
 
     @property
     def state(self) -> PartitionImage:
-        return self.labs[self.decider].node.broker.metadata.image.topics["t"].partitions[0]
+        return self.labs[self.controller_id].node.broker.metadata.image.topics["t"].partitions[0]
 
     @property
     def leader(self) -> int:
         """The node that knows that it leads; 0 if there is none."""
         lab = self.labs.get(self.state.leader)
-        return self.state.leader if lab is not None and lab.node.broker.led("t", 0) is not None else 0
+        return self.state.leader if lab is not None and lab.node.broker.local_leader("t", 0) is not None else 0
 
     @property
     def followers(self) -> list[int]:
@@ -159,7 +170,7 @@ class TieredTown(Town):
         self.run(2 * CHECK_MS)
 
     def produce(self, data: bytes) -> Any:
-        return produced(self.ask(self.leader, production("t", data, timeout_ms=60_000), 12, 60_000))
+        return produced(self.request(self.leader, production("t", data, timeout_ms=60_000), 12, 60_000))
 
     def fill(self, count: int) -> None:
         """Write the values of the next offsets, and let them be uploaded."""
@@ -168,14 +179,14 @@ class TieredTown(Town):
         self.run(2 * CHECK_MS)
 
     def delete_before(self, offset: int) -> Any:
-        return self.ask(self.leader, deleting(offset)).topics[0].partitions[0]
+        return self.request(self.leader, deleting(offset)).topics[0].partitions[0]
 
     def read(self, node: int, offset: int = 0) -> list[bytes]:
         """Every value from an offset on, as one replica serves it."""
         found = []
         while offset < self.log(node).end:
-            data = fetched(self.ask(node, fetching("t", (0, offset), wait_ms=500), 12))
+            data = fetched(self.request(node, fetching("t", (0, offset), wait_ms=500), 12))
             assert (data.error_code, bool(data.records)) == (0, True), data
-            found += [record.value for record in told(data)]
-            offset = told(data)[-1].offset + 1
+            found += [record.value for record in fetched_records(data)]
+            offset = fetched_records(data)[-1].offset + 1
         return found

@@ -1,7 +1,5 @@
-"""A transactional producer and a reader of committed records, for tests of one node or of three.
-
-Knows: the shape of the requests in both versions of the protocol.  Does not know: what the answers ought to be.
-"""
+"""This module has a transactional producer of both transaction versions, and a reader of committed records, for tests
+of one node or of three."""
 
 from collections import Counter
 from typing import Any
@@ -14,9 +12,9 @@ from odradek.core.records.build import records
 from odradek.core.wire import transactions as wire
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest
+from tests.support.exchanges import batch, booted, coordinating, create, fetch, produced, production
 from tests.support.lab import Client, Lab
-from tests.support.talk import batch, booted, coordinating, create, fetch, produced, production
-from tests.support.town import Town
+from tests.support.lab_cluster import LabCluster
 
 STATE = "__transaction_state"
 ONE_SHARD = {"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"}
@@ -24,38 +22,41 @@ TIMEOUT_MS = 60_000
 
 
 class Transactor:
-    """Writes to topic "t".  Methods in -ing make a request and its version; the others send it, and return the code."""
+    """This is a transactional producer that writes to the topic "t". Methods whose names end in -ing return a request
+    and its version; the others send it, and return the error code."""
 
-    def __init__(self, client: Client, name: str = "x", v2: bool = False, town: Town | None = None) -> None:
-        self.client, self.name, self.v2, self.town = client, name, v2, town
+    def __init__(self, client: Client, name: str = "x", v2: bool = False, cluster: LabCluster | None = None) -> None:
+        self.client, self.name, self.v2, self.cluster = client, name, v2, cluster
         self.pair = (-1, -1)
         self.sequences: Counter[Any] = Counter()
 
-    def ask(self, body: Any, version: int, client: Client | None = None) -> Any:
+    def request(self, body: Any, version: int, client: Client | None = None) -> Any:
         client = client or self.client
         client.send(body, version)
-        if self.town is not None:
-            assert self.town.run(30_000, client.answers)
+        if self.cluster is not None:
+            assert self.cluster.run(30_000, client.responses_waiting)
         return client.take()
 
     @property
-    def who(self) -> dict[str, Any]:
+    def identity(self) -> dict[str, Any]:
         return {"transactional_id": self.name, "producer_id": self.pair[0], "producer_epoch": self.pair[1]}
 
-    def _learn(self, answer: Any) -> int:
-        if answer.producer_id >= 0:
-            self.pair = (answer.producer_id, answer.producer_epoch)
-        return answer.error_code
+    def _learn(self, response: Any) -> int:
+        if response.producer_id >= 0:
+            self.pair = (response.producer_id, response.producer_epoch)
+        return response.error_code
 
     def init(self, version: int = 5, timeout_ms: int = TIMEOUT_MS) -> int:
-        return self._learn(self.ask(InitProducerIdRequest(transaction_timeout_ms=timeout_ms, **self.who), version))
+        return self._learn(
+            self.request(InitProducerIdRequest(transaction_timeout_ms=timeout_ms, **self.identity), version)
+        )
 
     def adding(self, *indexes: int, topic: str = "t", version: int = 3) -> tuple[Any, int]:
-        fields = self.who | {"topics": (wire.AddPartitionsToTxnTopic(name=topic, partitions=indexes),)}
+        fields = self.identity | {"topics": (wire.AddPartitionsToTxnTopic(name=topic, partitions=indexes),)}
         return wire.AddPartitionsToTxnRequest(**{f"v3_and_below_{k}": v for k, v in fields.items()}), version
 
     def add(self, *indexes: int, **more: Any) -> list[int]:
-        return added(self.ask(*self.adding(*indexes, **more)))
+        return added(self.request(*self.adding(*indexes, **more)))
 
     def producing(self, value: bytes, index: int = 0) -> tuple[Any, int]:
         (producer, epoch), sequence = self.pair, self.sequences[self.pair, index]
@@ -66,34 +67,34 @@ class Transactor:
         return request, 12 if self.v2 else 9
 
     def produce(self, value: bytes, index: int = 0, at: Client | None = None) -> int:
-        return produced(self.ask(*self.producing(value, index), at)).error_code
+        return produced(self.request(*self.producing(value, index), at)).error_code
 
     def write(self, value: bytes, index: int = 0, at: Client | None = None) -> None:
         assert self.v2 or self.add(index) == [0]
         assert self.produce(value, index, at) == 0
 
     def ending(self, commit: bool = True) -> tuple[Any, int]:
-        return wire.EndTxnRequest(committed=commit, **self.who), 5 if self.v2 else 3
+        return wire.EndTxnRequest(committed=commit, **self.identity), 5 if self.v2 else 3
 
     def end(self, commit: bool = True) -> int:
-        return self._learn(self.ask(*self.ending(commit)))
+        return self._learn(self.request(*self.ending(commit)))
 
     def offset(
         self, offset: int, index: int = 0, add: bool = True, version: int = 3, at: Client | None = None, **member: Any
     ) -> int:
         """Commit an offset of group "g" in the transaction."""
         if add and not self.v2:
-            assert self.ask(wire.AddOffsetsToTxnRequest(group_id="g", **self.who), 3).error_code == 0
-        return self.ask(*self.committing(offset, index, version, **member), at).topics[0].partitions[0].error_code
+            assert self.request(wire.AddOffsetsToTxnRequest(group_id="g", **self.identity), 3).error_code == 0
+        return self.request(*self.committing(offset, index, version, **member), at).topics[0].partitions[0].error_code
 
     def committing(self, offset: int, index: int = 0, version: int = 3, **member: Any) -> tuple[Any, int]:
         part = wire.TxnOffsetCommitRequestPartition(partition_index=index, committed_offset=offset)
         topics = (wire.TxnOffsetCommitRequestTopic(name="t", partitions=(part,)),)
-        request = wire.TxnOffsetCommitRequest(group_id="g", topics=topics, **self.who, **member)
+        request = wire.TxnOffsetCommitRequest(group_id="g", topics=topics, **self.identity, **member)
         return request, 5 if self.v2 else version
 
     def described(self) -> Any:
-        return self.ask(wire.DescribeTransactionsRequest(transactional_ids=(self.name,)), 0).transaction_states[0]
+        return self.request(wire.DescribeTransactionsRequest(transactional_ids=(self.name,)), 0).transaction_states[0]
 
     def marking(self, topic: str = "t", **more: Any) -> wire.WriteTxnMarkersRequest:
         topics = (wire.WritableTxnMarkerTopic(name=topic, partition_indexes=(0,)),)
@@ -102,14 +103,14 @@ class Transactor:
 
 
 def added(response: Any) -> list[int]:
-    return [one.partition_error_code for one in response.results_by_topic_v3_and_below[0].results_by_partition]
+    return [result.partition_error_code for result in response.results_by_topic_v3_and_below[0].results_by_partition]
 
 
-def begun(v2: bool = False, config: dict[str, str] | None = None, **more: Any) -> tuple[Lab, Transactor]:
+def with_producer(v2: bool = False, config: dict[str, str] | None = None, **more: Any) -> tuple[Lab, Transactor]:
     """A node with two partitions of "t", and a producer that has its first epoch."""
     lab, client = booted(config=ONE_SHARD | (config or {}), **more)
     create(client, "t", 2)
-    assert client.ask(coordinating("x", 6, 1)).coordinators[0].error_code == 0
+    assert client.request(coordinating("x", 6, 1)).coordinators[0].error_code == 0
     return lab, another(lab, "x", v2)
 
 
@@ -120,7 +121,7 @@ def another(lab: Lab, name: str, v2: bool = False) -> Transactor:
 
 
 def with_idle_ids(lab: Lab, names: list[str]) -> None:
-    """Each of the names is initialised, and never used."""
+    """Initialise a transactional id for each name, and never use it."""
     client = lab.connect()
     for name in names:
         assert Transactor(client, name).init() == 0
@@ -133,23 +134,24 @@ def restarted(lab: Lab, *producers: Transactor, clean: bool = False) -> Lab:
     return again
 
 
-def spread(v2: bool = False) -> tuple[Town, Transactor]:
-    """Three nodes.  Node 1 coordinates, node 2 leads "t"; node 3 is the next in both."""
-    town = Town()
-    assert town.run(20_000, lambda: town.ready)
-    place(town, {STATE: (1, 3, 2), "t": (2, 3, 1)})
-    producer = Transactor(town.client(1), "x", v2, town)
+def with_remote_leader(v2: bool = False) -> tuple[LabCluster, Transactor]:
+    """Return a cluster of three nodes and a producer. Node 1 is the coordinator, node 2 leads "t", and node 3 is the
+    next replica of both."""
+    cluster = LabCluster()
+    assert cluster.run(20_000, lambda: cluster.ready)
+    create_assigned(cluster, {STATE: (1, 3, 2), "t": (2, 3, 1)})
+    producer = Transactor(cluster.client(1), "x", v2, cluster)
     assert producer.init() == 0
-    return town, producer
+    return cluster, producer
 
 
-def place(town: Town, replicas: dict[str, tuple[int, ...]]) -> None:
+def create_assigned(cluster: LabCluster, replicas: dict[str, tuple[int, ...]]) -> None:
     """Create topics of one partition, with these replicas."""
     for name, nodes in replicas.items():
-        placed = (CreatableReplicaAssignment(partition_index=0, broker_ids=nodes),)
-        topic = CreatableTopic(name=name, num_partitions=-1, replication_factor=-1, assignments=placed)
-        assert town.ask(1, CreateTopicsRequest(topics=(topic,))).topics[0].error_code == 0
-    town.run(1_000)
+        assignments = (CreatableReplicaAssignment(partition_index=0, broker_ids=nodes),)
+        topic = CreatableTopic(name=name, num_partitions=-1, replication_factor=-1, assignments=assignments)
+        assert cluster.request(1, CreateTopicsRequest(topics=(topic,))).topics[0].error_code == 0
+    cluster.run(1_000)
 
 
 def shard(lab: Lab) -> TxnShard:
@@ -157,12 +159,12 @@ def shard(lab: Lab) -> TxnShard:
 
 
 def hold_appends(lab: Lab, topic: str) -> None:
-    """Appends to partition 0 of the topic do not complete until `let_go`."""
+    """Keep appends to partition 0 of the topic from completing until `release_appends` is called."""
     name = lab.node.broker.leader_of(topic, 0).log.name
     lab.hold = lambda effect: isinstance(effect, ef.Append) and effect.file.startswith(f"{name}/")
 
 
-def let_go(lab: Lab) -> None:
+def release_appends(lab: Lab) -> None:
     lab.hold = lambda effect: False
     lab.release()
 
@@ -174,9 +176,9 @@ def visible(client: Client, index: int = 0, offset: int = 0, **more: Any) -> lis
         view, aborted = memoryview(bytes(data.records)), list(data.aborted_transactions)
         for at, header in scan(view):
             offset = header.next_offset
-            mine = [one for one in aborted if one.producer_id == header.producer_id and one.first_offset < offset]
+            mine = [txn for txn in aborted if txn.producer_id == header.producer_id and txn.first_offset < offset]
             if header.is_control:
-                aborted = [one for one in aborted if one not in mine]
+                aborted = [txn for txn in aborted if txn not in mine]
             elif not mine:
                 found += [record.value for record in records(view[at : at + header.size])]
     assert data.error_code == 0

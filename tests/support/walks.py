@@ -1,7 +1,5 @@
-"""What the seeded simulations of this folder have in common: an agenda, named invariants, bugs to plant.
-
-Knows: time, and that a process that has ended does nothing more.  Does not know: what happens.
-"""
+"""This module has what the small seeded simulations of the tests share: a queue of timed events, named invariants, and
+bugs to plant."""
 
 import heapq
 from collections.abc import Callable
@@ -14,7 +12,7 @@ import pytest
 from odradek.core.types import MS, Now
 
 
-class Wrong(AssertionError):
+class InvariantBroken(AssertionError):
     """An invariant was broken."""
 
     def __init__(self, name: str, **facts: Any) -> None:
@@ -37,12 +35,12 @@ def named(bug: Bug) -> str:
     return bug.id
 
 
-def always(answer: bool) -> Callable[..., bool]:
-    return lambda *args, **kwargs: answer
+def always(result: bool) -> Callable[..., bool]:
+    return lambda *args, **kwargs: result
 
 
-class Mortal(Protocol):
-    """A process: `life` counts its starts."""
+class Restartable(Protocol):
+    """This is the interface of a simulated process, whose `life` counts its starts."""
 
     life: int
 
@@ -51,26 +49,29 @@ class Mortal(Protocol):
 
 
 class Agenda:
-    """Future events, in order; time passes from one to the next."""
+    """An agenda holds future events in order. Time jumps from one event to the next."""
 
     def __init__(self, rng: Random) -> None:
         self.mono = 1_000_000_000
         self.steps = 0
         self._rng = rng
         self._count = 0
-        self._heap: list[tuple[int, int, Callable[..., Any], tuple[Any, ...], Mortal | None, int]] = []
+        self._heap: list[tuple[int, int, Callable[..., Any], tuple[Any, ...], Restartable | None, int]] = []
 
-    def at(self, when: int, node: Mortal | None, what: Callable[..., Any], *args: Any, life: bool = True) -> None:
-        """`node` does this at an instant, if its process still runs; with `life` False, in any case."""
+    def at(self, when: int, node: Restartable | None, what: Callable[..., Any], *args: Any, life: bool = True) -> None:
+        """Schedule a call at an instant. It is skipped if the process of `node` has ended by then, unless `life` is
+        False."""
         self._count += 1
         heapq.heappush(self._heap, (when, self._count, what, args, node, node.life if node and life else -1))
 
-    def later(self, ms: float, node: Mortal | None, what: Callable[..., Any], *args: Any, life: bool = True) -> None:
-        """The same after so many milliseconds."""
+    def later(
+        self, ms: float, node: Restartable | None, what: Callable[..., Any], *args: Any, life: bool = True
+    ) -> None:
+        """Schedule a call as `at` does, `ms` milliseconds from now."""
         self.at(self.mono + int(ms * MS) + 1, node, what, *args, life=life)
 
     def repeat(self, rate: float, act: Callable[[], None], end: int) -> None:
-        """An event happens at random, `rate` times a second, until an instant."""
+        """Call `act` at random times, on average `rate` times a second, until the instant `end`."""
 
         def again() -> None:
             act()
@@ -92,7 +93,7 @@ class Agenda:
 
 
 class Timed:
-    """The time of both simulations: all events are on one agenda."""
+    """This is the base class of a seeded simulation, whose events are all on one agenda."""
 
     def __init__(self, seed: int) -> None:
         self.rng = Random(seed)

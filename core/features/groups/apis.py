@@ -41,7 +41,8 @@ _MEMBERSHIP: Final = Order(
         *(ApiKey.FETCH, ApiKey.SHARE_FETCH),
     )
 )
-"""A group knows at once which members join and leave, and a fetch does not change it."""
+"""The order of requests about membership: they need not wait for earlier ones of these APIs. A group knows at once
+which members join and leave, and a fetch does not change it."""
 
 _GROUP_SIZE: Final = BoundedBy("the limits on the size of a group")
 

@@ -65,7 +65,8 @@ class ClusterView:
 
     @property
     def version(self) -> int:
-        """Grows when a topic is created, extended, moved or deleted, or a broker registers.  Local to this node."""
+        """A counter that grows when a topic is created, extended, moved or deleted, or a broker registers. It is local
+        to this node."""
         return self.image.reshapes
 
     def name_of(self, topic_id: TopicId) -> str | None:
@@ -134,7 +135,7 @@ class ClusterView:
 
     @property
     def rights_version(self) -> int:
-        """Grows when an ACL changes.  Local to this node."""
+        """A counter that grows when an ACL changes. It is local to this node."""
         return self.image.access.changes if self.has_rights else 0
 
     def may_describe(self, viewer: Viewer, topic: str) -> bool:

@@ -15,7 +15,7 @@ from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.kinds import CLASSIC, AnyGroup
 from odradek.core.features.groups.ledger import GroupOffsets, TopicAndPartition, weight_of
 from odradek.core.features.groups.schema import LedgerChange, OffsetCommitValue, OffsetKey, offset_change
-from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.shard_context import ShardContext
 from odradek.core.features.groups.subscription import CONSUMER
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TIMESTAMP
 from odradek.core.wire.commits import (
@@ -65,7 +65,7 @@ class Growth:
         """The partitions that had no committed offset before."""
 
 
-def check_commit(t: Turn, group: Group, request: OffsetCommitRequest) -> None:
+def check_commit(ctx: ShardContext, group: Group, request: OffsetCommitRequest) -> None:
     """Reject a commit if the member or generation it names is not current; otherwise restart the member's session."""
     generation = request.generation_id_or_member_epoch
     if generation < 0 and group.state is GroupState.EMPTY:
@@ -79,7 +79,7 @@ def check_commit(t: Turn, group: Group, request: OffsetCommitRequest) -> None:
         raise Refused(ErrorCode.REBALANCE_IN_PROGRESS)
 
     if not member.is_new:
-        rearm(t, group, member)
+        rearm(ctx, group, member)
 
 
 def check_txn_commit(group: Group, request: OffsetCommitRequest) -> None:
@@ -95,7 +95,11 @@ def check_txn_commit(group: Group, request: OffsetCommitRequest) -> None:
 
 
 def commit(
-    t: Turn, group: AnyGroup, request: OffsetCommitRequest, ticket: Ticket, producer: tuple[int, int] | None = None
+    ctx: ShardContext,
+    group: AnyGroup,
+    request: OffsetCommitRequest,
+    ticket: Ticket,
+    producer: tuple[int, int] | None = None,
 ) -> None:
     """Commit offsets, or write them in the transaction of a `producer`.  Each partition gets its own error code; the
     accepted ones are one batch.  The sender was checked before.  Raises `Refused`."""
@@ -105,26 +109,26 @@ def commit(
     for topic in request.topics:
         parts = []
         for part in topic.partitions:
-            code = _commit_one(t, request, topic.name, part, changes, growth)
+            code = _commit_partition(ctx, request, topic.name, part, changes, growth)
             parts.append(OffsetCommitResponsePartition(partition_index=part.partition_index, error_code=code))
         topics.append(OffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id, partitions=tuple(parts)))
     body = OffsetCommitResponse(topics=tuple(topics))
     if not changes:
-        t.out.reply(ticket, body)
-    elif t.fits(changes):
+        ctx.out.reply(ticket, body)
+    elif ctx.fits(changes):
         witnesses = (request.member_id, request.generation_id_or_member_epoch, changes)
         if producer is None:
-            t.label(group.id, "CommitOffset", *witnesses)
+            ctx.label(group.id, "CommitOffset", *witnesses)
         else:
-            t.label(group.id, "TxnCommit", *witnesses, producer[0])
-        t.write(changes, [(ticket, body)], producer)
+            ctx.label(group.id, "TxnCommit", *witnesses, producer[0])
+        ctx.write(changes, [(ticket, body)], producer)
     else:
-        t.tell(group, "offset commit too large", partitions=len(changes))
+        ctx.report(group, "offset commit too large", partitions=len(changes))
         raise Refused(ErrorCode.INVALID_COMMIT_OFFSET_SIZE)
 
 
-def _commit_one(
-    t: Turn,
+def _commit_partition(
+    ctx: ShardContext,
     request: OffsetCommitRequest,
     topic: str,
     part: OffsetCommitRequestPartition,
@@ -133,31 +137,31 @@ def _commit_one(
 ) -> ErrorCode:
     """Add the change of one partition to `changes`, or return its error code."""
     metadata = part.committed_metadata or ""
-    if len(metadata.encode()) > t.config.offset_metadata_max_bytes:
+    if len(metadata.encode()) > ctx.config.offset_metadata_max_bytes:
         return ErrorCode.OFFSET_METADATA_TOO_LARGE
-    committed = t.ledger.offsets_of(request.group_id)
+    committed = ctx.ledger.offsets_of(request.group_id)
     topic_partition = (topic, part.partition_index)
     is_fresh = topic_partition not in committed and topic_partition not in growth.fresh
-    if is_fresh and len(committed) + len(growth.fresh) >= t.limits.offsets_per_group:
+    if is_fresh and len(committed) + len(growth.fresh) >= ctx.limits.offsets_per_group:
         return ErrorCode.POLICY_VIOLATION
     expires = NO_TIMESTAMP
     if request.retention_time_ms >= 0:
-        expires = min(t.now.wall + request.retention_time_ms, INT64_MAX)  # Clients send 2^63 - 1 for "never".
+        expires = min(ctx.now.wall + request.retention_time_ms, INT64_MAX)  # Clients send 2^63 - 1 for "never".
     value = OffsetCommitValue(
         offset=part.committed_offset,
         leader_epoch=NO_EPOCH if expires != NO_TIMESTAMP else part.committed_leader_epoch,
         metadata=metadata,
-        commit_timestamp=t.now.wall,
+        commit_timestamp=ctx.now.wall,
         expire_timestamp=expires,
     )
     key = OffsetKey(request.group_id, *topic_partition)
     extra_bytes = weight_of(key, value) - weight_of(key, committed.get(topic_partition) if growth.replaces else None)
     if extra_bytes > 0:
         # A partition that is named twice counts twice here: the sum may be too high, never too low.
-        used = t.ledger.weights.get(request.group_id, 0) - t.ledger.row_weights.get(request.group_id, 0)
-        if used + growth.bytes + extra_bytes > t.limits.group_bytes_max:
+        used = ctx.ledger.weights.get(request.group_id, 0) - ctx.ledger.record_weights.get(request.group_id, 0)
+        if used + growth.bytes + extra_bytes > ctx.limits.group_bytes_max:
             return ErrorCode.OFFSET_METADATA_TOO_LARGE
-        if not t.ledger.room.has(growth.bytes + extra_bytes):
+        if not ctx.ledger.memory_budget.has(growth.bytes + extra_bytes):
             return ErrorCode.INVALID_COMMIT_OFFSET_SIZE
         growth.bytes += extra_bytes
     if is_fresh:
@@ -238,7 +242,7 @@ def _fetched(value: OffsetCommitValue | None, partition: int) -> OffsetFetchResp
     )
 
 
-def asked_groups(request: OffsetFetchRequest, version: int) -> tuple[OffsetFetchRequestGroup, ...]:
+def requested_groups(request: OffsetFetchRequest, version: int) -> tuple[OffsetFetchRequestGroup, ...]:
     """The groups of the request in the form of version 8, for requests of every version."""
     if version >= GROUPS_SINCE:
         return request.groups
@@ -254,8 +258,8 @@ def asked_groups(request: OffsetFetchRequest, version: int) -> tuple[OffsetFetch
 def fetch_response(
     request: OffsetFetchRequest, version: int, groups: tuple[OffsetFetchResponseGroup, ...]
 ) -> OffsetFetchResponse:
-    """Build the OffsetFetch response in the form of the request's version.  `groups` has one result for each group of
-    `asked_groups`.
+    """Build the OffsetFetch response in the form of the request's version. `groups` has one result for each group of
+    `requested_groups`.
 
     Version 1 has no field for the error of a group: every partition carries the error.
     """
@@ -298,7 +302,7 @@ def _failed_part(partition: int, code: int) -> OffsetFetchResponsePartition:
 # Deleting ------------------------------------------------------------------------------------------------------------
 
 
-def delete(t: Turn, group: AnyGroup, request: OffsetDeleteRequest, ticket: Ticket) -> None:
+def delete(ctx: ShardContext, group: AnyGroup, request: OffsetDeleteRequest, ticket: Ticket) -> None:
     """Delete committed offsets of topics that no member subscribes to (KIP-496).  Raises `Refused(NON_EMPTY_GROUP)`.
 
     Only subscriptions of the protocol type "consumer" can be read: a group of another type must be empty.
@@ -308,7 +312,7 @@ def delete(t: Turn, group: AnyGroup, request: OffsetDeleteRequest, ticket: Ticke
 
     topics_read = group.topics()
     subscribed = None if topics_read is None else frozenset(topics_read)
-    committed, pending = t.ledger.group_offsets(group.id)
+    committed, pending = ctx.ledger.group_offsets(group.id)
     changes: list[LedgerChange] = []
     topics = []
     for topic in request.topics:
@@ -321,4 +325,4 @@ def delete(t: Turn, group: AnyGroup, request: OffsetDeleteRequest, ticket: Ticke
                 changes.append(offset_change(OffsetKey(group.id, *topic_partition), None))
             parts.append(OffsetDeleteResponsePartition(partition_index=part.partition_index, error_code=code))
         topics.append(OffsetDeleteResponseTopic(name=topic.name, partitions=tuple(parts)))
-    t.write_split(changes, [(ticket, OffsetDeleteResponse(topics=tuple(topics)))])
+    ctx.write_split(changes, [(ticket, OffsetDeleteResponse(topics=tuple(topics)))])

@@ -9,10 +9,10 @@ from enum import Enum
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.states import GroupState
-from odradek.core.features.groups.drafts import take_row
+from odradek.core.features.groups.drafts import apply_record
 from odradek.core.features.groups.kinds import AnyGroup, rules_of
-from odradek.core.features.groups.shard_context import Turn
-from odradek.core.features.groups.state_records import ROW_KINDS
+from odradek.core.features.groups.shard_context import ShardContext
+from odradek.core.features.groups.state_records import RECORD_KINDS
 from odradek.core.wire.groups import (
     DescribedGroup,
     DescribedGroupMember,
@@ -90,39 +90,39 @@ def listed(groups: Iterable[tuple[AnyGroup, Enum]], request: ListGroupsRequest) 
     return ListGroupsResponse(groups=tuple(entries))
 
 
-def listed_committed(t: Turn, body: ListGroupsResponse, request: ListGroupsRequest) -> ListGroupsResponse:
+def listed_committed(ctx: ShardContext, body: ListGroupsResponse, request: ListGroupsRequest) -> ListGroupsResponse:
     """Correct the ListGroups response `body`, so that only committed records count."""
-    changed = t.uncommitted.by_group
-    seen = [current for group_id in changed if (current := committed(t, group_id)) is not None]
+    changed = ctx.uncommitted.by_group
+    seen = [current for group_id in changed if (current := committed(ctx, group_id)) is not None]
     unchanged = [entry for entry in body.groups if entry.group_id not in changed]
     return ListGroupsResponse(groups=(*unchanged, *listed(seen, request).groups))
 
 
-def committed(t: Turn, group_id: str) -> tuple[AnyGroup, Enum] | None:
-    """A group and its state, if only committed records count.  The members of a classic group are always the current
-    ones."""
-    group = t.table.groups.get(group_id)
-    rows = t.uncommitted.rows(t.ledger, group_id)
-    if rows:
-        kind = ROW_KINDS[next(iter(rows)).kind].group_type
-        earlier = rules_of(kind).blank(t, group_id)
-        for key, data in rows.items():
-            if ROW_KINDS[key.kind].group_type == kind:
-                take_row(earlier, key, data)
+def committed(ctx: ShardContext, group_id: str) -> tuple[AnyGroup, Enum] | None:
+    """Return a group and its state as the committed records give them; None if it does not exist there. The members of
+    a classic group are always the current ones."""
+    group = ctx.table.groups.get(group_id)
+    records = ctx.uncommitted.records(ctx.ledger, group_id)
+    if records:
+        kind = RECORD_KINDS[next(iter(records)).kind].group_type
+        earlier = rules_of(kind).blank(ctx, group_id)
+        for key, data in records.items():
+            if RECORD_KINDS[key.kind].group_type == kind:
+                apply_record(earlier, key, data)
         return earlier, earlier.state
-    if group_id not in t.uncommitted.by_group or (rows is None and group_id in t.ledger.rows):
+    if group_id not in ctx.uncommitted.by_group or (records is None and group_id in ctx.ledger.records):
         return None if group is None else (group, group.state)
-    return _committed_classic(t, group_id, group if isinstance(group, Group) else None)
+    return _committed_classic(ctx, group_id, group if isinstance(group, Group) else None)
 
 
-def _committed_classic(t: Turn, group_id: str, group: Group | None) -> tuple[Group, GroupState] | None:
-    stored = t.uncommitted.generation(t.ledger, group_id)
+def _committed_classic(ctx: ShardContext, group_id: str, group: Group | None) -> tuple[Group, GroupState] | None:
+    stored = ctx.uncommitted.generation(ctx.ledger, group_id)
     if group is not None and (group.members or group.pending):
         unsynced = group.state is GroupState.STABLE and (stored is None or stored.generation != group.generation)
         return group, GroupState.COMPLETING if unsynced else group.state
-    if stored is None and not t.uncommitted.offsets(t.ledger, group_id).held:
+    if stored is None and not ctx.uncommitted.offsets(ctx.ledger, group_id).held:
         return None
     if group is None:
-        group = Group(group_id, 0, 0, t.ledger.room)
+        group = Group(group_id, 0, 0, ctx.ledger.memory_budget)
         group.protocol_type = None if stored is None else stored.protocol_type
     return group, group.state

@@ -10,28 +10,34 @@ from typing import Any
 
 from odradek.core.coordinator.out import Ticket
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.kinds import RowGroup
-from odradek.core.features.groups.schema import LedgerChange, row_change
-from odradek.core.features.groups.shard_context import Turn
-from odradek.core.features.groups.state_records import RowKey, read_row, row_bytes, row_weight
+from odradek.core.features.groups.kinds import RecordGroup
+from odradek.core.features.groups.schema import LedgerChange, record_change
+from odradek.core.features.groups.shard_context import ShardContext
+from odradek.core.features.groups.state_records import (
+    RecordKey,
+    decode_record_value,
+    encode_record_value,
+    record_weight,
+)
 
 
 class Draft:
-    """Changes to one group that are not written yet.
+    """A set of changes to one group that are not written yet.
 
-    Each row is applied to the group at once, so that the next decision sees it.  The ledger and the log get the rows
-    only in `write`.
+    Each record is applied to the group at once, so that the next decision sees it. The ledger and the log get the
+    records only in `write`.
     """
 
-    __slots__ = ("changes", "events", "first", "group", "t")
+    __slots__ = ("changes", "ctx", "events", "first", "group")
 
-    def __init__(self, t: Turn, group: RowGroup) -> None:
-        self.t = t
+    def __init__(self, ctx: ShardContext, group: RecordGroup) -> None:
+        self.ctx = ctx
         self.group = group
         self.first: list[LedgerChange] = []
-        """Other records that are written before the rows, in the same batch."""
-        self.changes: dict[RowKey, LedgerChange] = {}
-        """The latest change of each row that differs from the ledger."""
+        """Further records that are written before `changes`, in the same batch, such as the tombstones of a group that
+        this one replaces."""
+        self.changes: dict[RecordKey, LedgerChange] = {}
+        """The latest change of each record that differs from the ledger."""
         self.events: list[tuple[str, dict[str, Any]]] = []
         """The events of these changes, each with its fields.  A draft that is discarded reports none of them."""
 
@@ -42,43 +48,49 @@ class Draft:
     def publish_events(self) -> None:
         """Pass the events on, because the changes are accepted."""
         for event, fields in self.events:
-            self.t.tell(self.group, event, **fields)
+            self.ctx.report(self.group, event, **fields)
         self.events = []
 
     def put(self, kind: int, name: str, value: Any) -> None:
-        """Set a row; None deletes it.  The value is never changed afterwards.  Only the last value of a row is
-        written."""
-        key = RowKey(self.group.id, kind, name)
+        """Set the value of a record; None deletes it. The value must not be changed afterwards. Only the last value of
+        a record is written."""
+        key = RecordKey(self.group.id, kind, name)
         self.group.apply(key, value)
         self.changes.pop(key, None)
-        data = None if value is None else row_bytes(value)
-        if data != self.t.ledger.held(key):
-            self.changes[key] = row_change(key, data)
+        data = None if value is None else encode_record_value(value)
+        if data != self.ctx.ledger.held(key):
+            self.changes[key] = record_change(key, data)
 
     @property
     def is_one_batch(self) -> bool:
-        """Whether the changes would be committed together or not at all."""
-        return self.t.fits([*self.first, *self.changes.values()])
+        """Whether the changes fit into one batch, so that they are committed together or not at all."""
+        return self.ctx.fits([*self.first, *self.changes.values()])
 
-    def has_room(self) -> bool:
+    def fits_budget(self) -> bool:
         """Whether the group and the node have memory for the changes."""
-        ledger = self.t.ledger
-        held = ledger.rows_of(self.group.id)
+        ledger = self.ctx.ledger
+        held = ledger.records_of(self.group.id)
         more = sum(
-            [row_weight(key, change.record[1]) - row_weight(key, held.get(key)) for key, change in self.changes.items()]
+            [
+                record_weight(key, change.record[1]) - record_weight(key, held.get(key))
+                for key, change in self.changes.items()
+            ]
         )
-        within = ledger.row_weights.get(self.group.id, 0) + more <= self.t.limits.group_bytes_max
-        return more <= 0 or (within and ledger.room.has(more))
+        within = ledger.record_weights.get(self.group.id, 0) + more <= self.ctx.limits.group_bytes_max
+        return more <= 0 or (within and ledger.memory_budget.has(more))
 
     def write(self, replies: list[tuple[Ticket, Any]] | None = None) -> None:
-        """Append the changes in the order in which they were made; in several batches if one is too small.  The replies
-        wait for the last.  Raises `Refused(UNKNOWN_SERVER_ERROR)` if one row is too large: discard the draft then."""
+        """Append the changes in the order in which they were made, in several batches if necessary. The replies wait
+        for the commit of the last batch.
+
+        Raises `Refused(UNKNOWN_SERVER_ERROR)` if one record is too large. The caller must then discard the draft.
+        """
         changes = [*self.first, *self.changes.values()]
-        if not all(self.t.fits([change]) for change in changes):
-            self.t.tell(self.group, "assignment too large to store")
+        if not all(self.ctx.fits([change]) for change in changes):
+            self.ctx.report(self.group, "assignment too large to store")
             raise Refused(ErrorCode.UNKNOWN_SERVER_ERROR, "A record of the group is larger than message.max.bytes.")
         self.publish_events()
-        self.t.write_split(changes, replies)
+        self.ctx.write_split(changes, replies)
         self.first, self.changes = [], {}
 
     def respond(self, ticket: Ticket, body: Any, *, after_commit: bool) -> None:
@@ -88,20 +100,20 @@ class Draft:
             self.write([(ticket, body)])
         else:
             self.publish_events()
-            self.t.out.reply(ticket, body, after_commit=after_commit)
+            self.ctx.out.reply(ticket, body, after_commit=after_commit)
 
     def discard(self) -> None:
-        """Undo the changes: restore the group's rows from the ledger."""
-        stored_rows = self.t.ledger.rows_of(self.group.id)
+        """Undo the changes: restore the group's records from the ledger."""
+        stored_records = self.ctx.ledger.records_of(self.group.id)
         for key in reversed(self.changes):
-            take_row(self.group, key, stored_rows.get(key))
+            apply_record(self.group, key, stored_records.get(key))
         self.first, self.changes = [], {}
         self.events = []
 
 
-def take_row(group: RowGroup, key: RowKey, data: bytes | None) -> bool:
-    """Apply a row to a group, from the bytes that the ledger keeps.  Returns False if the bytes cannot be decoded; the
-    row then counts as missing."""
-    value = None if data is None else read_row(key.kind, data)
+def apply_record(group: RecordGroup, key: RecordKey, data: bytes | None) -> bool:
+    """Decode a record from the bytes that the ledger keeps, and apply it to a group. Returns False if the bytes cannot
+    be decoded; the record then counts as missing."""
+    value = None if data is None else decode_record_value(key.kind, data)
     group.apply(key, value)
     return data is None or value is not None

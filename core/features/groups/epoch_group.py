@@ -14,7 +14,7 @@ from typing import Any, ClassVar, Final, Generic, NamedTuple, TypeVar
 
 from odradek.core.features.groups.events import GroupHistory
 from odradek.core.features.groups.settings import EpochSettings
-from odradek.core.features.groups.state_records import RowKey
+from odradek.core.features.groups.state_records import RecordKey
 from odradek.core.types import WallMs
 
 FIRST_EPOCH: Final = 1
@@ -75,7 +75,7 @@ Member = TypeVar("Member", bound=EpochMember[Any])
 
 
 class EpochGroup(ABC, Generic[Member]):
-    """A consumer, share or streams group at its coordinator.  It implements `kinds.RowGroup`."""
+    """A consumer, share or streams group at its coordinator.  It implements `kinds.RecordGroup`."""
 
     __slots__ = (
         "checked", "digest", "epoch", "history", "id", "kind", "members", "static", "target_at", "target_epoch",
@@ -104,7 +104,7 @@ class EpochGroup(ABC, Generic[Member]):
         """The version of the cluster's metadata at which `digest` was last compared.  It is not stored."""
 
     # Records -----------------------------------------------------------------------------------------------------
-    def apply(self, key: RowKey, value: Any) -> None:
+    def apply(self, key: RecordKey, value: Any) -> None:
         """Apply one record of the group; a value of None is a tombstone."""
         kinds = self.KINDS
         if key.kind == kinds.group_epoch:
@@ -117,7 +117,7 @@ class EpochGroup(ABC, Generic[Member]):
         else:
             self._apply_other(key, value)
 
-    def _apply_to_member(self, key: RowKey, value: Any) -> None:
+    def _apply_to_member(self, key: RecordKey, value: Any) -> None:
         member = self.members.get(key.name)
         if member is None:
             member = self.members[key.name] = self._new_member(key.name)
@@ -160,7 +160,7 @@ class EpochGroup(ABC, Generic[Member]):
         """Apply the record of a member's epochs and current assignment."""
 
     @abstractmethod
-    def _apply_other(self, key: RowKey, value: Any) -> None:
+    def _apply_other(self, key: RecordKey, value: Any) -> None:
         """Apply a record of a kind that only this type of group has."""
 
     # What the shard and the rules read ---------------------------------------------------------------------------

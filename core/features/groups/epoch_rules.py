@@ -12,8 +12,8 @@ from odradek.core.features.groups.classic.joining import ClassicRequest, Join
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.kinds import GroupRules
 from odradek.core.features.groups.membership import Group, Membership
-from odradek.core.features.groups.shard_context import SESSION, Timer, Turn
-from odradek.core.features.groups.state_records import RowKey
+from odradek.core.features.groups.shard_context import SESSION, ShardContext, Timer
+from odradek.core.features.groups.state_records import RecordKey
 from odradek.core.features.groups.uncommitted import Undo
 from odradek.core.wire.commits import OffsetFetchRequestGroup
 
@@ -27,11 +27,11 @@ class EpochRules(GroupRules[Group]):
     def __init__(self, membership: Membership[Group, Any, Any]) -> None:
         self.membership = membership
 
-    def loaded(self, t: Turn, group: Group) -> None:
+    def loaded(self, t: ShardContext, group: Group) -> None:
         """Begin the sessions and the rebalance timeouts of the members."""
         self.membership.repair(t, group, list(group.members))
 
-    def remove_expired(self, t: Turn, group: Group, due: Timer) -> bool:
+    def remove_expired(self, t: ShardContext, group: Group, due: Timer) -> bool:
         """Remove a member whose session or rebalance timeout has expired.  Returns whether that was written."""
         member = group.members[due.member]
         if due.kind == SESSION:
@@ -46,12 +46,12 @@ class EpochRules(GroupRules[Group]):
             return False
         return True
 
-    def refused(self, t: Turn, group: Group, undo: Undo) -> None:
+    def refused(self, t: ShardContext, group: Group, undo: Undo) -> None:
         """Repair the timers of the members that the rejected batch had removed or added."""
-        keys = [key for key, _ in undo if isinstance(key, RowKey) and key.group == group.id]
+        keys = [key for key, _ in undo if isinstance(key, RecordKey) and key.group == group.id]
         self.membership.rolled_back(t, group, keys)
 
-    def retire(self, t: Turn, group: Group, resigning: bool) -> None:
+    def retire(self, t: ShardContext, group: Group, resigning: bool) -> None:
         """Cancel the timers of the group and of its members."""
         if resigning:
             return
@@ -64,7 +64,9 @@ class EpochRules(GroupRules[Group]):
         """Reject an OffsetFetch that names a member with the wrong epoch."""
         epochs.check_fetch(group, request)
 
-    def ask_classic(self, t: Turn, group: Group, request: ClassicRequest, version: int, ticket: Ticket) -> None:
+    def handle_classic(
+        self, t: ShardContext, group: Group, request: ClassicRequest, version: int, ticket: Ticket
+    ) -> None:
         """Reject a request of the classic protocol."""
         if isinstance(request, Join):
             raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)

@@ -18,8 +18,8 @@ from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.epoch_group import AnyEpochGroup, EpochGroup, EpochMember, Member
 from odradek.core.features.groups.kinds import AnyGroup
 from odradek.core.features.groups.settings import EpochSettings
-from odradek.core.features.groups.shard_context import SESSION, Timer, Turn
-from odradek.core.features.groups.state_records import row_of
+from odradek.core.features.groups.shard_context import SESSION, ShardContext, Timer
+from odradek.core.features.groups.state_records import new_record_value
 from odradek.core.types import WallMs
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetFetchRequestGroup
 
@@ -41,17 +41,17 @@ MEMBER_EPOCHS_SINCE: Final = 9
 """The first version of OffsetCommit that members with epochs may use.
 A TxnOffsetCommit that knows STALE_MEMBER_EPOCH counts as this version."""
 
-NO_ROOM: Final = "assignment would make groups too large"
+OVER_BUDGET: Final = "assignment would make groups too large"
 
 
-Row = TypeVar("Row")
+RecordValue = TypeVar("RecordValue")
 
 
 # Heartbeats ------------------------------------------------------------------------------------------------------
 
 
 def bad_ids(member_id: str | None, request: Any) -> str | None:
-    """What is wrong with the ids in a heartbeat, if anything."""
+    """Return an error message if an id in a heartbeat is empty or too long; otherwise None."""
     texts = (member_id, request.group_id, getattr(request, "instance_id", None), request.rack_id)
     for field, text in zip(("MemberId", "GroupId", "InstanceId", "RackId"), texts, strict=True):
         if text is not None and not text.strip():
@@ -85,17 +85,17 @@ def find(group: EpochGroup[Member], member_id: str, instance_id: str | None) -> 
     return member
 
 
-def size_max(t: Turn, settings: EpochSettings) -> int:
+def size_max(ctx: ShardContext, settings: EpochSettings) -> int:
     """The maximum number of members in a group of the type that has these settings."""
-    return min(settings.max_size(t.cluster.config()), t.limits.group_members_max)
+    return min(settings.max_size(ctx.cluster.config()), ctx.limits.group_members_max)
 
 
-def check_size(t: Turn, group: AnyEpochGroup, member_id: str, instance_id: str | None) -> None:
+def check_size(ctx: ShardContext, group: AnyEpochGroup, member_id: str, instance_id: str | None) -> None:
     """Reject a new member if the group is full.  A full group still accepts the member ids and instance ids that it
     knows (KAFKA-20601)."""
-    max_members = size_max(t, group.SETTINGS)
+    max_members = size_max(ctx, group.SETTINGS)
     if len(group.members) >= max_members and member_id not in group.members and instance_id not in group.static:
-        t.tell(group, "group is full", members=len(group.members))
+        ctx.report(group, "group is full", members=len(group.members))
         raise Refused(
             ErrorCode.GROUP_MAX_SIZE_REACHED,
             f"The {group.kind} group has reached its maximum capacity of {max_members} members.",
@@ -104,7 +104,7 @@ def check_size(t: Turn, group: AnyEpochGroup, member_id: str, instance_id: str |
 
 def check_join(draft: Draft, group: AnyEpochGroup, member_id: str, instance_id: str | None) -> None:
     """Reject a heartbeat with epoch 0 if the group is full, or if its instance id is in use."""
-    check_size(draft.t, group, member_id, instance_id)
+    check_size(draft.ctx, group, member_id, instance_id)
     holder = group.members.get(group.static.get(instance_id or "", member_id))
     # Kafka refuses the holder itself too, which stops a client whose first response was lost.
     if holder is not None and holder.id != member_id and holder.epoch != PAUSED and not holder.is_classic:
@@ -116,23 +116,25 @@ def check_join(draft: Draft, group: AnyEpochGroup, member_id: str, instance_id: 
         draft.report(events.RESUMED, member=member_id, instance=instance_id)
 
 
-def check_room(draft: Draft, group: AnyGroup) -> None:
+def check_budget(draft: Draft, group: AnyGroup) -> None:
     """Reject a member whose records are in the draft, if there is no memory for them."""
-    if not draft.has_room():
-        draft.t.tell(group, "member would make groups too large", total=draft.t.ledger.room.used)
+    if not draft.fits_budget():
+        draft.ctx.report(group, "member would make groups too large", total=draft.ctx.ledger.memory_budget.used)
         raise Refused(ErrorCode.GROUP_MAX_SIZE_REACHED, "The coordinator has no memory for this member.")
 
 
-def check_other_epoch(t: Turn, group: AnyGroup, member: EpochMember[Any], sent: int, owns_only_assigned: bool) -> None:
+def check_other_epoch(
+    ctx: ShardContext, group: AnyGroup, member: EpochMember[Any], sent: int, owns_only_assigned: bool
+) -> None:
     """Fence a member whose heartbeat has another epoch than its current one.
 
     The previous epoch is accepted from a member that missed a response and owns only partitions that are assigned to
     it.
     """
     if sent == member.previous_epoch < member.epoch and owns_only_assigned:
-        t.out.note("previous member epoch accepted", group=group.id, level="debug")
+        ctx.out.note("previous member epoch accepted", group=group.id, level="debug")
         return
-    t.tell(group, events.FENCED, member=member.id, epoch=sent, expected=member.epoch)
+    ctx.report(group, events.FENCED, member=member.id, epoch=sent, expected=member.epoch)
     raise Refused(
         ErrorCode.FENCED_MEMBER_EPOCH,
         f"The {group.kind} group member has a {'greater' if sent > member.epoch else 'smaller'} member epoch ({sent}) "
@@ -141,7 +143,7 @@ def check_other_epoch(t: Turn, group: AnyGroup, member: EpochMember[Any], sent: 
     )
 
 
-def updated(old: Row, sent: Mapping[str, Any]) -> Row:
+def updated(old: RecordValue, sent: Mapping[str, Any]) -> RecordValue:
     """A copy of a member's record with the fields that a heartbeat has sent, where None means "unchanged".  Returns
     `old` itself if nothing has changed."""
     new = old
@@ -156,77 +158,78 @@ def put_target_epoch(draft: Draft, group: AnyEpochGroup, at: WallMs | None = Non
     """Record that the target assignment is that of the current group epoch.  `at` is its assignment timestamp, by
     default the current time."""
     kind = group.KINDS.target_epoch
-    at = draft.t.now.wall if at is None else at
-    draft.put(kind, "", row_of(kind, assignment_epoch=group.epoch, assignment_timestamp=at))
+    at = draft.ctx.now.wall if at is None else at
+    draft.put(kind, "", new_record_value(kind, assignment_epoch=group.epoch, assignment_timestamp=at))
 
 
-def interval_ms(t: Turn, group: AnyEpochGroup, waits: bool) -> int:
+def interval_ms(ctx: ShardContext, group: AnyEpochGroup, waits: bool) -> int:
     """The heartbeat interval for a member.  It is shorter if the member `waits` for partitions."""
-    usual = t.cluster.setting(group.id, group.SETTINGS.heartbeat_interval_ms)
+    usual = ctx.cluster.setting(group.id, group.SETTINGS.heartbeat_interval_ms)
     return min(usual, max(WAITING_INTERVAL_MS, WAITING_MS_PER_MEMBER * len(group.members))) if waits else usual
 
 
-def delay_ms(t: Turn, group: AnyEpochGroup) -> int:
+def delay_ms(ctx: ShardContext, group: AnyEpochGroup) -> int:
     """How long to wait before the next target assignment may be computed.  A group with a single member never waits."""
-    least_ms = t.cluster.setting(group.id, group.SETTINGS.assignment_interval_ms)
-    age_ms = t.now.wall - group.target_at
+    least_ms = ctx.cluster.setting(group.id, group.SETTINGS.assignment_interval_ms)
+    age_ms = ctx.now.wall - group.target_at
     return least_ms - age_ms if 0 <= age_ms < least_ms and len(group.members) > 1 else 0
 
 
-def has_room_for_target(draft: Draft, group: AnyGroup, more_bytes: int, partitions: int) -> bool:
+def target_fits_budget(draft: Draft, group: AnyGroup, more_bytes: int, partitions: int) -> bool:
     """Whether the node has `more_bytes` of memory for the next target assignment.  A shortage is reported only if the
     group's history does not show it yet."""
-    room = draft.t.ledger.room
-    if more_bytes <= 0 or room.has(more_bytes):
+    budget = draft.ctx.ledger.memory_budget
+    if more_bytes <= 0 or budget.has(more_bytes):
         return True
-    if all(event.text != NO_ROOM for event in group.history):
-        draft.report(NO_ROOM, partitions=partitions, total=room.used, level="warning")
+    if all(event.text != OVER_BUDGET for event in group.history):
+        draft.report(OVER_BUDGET, partitions=partitions, total=budget.used, level="warning")
     return False
 
 
 # Timers ----------------------------------------------------------------------------------------------------------
 
 
-def session_timeout_ms(t: Turn, group: AnyEpochGroup, member: EpochMember[Any]) -> int:
+def session_timeout_ms(ctx: ShardContext, group: AnyEpochGroup, member: EpochMember[Any]) -> int:
     """The session timeout of a member: its own, otherwise the group's."""
     own_ms = member.session_timeout_ms
-    return t.cluster.setting(group.id, group.SETTINGS.session_timeout_ms) if own_ms is None else own_ms
+    return ctx.cluster.setting(group.id, group.SETTINGS.session_timeout_ms) if own_ms is None else own_ms
 
 
-def rearm(t: Turn, group: AnyEpochGroup, member: EpochMember[Any]) -> None:
+def rearm(ctx: ShardContext, group: AnyEpochGroup, member: EpochMember[Any]) -> None:
     """Restart the member's session."""
-    t.arm(Timer(SESSION, group.id, member.id), session_timeout_ms(t, group, member))
+    ctx.arm(Timer(SESSION, group.id, member.id), session_timeout_ms(ctx, group, member))
 
 
-def await_revocation(t: Turn, group: AnyEpochGroup, member: EpochMember[Any]) -> None:
+def await_revocation(ctx: ShardContext, group: AnyEpochGroup, member: EpochMember[Any]) -> None:
     """Begin the member's rebalance timeout if it has partitions to give up; otherwise end it."""
     timer = Timer(REVOKE, group.id, member.id)
     if member.revoking:
-        t.arm(timer, member.metadata.rebalance_timeout_ms)
+        ctx.arm(timer, member.metadata.rebalance_timeout_ms)
     else:
-        t.disarm(timer)
+        ctx.disarm(timer)
 
 
-def settle_timers(t: Turn, group: AnyEpochGroup, member: EpochMember[Any]) -> None:
+def settle_timers(ctx: ShardContext, group: AnyEpochGroup, member: EpochMember[Any]) -> None:
     """Give a member that was loaded or restored the timers that it lacks."""
-    if Timer(SESSION, group.id, member.id) not in t.timers:
-        rearm(t, group, member)
-    if not member.revoking or Timer(REVOKE, group.id, member.id) not in t.timers:
-        await_revocation(t, group, member)
+    if Timer(SESSION, group.id, member.id) not in ctx.timers:
+        rearm(ctx, group, member)
+    if not member.revoking or Timer(REVOKE, group.id, member.id) not in ctx.timers:
+        await_revocation(ctx, group, member)
 
 
-def disarm(t: Turn, group: AnyEpochGroup, member_id: str) -> None:
-    """Cancel the timers of a member.  While a classic group is being converted, they are still that group's."""
-    if t.table.groups.get(group.id) is group:
-        t.disarm(Timer(SESSION, group.id, member_id))
-        t.disarm(Timer(REVOKE, group.id, member_id))
+def disarm(ctx: ShardContext, group: AnyEpochGroup, member_id: str) -> None:
+    """Cancel the timers of a member, unless its group is not in the table yet: during a conversion the timers still
+    belong to the classic group."""
+    if ctx.table.groups.get(group.id) is group:
+        ctx.disarm(Timer(SESSION, group.id, member_id))
+        ctx.disarm(Timer(REVOKE, group.id, member_id))
 
 
 # Offsets ---------------------------------------------------------------------------------------------------------
 
 
 def check_commit(
-    t: Turn,
+    ctx: ShardContext,
     group: EpochGroup[Member],
     request: OffsetCommitRequest,
     version: int,
@@ -250,7 +253,7 @@ def check_commit(
         return
     if not 0 < epoch < member.epoch or not _has_held(member, request, held_since):
         raise Refused(ErrorCode.ILLEGAL_GENERATION if version < MEMBER_EPOCHS_SINCE else _stale(member))
-    t.out.note("commit with an earlier member epoch accepted", group=group.id, level="debug")
+    ctx.out.note("commit with an earlier member epoch accepted", group=group.id, level="debug")
 
 
 def _has_held(member: Any, request: OffsetCommitRequest, held_since: Callable[[Any, str, int], int | None]) -> bool:

@@ -1,9 +1,9 @@
 """This module names the events in the life of a group, in the same words for every protocol, and keeps the latest
 events of one group.
 
-The rules report an event with `Turn.tell`, or with `Draft.report` if it belongs to a change that may still be rejected.
-The comment of each constant lists the fields of its event; `member` is always a member id.  A protocol may report other
-texts and further fields too.
+The rules report an event with `ShardContext.report`, or with `Draft.report` if it belongs to a change that may still be
+rejected. The comment of each constant lists the fields of its event; `member` is always a member id.  A protocol may
+report other texts and further fields too.
 
 Invariant: a history has a bounded number of events.
 """
@@ -16,19 +16,19 @@ from odradek.core.features.groups.standstills import Standstills
 from odradek.core.types import WallMs
 
 JOINED: Final = "member joined"
-"""`member`, `instance`, `reason`."""
+"""A member has joined the group. Fields: `member`, `instance`, `reason`."""
 
 LEFT: Final = "member left"
-"""`member`, `instance`, `reason`."""
+"""A member has left the group. Fields: `member`, `instance`, `reason`."""
 
 PAUSED: Final = "static member paused"
-"""`member`, `instance`: it has stopped, and keeps its partitions until its session expires."""
+"""A static member has stopped, and keeps its partitions until its session expires. Fields: `member`, `instance`."""
 
 RESUMED: Final = "static member resumed"
-"""`member`, `instance`: it was paused, and has joined again with the same member id."""
+"""A paused static member has joined again with the same member id. Fields: `member`, `instance`."""
 
 REPLACED: Final = "static member replaced"
-"""`member`, `old`, `instance`: the old member id is fenced."""
+"""A static member has joined with a new member id, and its `old` one is fenced. Fields: `member`, `old`, `instance`."""
 
 TIMED_OUT: Final = "session expired"
 """`member`, and its session timeout as `silent_ms`.  A classic member that is still `new` has no `silent_ms`."""
@@ -36,31 +36,35 @@ TIMED_OUT: Final = "session expired"
 LATE: Final = "member did not rejoin in time"
 NEVER_SYNCED: Final = "member never synced"
 NEVER_REVOKED: Final = "member did not revoke in time"
-"""`member`: it was removed after the rebalance timeout."""
+"""`member` was removed because it did not give up its partitions within the rebalance timeout."""
 
 FENCED: Final = "member epoch fenced"
-"""`member`, `epoch`, `expected`: a heartbeat was rejected; the client gives up its partitions and joins again."""
+"""A heartbeat with a wrong epoch was rejected; the client gives up its partitions and joins again. Fields: `member`,
+`epoch`, `expected`."""
 
 REBALANCE: Final = "rebalance begun"
-"""`why`, `generation`, `members`; `member` if one caused it.  With epochs, `generation` is the new group epoch."""
+"""A rebalance has begun. Fields: `why`, `generation`, `members`, and `member` if a member caused it. In a group with
+member epochs, `generation` is the new group epoch."""
 
 GENERATION: Final = "generation begun"
-"""`generation`, `members`, `protocol`.  With epochs: the target assignment was computed, by the assignor `protocol`."""
+"""A generation has begun. In a group with member epochs, the assignor `protocol` has computed the target assignment.
+Fields: `generation`, `members`, `protocol`."""
 
 STORED: Final = "assignment stored"
-"""`generation`, `members`: the members of a classic group may read again.  It follows the moves that it caused."""
+"""The assignment of a classic group is stored, so its members may read again. This event follows the `MOVES` that the
+assignment caused. Fields: `generation`, `members`."""
 
 CONVERTED: Final = "group converted"
-"""`old`, `new`: the types of group."""
+"""The group has changed its type. The fields `old` and `new` are the two types."""
 
 REVOKING: Final = "partitions to be revoked"
-"""`member`, `partitions`: the member is told to give them up, or has joined a classic group again without them."""
+"""`member` is told to give up `partitions`, or has joined a classic group again without them."""
 
 REVOKED: Final = "partitions revoked"
-"""`member`, `partitions`: the member has given them up, or was removed."""
+"""`member` has given up `partitions`, or was removed."""
 
 ASSIGNED: Final = "partitions assigned"
-"""`member`, `partitions`: the member may read them."""
+"""`member` may now read `partitions`."""
 
 MOVES: Final = (REVOKING, REVOKED, ASSIGNED)
 """The events that move partitions.  Their field `partitions` is a tuple of (topic name, partition).  They are too

@@ -10,69 +10,70 @@ from odradek.core.coordinator.out import Budget
 from odradek.core.features.groups.kinds import AnyGroup
 from odradek.core.features.groups.ledger import TopicAndPartition
 from odradek.core.features.groups.schema import LedgerChange, OffsetCommitValue, OffsetKey, offset_change
-from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.shard_context import ShardContext
 from odradek.core.types import NO_TIMESTAMP
 
 
 class ExpiryRound:
     """One pass that checks every offset of a shard for expiry, a slice at a time."""
 
-    __slots__ = ("_group", "_groups", "_places")
+    __slots__ = ("_group", "_groups", "_partitions")
 
     def __init__(self, groups: dict[str, AnyGroup]) -> None:
         self._groups = list(groups)
         """The groups that the pass has not reached yet."""
         self._group = ""
-        self._places: list[TopicAndPartition] = []
+        self._partitions: list[TopicAndPartition] = []
         """The partitions of the current group, `_group`, that are not checked yet."""
 
     @property
     def complete(self) -> bool:
         """Whether every offset was checked."""
-        return not self._groups and not self._places
+        return not self._groups and not self._partitions
 
-    def take(self, t: Turn, groups: dict[str, AnyGroup], budget: Budget) -> list[LedgerChange]:
-        """The next tombstones.  They must be written before the next call."""
+    def take(self, ctx: ShardContext, groups: dict[str, AnyGroup], budget: Budget) -> list[LedgerChange]:
+        """Check offsets until the budget is spent, and return the tombstones of the expired ones. They must be written
+        before the next call."""
         changes = []
         while budget.left > 0 and not self.complete:
-            if not self._places:
+            if not self._partitions:
                 self._group = self._groups.pop()
-                self._places = list(t.ledger.offsets_of(self._group))
-            partitions = self._places[-budget.left :]
-            del self._places[-budget.left :]
+                self._partitions = list(ctx.ledger.offsets_of(self._group))
+            partitions = self._partitions[-budget.left :]
+            del self._partitions[-budget.left :]
             budget.spend(1 + len(partitions))
             group = groups.get(self._group)
             if group is not None:
                 budget.spend(len(group.members))
-                changes += _expired(t, group, partitions)
+                changes += _expired(ctx, group, partitions)
         return changes
 
 
-def _expired(t: Turn, group: AnyGroup, partitions: list[TopicAndPartition]) -> list[LedgerChange]:
+def _expired(ctx: ShardContext, group: AnyGroup, partitions: list[TopicAndPartition]) -> list[LedgerChange]:
     """Tombstones for those of these offsets that have expired; also for the group itself if no offset, no member and no
     pending member id is left."""
-    committed, pending = t.ledger.group_offsets(group.id)
+    committed, pending = ctx.ledger.group_offsets(group.id)
     changes = [
         offset_change(OffsetKey(group.id, *where), None)
         for where in _candidates(group, partitions)
-        if where in committed and where not in pending and _is_over(t, group, committed[where])
+        if where in committed and where not in pending and _has_expired(ctx, group, committed[where])
     ]
-    log_dropped_offsets(t, changes, "offsets.retention.minutes has passed")
+    log_dropped_offsets(ctx, changes, "offsets.retention.minutes has passed")
     if len(changes) == len(committed) and group.is_idle and not pending:
-        return t.ledger.tombstones(group.id)
+        return ctx.ledger.tombstones(group.id)
     return changes
 
 
-def log_dropped_offsets(t: Turn, tombstones: list[LedgerChange], why: str) -> None:
+def log_dropped_offsets(ctx: ShardContext, tombstones: list[LedgerChange], why: str) -> None:
     """Log the committed offsets that these tombstones will delete, in one line for each group and topic, as
     `partition:offset`.  An operator can commit them again from that."""
     dropped: dict[tuple[str, str], list[str]] = {}
     for change in tombstones:
         key = change.name
-        if isinstance(key, OffsetKey) and (value := t.ledger.offsets_of(key.group).get((key.topic, key.partition))):
+        if isinstance(key, OffsetKey) and (value := ctx.ledger.offsets_of(key.group).get((key.topic, key.partition))):
             dropped.setdefault((key.group, key.topic), []).append(f"{key.partition}:{value.offset}")
     for (group_id, topic), offsets in dropped.items():
-        t.out.note("committed offsets dropped", group=group_id[:255], topic=topic, offsets=",".join(offsets), why=why)
+        ctx.out.note("committed offsets dropped", group=group_id[:255], topic=topic, offsets=",".join(offsets), why=why)
 
 
 def _candidates(group: AnyGroup, partitions: list[TopicAndPartition]) -> list[TopicAndPartition]:
@@ -84,9 +85,9 @@ def _candidates(group: AnyGroup, partitions: list[TopicAndPartition]) -> list[To
     return [partition for partition in partitions if partition[0] not in retained]
 
 
-def _is_over(t: Turn, group: AnyGroup, value: OffsetCommitValue) -> bool:
+def _has_expired(ctx: ShardContext, group: AnyGroup, value: OffsetCommitValue) -> bool:
     """Whether an offset has expired.  An expiry time that the client requested takes precedence (OffsetCommit 2 to
     4)."""
     if value.expire_timestamp != NO_TIMESTAMP:
-        return t.now.wall >= value.expire_timestamp
-    return t.now.wall - group.age_from(value.commit_timestamp) >= t.config.offsets_retention_ms
+        return ctx.now.wall >= value.expire_timestamp
+    return ctx.now.wall - group.age_from(value.commit_timestamp) >= ctx.config.offsets_retention_ms

@@ -1,10 +1,10 @@
 """This module handles JoinGroup, SyncGroup, Heartbeat, LeaveGroup, DescribeGroups, DeleteGroups and ListGroups.
 
 Each group belongs to a shard: the coordinator state of one partition of the offsets topic, which holds the rules of
-groups.  A handler passes the request to the shard together with a ticket.  The shard may respond much later, and its
-response is delivered to the ticket's method `told`.
+groups. A handler passes the request to the shard together with a ticket. The shard may respond much later, and its
+response is delivered to the ticket's method `on_shard_response`.
 
-Invariant: only a group's shard serves requests about that group.  A request about several groups gets its response when
+Invariant: only a group's shard serves requests about that group. A request about several groups gets its response when
 all their shards have responded.
 """
 
@@ -16,7 +16,7 @@ from typing import Any
 from odradek.core.base.machine import Out
 from odradek.core.config.totals import NEARLY_FULL
 from odradek.core.connections.session import Call
-from odradek.core.coordinator.host import ShardAsker, ShardHost
+from odradek.core.coordinator.host import ShardHost, ShardRequester
 from odradek.core.coordinator.out import Budget, ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.classic.member import Client
@@ -61,7 +61,7 @@ class ShardCall:
         self.broker = broker
         self.call = call
 
-    def told(self, body: Any, out: Out) -> None:
+    def on_shard_response(self, body: Any, out: Out) -> None:
         """Send the shard's response to the client."""
         self.call.session.waited = True
         self.broker.reply(self.call, body, out)
@@ -97,7 +97,7 @@ class GatheredCall:
         if self.missing == 0:
             self.broker.reply(self.call, self.combine(self.call, self.parts), out)
 
-    def nothing_to_ask(self, out: Out) -> None:
+    def respond_empty(self, out: Out) -> None:
         """Send an empty response, for a request that involves no shard."""
         self.broker.reply(self.call, self.combine(self.call, []), out)
 
@@ -111,12 +111,12 @@ class GatheredPart:
         self.gathering = gathering
         self.index = index
 
-    def told(self, body: Any, out: Out) -> None:
+    def on_shard_response(self, body: Any, out: Out) -> None:
         """Pass the shard's response to the `GatheredCall`."""
         self.gathering.put(self.index, body, out)
 
 
-class ShardQuestions:
+class ShardRequests:
     """This is a job that sends the parts of one request to their shards.
 
     Each part is a function that calls a shard and returns the work that this took.  The work depends on the stored
@@ -146,24 +146,25 @@ def client_of(call: Call) -> Client:
     return Client(call.client_id or "", f"/{call.session.peer[0]}")
 
 
-def ask_shard(
+def run_in_shard(
     broker: Broker,
     group: str,
-    ticket: ShardAsker,
+    ticket: ShardRequester,
     refusal: Callable[[ErrorCode], Any],
-    ask: Callable[[Shard, ShardOut], None],
+    operation: Callable[[Shard, ShardOut], None],
     now: Now,
     out: Out,
 ) -> int:
-    """Call `ask` with the shard of a group, and perform the shard's output. If this node cannot serve the group, the
-    ticket gets the response that `refusal` builds. Returns an estimate of the work of a request for the whole group."""
+    """Call `operation` with the shard of a group, and perform the shard's output. If this node cannot serve the group,
+    the ticket gets the response that `refusal` builds. Returns an estimate of the work of a request for the whole
+    group."""
     try:
         host = GROUPS.of(broker).host_of(group)
     except Refused as refused:
-        ticket.told(refusal(refused.code), out)
+        ticket.on_shard_response(refusal(refused.code), out)
         return 1
     step, size = ShardOut(), host.shard.size_of(group)
-    ask(host.shard, step)
+    operation(host.shard, step)
     host.perform(step, now, out)
     memory_budget = GROUPS.of(broker).room
     if memory_budget.became_nearly_full():
@@ -178,7 +179,7 @@ def ask_shard(
 
 
 def join(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Handle a JoinGroup request (key 11) once the generation begins."""
+    """Handle a JoinGroup request (key 11). The response waits until the generation begins."""
     body: JoinGroupRequest = call.body
     ticket = ShardCall(broker, call)
 
@@ -188,18 +189,18 @@ def join(broker: Broker, call: Call, now: Now, out: Out) -> None:
     def ask(shard: Shard, step: ShardOut) -> None:
         shard.join(body, call.version, client_of(call), ticket, now, step)
 
-    ask_shard(broker, body.group_id, ticket, refusal, ask, now, out)
+    run_in_shard(broker, body.group_id, ticket, refusal, ask, now, out)
 
 
 def sync(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Handle a SyncGroup request (key 14) once the leader's assignment is stored."""
+    """Handle a SyncGroup request (key 14). The response waits until the leader's assignment is stored."""
     body: SyncGroupRequest = call.body
     ticket = ShardCall(broker, call)
 
     def ask(shard: Shard, step: ShardOut) -> None:
         shard.sync(body, call.version, ticket, now, step)
 
-    ask_shard(broker, body.group_id, ticket, sync_error, ask, now, out)
+    run_in_shard(broker, body.group_id, ticket, sync_error, ask, now, out)
 
 
 def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -210,7 +211,7 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
     def ask(shard: Shard, step: ShardOut) -> None:
         shard.heartbeat(body, ticket, now, step)
 
-    ask_shard(broker, body.group_id, ticket, lambda code: HeartbeatResponse(error_code=code), ask, now, out)
+    run_in_shard(broker, body.group_id, ticket, lambda code: HeartbeatResponse(error_code=code), ask, now, out)
 
 
 def leave(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -221,41 +222,41 @@ def leave(broker: Broker, call: Call, now: Now, out: Out) -> None:
     def ask(shard: Shard, step: ShardOut) -> None:
         shard.leave(body, call.version, ticket, now, step)
 
-    ask_shard(broker, body.group_id, ticket, lambda code: LeaveGroupResponse(error_code=code), ask, now, out)
+    run_in_shard(broker, body.group_id, ticket, lambda code: LeaveGroupResponse(error_code=code), ask, now, out)
 
 
-def ask_each(
+def run_for_each_group(
     broker: Broker,
     call: Call,
     groups: Iterable[str],
     combine: Combine,
     failure: Callable[..., Any],
-    ask: Callable[[Shard, str, GatheredPart, ShardOut], None],
+    operation: Callable[[Shard, str, GatheredPart, ShardOut], None],
     now: Now,
     out: Out,
 ) -> None:
-    """Call `ask` once for each distinct group, with its shard, and respond with the combined results. `failure` is the
-    class of the result for one group, and is used if this node cannot serve that group."""
+    """Call `operation` once for each distinct group, with its shard, and respond with the combined results. `failure`
+    is the class of the result for one group, and is used if this node cannot serve that group."""
     names = list(dict.fromkeys(groups))
     gathering = GatheredCall(broker, call, len(names), combine)
     parts = []
     for index, group in enumerate(names):
         ticket = gathering.part(index)
-        refusal, asking = partial(_failure, failure, group), partial(_ask_one, ask, group, ticket)
-        parts.append(partial(ask_shard, broker, group, ticket, refusal, asking))
-    ShardQuestions(call, parts).begin(broker, now, out)
+        refusal, group_operation = partial(_failure, failure, group), partial(_run_for_group, operation, group, ticket)
+        parts.append(partial(run_in_shard, broker, group, ticket, refusal, group_operation))
+    ShardRequests(call, parts).begin(broker, now, out)
     if not names:
-        gathering.nothing_to_ask(out)
+        gathering.respond_empty(out)
 
 
-def _ask_one(
-    ask: Callable[[Shard, str, GatheredPart, ShardOut], None],
+def _run_for_group(
+    operation: Callable[[Shard, str, GatheredPart, ShardOut], None],
     group: str,
     ticket: GatheredPart,
     shard: Shard,
     step: ShardOut,
 ) -> None:
-    ask(shard, group, ticket, step)
+    operation(shard, group, ticket, step)
 
 
 def _failure(kind: Callable[..., Any], group: str, code: ErrorCode) -> Any:
@@ -272,7 +273,7 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     def ask(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
         shard.describe(group, call.version, ticket, step)
 
-    ask_each(broker, call, body.groups, partial(_described, broker), DescribedGroup, ask, now, out)
+    run_for_each_group(broker, call, body.groups, partial(_described, broker), DescribedGroup, ask, now, out)
 
 
 def describe_history(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -286,7 +287,7 @@ def _request_history(broker: Broker, call: Call, group_id: str, combine: Combine
     def explain(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
         shard.explain(group, may_describe, ticket, now, step)
 
-    ask_each(broker, call, [group_id], combine, DescribeGroupHistoryResponse, explain, now, out)
+    run_for_each_group(broker, call, [group_id], combine, DescribeGroupHistoryResponse, explain, now, out)
 
 
 def _history_as_described(
@@ -317,7 +318,7 @@ def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
         else:
             shard.delete_group(group, ticket, now, step)
 
-    ask_each(broker, call, body.groups_names, _deleted, DeletableGroupResult, ask, now, out)
+    run_for_each_group(broker, call, body.groups_names, _deleted, DeletableGroupResult, ask, now, out)
 
 
 def _deleted(call: Call, parts: list[DeletableGroupResult]) -> DeleteGroupsResponse:
@@ -329,13 +330,13 @@ def list_groups(broker: Broker, call: Call, now: Now, out: Out) -> None:
     body: ListGroupsRequest = call.body
     hosts = GROUPS.of(broker).hosts
     gathering = GatheredCall(broker, call, len(hosts), _listed)
-    parts = [partial(_list_one, host, body, gathering.part(index)) for index, host in enumerate(hosts.values())]
-    ShardQuestions(call, parts).begin(broker, now, out)
+    parts = [partial(_list_shard, host, body, gathering.part(index)) for index, host in enumerate(hosts.values())]
+    ShardRequests(call, parts).begin(broker, now, out)
     if not hosts:
-        gathering.nothing_to_ask(out)
+        gathering.respond_empty(out)
 
 
-def _list_one(host: ShardHost[Shard], body: ListGroupsRequest, ticket: GatheredPart, now: Now, out: Out) -> int:
+def _list_shard(host: ShardHost[Shard], body: ListGroupsRequest, ticket: GatheredPart, now: Now, out: Out) -> int:
     step = ShardOut()
     host.shard.list_groups(body, ticket, step)
     host.perform(step, now, out)

@@ -10,7 +10,7 @@ from collections import OrderedDict
 
 from odradek.core.features.groups.events import GroupEvent, GroupHistory
 
-Shelf = dict[str, GroupHistory]
+ShardHistories = dict[str, GroupHistory]
 """The histories of one shard, by group id."""
 
 
@@ -23,22 +23,23 @@ class GroupHistories:
     def __init__(self, bytes_max: int) -> None:
         self.bytes_max = bytes_max
         self.used = 0
-        self._kept: OrderedDict[GroupHistory, tuple[Shelf, str, int]] = OrderedDict()
+        self._kept: OrderedDict[GroupHistory, tuple[ShardHistories, str, int]] = OrderedDict()
 
-    def add(self, shelf: Shelf, group_id: str, own: GroupHistory, event: GroupEvent) -> GroupHistory:
-        """Add an event to the history of this id, which is `own` if the shard has none.  Returns that history."""
-        history = shelf.setdefault(group_id, own)
+    def add(self, histories: ShardHistories, group_id: str, own: GroupHistory, event: GroupEvent) -> GroupHistory:
+        """Add an event to the history of a group id, and return that history. If the shard has none for the id yet,
+        `own` becomes it."""
+        history = histories.setdefault(group_id, own)
         history.add(event)
         weight = history.weight + len(group_id)
-        self.used += weight - self._kept.pop(history, (shelf, group_id, 0))[2]
-        self._kept[history] = (shelf, group_id, weight)
+        self.used += weight - self._kept.pop(history, (histories, group_id, 0))[2]
+        self._kept[history] = (histories, group_id, weight)
         while self.used > self.bytes_max:
             self.forget(*next(iter(self._kept.values()))[:2])
         return history
 
-    def forget(self, shelf: Shelf, group_id: str) -> None:
+    def forget(self, histories: ShardHistories, group_id: str) -> None:
         """Empty the history of a group, if it has one."""
-        history = shelf.pop(group_id, None)
+        history = histories.pop(group_id, None)
         if history is not None:
             self.used -= self._kept.pop(history)[2]
             history.clear()

@@ -1,7 +1,8 @@
 """This module lists the types of group (classic, consumer, share, streams), and defines what a shard needs from each.
 
-A new type needs a case in `rules_of`, its kinds of record in `state_records.ROW_KINDS`, a class that implements
-`RowGroup`, and a subclass of `GroupRules`.  Offsets, expiry, deletion, listing, loading and restating then work for it.
+A new type needs a case in `rules_of`, its kinds of record in `state_records.RECORD_KINDS`, a class that implements
+`RecordGroup`, and a subclass of `GroupRules`.  Offsets, expiry, deletion, listing, loading and restating then work for
+it.
 
 Invariant: the rules of a type are imported when its first group appears.
 """
@@ -16,12 +17,12 @@ from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
 
 from odradek.core.coordinator.out import Budget
 from odradek.core.features.groups.events import GroupHistory
-from odradek.core.features.groups.state_records import RowKey
+from odradek.core.features.groups.state_records import RecordKey
 from odradek.core.types import WallMs
 
 if TYPE_CHECKING:
     from odradek.core.features.groups.classic.joining import ClassicRequest
-    from odradek.core.features.groups.shard_context import Timer, Turn
+    from odradek.core.features.groups.shard_context import ShardContext, Timer
     from odradek.core.features.groups.uncommitted import Undo
     from odradek.core.wire.commits import OffsetCommitRequest, OffsetFetchRequestGroup
 
@@ -56,11 +57,11 @@ class AnyGroup(Protocol):
 
     @property
     def is_empty(self) -> bool:
-        """Whether it may be deleted, or change its type."""
+        """Whether the group is empty, so that it may be deleted or change its type."""
 
     @property
     def is_idle(self) -> bool:
-        """Whether it is empty and expects no member."""
+        """Whether the group is empty and has no pending member ids."""
 
     def topics(self) -> tuple[str, ...] | None:
         """The topics that the members subscribe to; None if they are not known."""
@@ -72,12 +73,13 @@ class AnyGroup(Protocol):
         """The time from which the retention of an offset counts."""
 
 
-class RowGroup(AnyGroup, Protocol):
+class RecordGroup(AnyGroup, Protocol):
     """A group whose durable state is stored as rows: one keyed record for each part of the group (see `state_records`,
     `drafts`)."""
 
-    def apply(self, key: RowKey, value: Any) -> None:
-        """Apply the decoded value of a row; None for a tombstone.  The rows of a loaded group come in any order."""
+    def apply(self, key: RecordKey, value: Any) -> None:
+        """Apply the decoded value of a record; None for a tombstone. The records of a loaded group come in any
+        order."""
 
 
 GroupOfType = TypeVar("GroupOfType", bound=AnyGroup)
@@ -87,30 +89,31 @@ class GroupRules(ABC, Generic[GroupOfType]):
     """The rules of one type of group, as its shard needs them.  They get only groups of their type."""
 
     @abstractmethod
-    def blank(self, t: Turn, group_id: str) -> GroupOfType:
+    def blank(self, ctx: ShardContext, group_id: str) -> GroupOfType:
         """Create a group without members.  It is not added to the shard's table."""
 
     @abstractmethod
-    def loaded(self, t: Turn, group: GroupOfType) -> None:
-        """The group is in the table, and its rows are applied: begin the sessions of its members."""
+    def loaded(self, ctx: ShardContext, group: GroupOfType) -> None:
+        """Begin the sessions of the members of a loaded group. The group is already in the table, and its records are
+        applied."""
 
     @abstractmethod
-    def wake(self, t: Turn, group: GroupOfType, due: Timer, budget: Budget) -> None:
-        """A `Timer` of the group is due."""
+    def wake(self, ctx: ShardContext, group: GroupOfType, due: Timer, budget: Budget) -> None:
+        """Handle a `Timer` of the group that is due."""
 
     @abstractmethod
-    def refused(self, t: Turn, group: GroupOfType, undo: Undo) -> None:
-        """The log rejected a batch.  The ledger and the rows of the group are already restored to their earlier
-        values."""
+    def refused(self, ctx: ShardContext, group: GroupOfType, undo: Undo) -> None:
+        """Repair the group after the log has rejected a batch. The ledger and the group's records are already restored
+        to their earlier values."""
 
     @abstractmethod
-    def retire(self, t: Turn, group: GroupOfType, resigning: bool) -> None:
+    def retire(self, ctx: ShardContext, group: GroupOfType, resigning: bool) -> None:
         """The group leaves the table: respond to its parked requests.  Cancel its timers, unless the shard is
         `resigning`."""
 
     @abstractmethod
     def check_commit(
-        self, t: Turn, group: GroupOfType, request: OffsetCommitRequest, version: int, transactional: bool
+        self, ctx: ShardContext, group: GroupOfType, request: OffsetCommitRequest, version: int, transactional: bool
     ) -> None:
         """Raise `Refused` if the sender may not commit."""
 
@@ -119,7 +122,9 @@ class GroupRules(ABC, Generic[GroupOfType]):
         """Raise `Refused` if the sender may not read the offsets."""
 
     @abstractmethod
-    def ask_classic(self, t: Turn, group: GroupOfType, request: ClassicRequest, version: int, ticket: Hashable) -> None:
+    def handle_classic(
+        self, ctx: ShardContext, group: GroupOfType, request: ClassicRequest, version: int, ticket: Hashable
+    ) -> None:
         """Handle a JoinGroup, SyncGroup, Heartbeat or LeaveGroup request.
 
         Raises `Refused`.  A type without classic members raises INCONSISTENT_GROUP_PROTOCOL for a join, and

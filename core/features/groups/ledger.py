@@ -13,7 +13,7 @@ ledger equal to the one that the records were appended to.
 from typing import Final, NamedTuple
 
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.memory_budget import GENERATION_OVERHEAD, OFFSET_OVERHEAD, Room
+from odradek.core.features.groups.memory_budget import GENERATION_OVERHEAD, OFFSET_OVERHEAD, CoordinatorMemory
 from odradek.core.features.groups.schema import (
     ForeignKey,
     GroupKey,
@@ -29,9 +29,9 @@ from odradek.core.features.groups.schema import (
     read_group,
     read_key,
     read_offset,
-    row_change,
+    record_change,
 )
-from odradek.core.features.groups.state_records import ROW_KINDS, RowKey, row_weight
+from odradek.core.features.groups.state_records import RECORD_KINDS, RecordKey, record_weight
 from odradek.core.types import NO_PRODUCER
 
 TopicAndPartition = tuple[str, int]
@@ -44,7 +44,7 @@ Offers = tuple[tuple[int, OffsetCommitValue], ...]
 
 NO_OFFERS: Final[dict[TopicAndPartition, Offers]] = {}
 
-NO_ROWS: Final[dict[RowKey, bytes]] = {}
+NO_GROUP_RECORDS: Final[dict[RecordKey, bytes]] = {}
 
 
 class OffersKey(NamedTuple):
@@ -67,11 +67,20 @@ class GroupLedger:
     """The durable state of one partition of `__consumer_offsets`."""
 
     __slots__ = (
-        "by_producer", "by_topic", "foreign", "foreign_max", "metadata", "offsets", "pending", "room", "row_weights",
-        "rows", "weights",
+        "by_producer",
+        "by_topic",
+        "foreign",
+        "foreign_max",
+        "memory_budget",
+        "metadata",
+        "offsets",
+        "pending",
+        "record_weights",
+        "records",
+        "weights",
     )  # fmt: skip
 
-    def __init__(self, foreign_max: int, room: Room) -> None:
+    def __init__(self, foreign_max: int, memory_budget: CoordinatorMemory) -> None:
         self.metadata: dict[str, GroupMetadataValue] = {}
         """The last stored generation of each classic group."""
         self.offsets: dict[str, dict[TopicAndPartition, OffsetCommitValue]] = {}
@@ -82,17 +91,17 @@ class GroupLedger:
         """The keys of the pending offsets of each producer id, so that a transaction marker finds them."""
         self.by_topic: dict[str, dict[str, int]] = {}
         """For each topic, how many offsets of it, committed or pending, each group has."""
-        self.rows: dict[str, dict[RowKey, bytes]] = {}
+        self.records: dict[str, dict[RecordKey, bytes]] = {}
         """The encoded records of each consumer, share or streams group."""
-        self.row_weights: dict[str, int] = {}
-        """The part of each group's entry in `weights` that its rows take."""
+        self.record_weights: dict[str, int] = {}
+        """The part of each group's entry in `weights` that its entries in `records` take."""
         self.foreign: dict[bytes, bytes] = {}
         """Records of kinds that this code does not know, by key; at most `foreign_max`.  They are kept and restated
         unchanged, so that the records of a newer broker are not lost."""
         self.foreign_max = foreign_max
-        self.room = room
+        self.memory_budget = memory_budget
         self.weights: dict[str, int] = {}
-        """The estimated bytes that each known group takes here.  Their sum is charged to the memory budget `room`."""
+        """The estimated bytes that each known group takes here. Their sum is charged to `memory_budget`."""
 
     def apply(self, key: bytes, value: bytes | None, producer_id: int = NO_PRODUCER) -> Key:
         """Apply one record of the log, which has a `producer_id` if it belongs to a transaction.  Returns its key.
@@ -106,7 +115,7 @@ class GroupLedger:
             self._put_foreign(name, value)
         elif value is None:
             self.put(name, None)
-        elif isinstance(name, RowKey):
+        elif isinstance(name, RecordKey):
             self.put(name, bytes(value))
         elif producer_id != NO_PRODUCER and isinstance(name, OffsetKey):
             self.offer(name, read_offset(value), producer_id)
@@ -123,9 +132,9 @@ class GroupLedger:
             self._put_offset(name, value)
             if name.group in self.pending:
                 self.set_offers(name, ())
-        elif isinstance(name, RowKey):
+        elif isinstance(name, RecordKey):
             assert value is None or isinstance(value, bytes)
-            self._put_row(name, value, extra_bytes)
+            self._put_record(name, value, extra_bytes)
         elif value is None:
             self.metadata.pop(name.group, None)
         else:
@@ -177,11 +186,11 @@ class GroupLedger:
             self.weights[group] = weight
         else:
             self.weights.pop(group, None)
-        self.room.take(extra_bytes)
+        self.memory_budget.take(extra_bytes)
 
-    def give_back(self) -> None:
+    def release_memory(self) -> None:
         """Release the ledger's bytes from the memory budget, because the ledger is no longer used."""
-        self.room.take(-sum(self.weights.values()))
+        self.memory_budget.take(-sum(self.weights.values()))
         self.weights.clear()
 
     def _put_offset(self, name: OffsetKey, value: OffsetCommitValue | None) -> None:
@@ -197,15 +206,15 @@ class GroupLedger:
         if not committed:
             del self.offsets[name.group]
 
-    def _put_row(self, name: RowKey, data: bytes | None, extra_bytes: int) -> None:
-        group_rows = self.rows.setdefault(name.group, {})
-        self.row_weights[name.group] = self.row_weights.get(name.group, 0) + extra_bytes
+    def _put_record(self, name: RecordKey, data: bytes | None, extra_bytes: int) -> None:
+        group_records = self.records.setdefault(name.group, {})
+        self.record_weights[name.group] = self.record_weights.get(name.group, 0) + extra_bytes
         if data is not None:
-            group_rows[name] = data
+            group_records[name] = data
             return
-        group_rows.pop(name, None)
-        if not group_rows:
-            del self.rows[name.group], self.row_weights[name.group]
+        group_records.pop(name, None)
+        if not group_records:
+            del self.records[name.group], self.record_weights[name.group]
 
     def _count(self, name: OffsetKey, change: int) -> None:
         groups = self.by_topic.setdefault(name.topic, {})
@@ -227,14 +236,14 @@ class GroupLedger:
             )
         self.foreign[name.key] = bytes(value)
 
-    def rows_of(self, group: str) -> dict[RowKey, bytes]:
-        """The group's rows, read-only."""
-        return self.rows.get(group, NO_ROWS)
+    def records_of(self, group: str) -> dict[RecordKey, bytes]:
+        """Return the encoded records of a consumer, share or streams group. The caller must not change them."""
+        return self.records.get(group, NO_GROUP_RECORDS)
 
     def type_of(self, group: str) -> str | None:
-        """The type of a group that has rows; None for any other group."""
-        key = next(iter(self.rows_of(group)), None)
-        return None if key is None else ROW_KINDS[key.kind].group_type
+        """Return the type of a consumer, share or streams group; None for a classic or an unknown group."""
+        key = next(iter(self.records_of(group)), None)
+        return None if key is None else RECORD_KINDS[key.kind].group_type
 
     def offsets_of(self, group: str) -> dict[TopicAndPartition, OffsetCommitValue]:
         """The group's committed offsets, read-only."""
@@ -254,15 +263,15 @@ class GroupLedger:
         return [*committed, *[partition for partition in self.pending_of(group) if partition not in committed]]
 
     def knows(self, group: str) -> bool:
-        """Whether the group has a stored generation, a row or an offset."""
-        return group in self.metadata or group in self.offsets or group in self.pending or group in self.rows
+        """Return whether the group has a stored generation, an offset or any other record."""
+        return group in self.metadata or group in self.offsets or group in self.pending or group in self.records
 
     def held(self, name: KnownKey) -> Value:
         """The current value of the record with the key `name`; None if there is no such record."""
         if isinstance(name, OffsetKey):
             return self.offsets_of(name.group).get((name.topic, name.partition))
-        if isinstance(name, RowKey):
-            return self.rows_of(name.group).get(name)
+        if isinstance(name, RecordKey):
+            return self.records_of(name.group).get(name)
         return self.metadata.get(name.group)
 
     def tombstones(self, group: str) -> list[LedgerChange]:
@@ -271,9 +280,9 @@ class GroupLedger:
         return changes + self.membership_tombstones(group)
 
     def membership_tombstones(self, group: str) -> list[LedgerChange]:
-        """The changes that delete all records of a group except its offsets.  Rows are deleted in descending order of
+        """Return the changes that delete all records of a group except its offsets. They are in descending order of
         their kind, as Kafka requires."""
-        changes = [row_change(key, None) for key in sorted(self.rows_of(group), reverse=True)]
+        changes = [record_change(key, None) for key in sorted(self.records_of(group), reverse=True)]
         if group in self.metadata:
             changes.append(group_change(GroupKey(group), None))
         return changes
@@ -286,9 +295,9 @@ def weight_of(name: KnownKey, value: Value) -> int:
     if isinstance(name, OffsetKey):
         assert isinstance(value, OffsetCommitValue)
         return OFFSET_OVERHEAD + 2 * (len(name.topic) + len(value.metadata))
-    if isinstance(name, RowKey):
+    if isinstance(name, RecordKey):
         assert isinstance(value, bytes)
-        return row_weight(name, value)
+        return record_weight(name, value)
     assert isinstance(value, GroupMetadataValue)
     members = [GENERATION_OVERHEAD + len(member.subscription) + len(member.assignment) for member in value.members]
     return GENERATION_OVERHEAD + 2 * len(name.group) + sum(members)

@@ -11,30 +11,30 @@ win.
 from odradek.core.coordinator.out import Budget, Record
 from odradek.core.features.groups.ledger import GroupLedger, TopicAndPartition
 from odradek.core.features.groups.schema import OffsetKey, group_record, offset_record
-from odradek.core.features.groups.state_records import RowKey, row_key_bytes
+from odradek.core.features.groups.state_records import RecordKey, encode_record_key
 
 
 class LedgerRestatement:
     """The progress of one restatement of a ledger."""
 
-    __slots__ = ("_foreign", "_group", "_groups", "_ledger", "_places", "_rows", "_unstable")
+    __slots__ = ("_foreign", "_group", "_groups", "_ledger", "_partitions", "_record_keys", "_unstable")
 
     def __init__(self, ledger: GroupLedger) -> None:
         self._ledger = ledger
         self._groups = list(ledger.weights)
         self._foreign = list(ledger.foreign)
         self._group = ""
-        self._places: list[TopicAndPartition] = []
+        self._partitions: list[TopicAndPartition] = []
         """The partitions of the current group, `_group`, whose offsets are not restated yet."""
-        self._rows: list[RowKey] = []
-        """The rows of the current group that are not restated yet."""
+        self._record_keys: list[RecordKey] = []
+        """The keys of the current group's other records that are not restated yet."""
         self._unstable: list[OffsetKey] = []
         """The offsets that wait for a transaction marker."""
 
     @property
     def complete(self) -> bool:
         """Whether every record was handed out."""
-        return not (self._groups or self._places or self._rows or self._foreign or self._unstable)
+        return not (self._groups or self._partitions or self._record_keys or self._foreign or self._unstable)
 
     def take(self, budget: Budget) -> list[Record]:
         """Return as many of the next records as the budget allows."""
@@ -43,15 +43,15 @@ class LedgerRestatement:
             record: Record | None = None
             if self._unstable and not ledger.offers(self._unstable[-1]):
                 record = self._offset(self._unstable.pop())
-            elif self._places:
-                record = self._offset(OffsetKey(self._group, *self._places.pop()))
-            elif self._rows:
-                data = ledger.rows_of(self._group).get(row_key := self._rows.pop())
-                record = None if data is None else (row_key_bytes(row_key), data)
+            elif self._partitions:
+                record = self._offset(OffsetKey(self._group, *self._partitions.pop()))
+            elif self._record_keys:
+                data = ledger.records_of(self._group).get(record_key := self._record_keys.pop())
+                record = None if data is None else (encode_record_key(record_key), data)
             elif self._groups:
                 group = self._group = self._groups.pop()
-                self._places = ledger.partitions_of(group)
-                self._rows = sorted(ledger.rows_of(group), reverse=True)
+                self._partitions = ledger.partitions_of(group)
+                self._record_keys = sorted(ledger.records_of(group), reverse=True)
                 if group in ledger.metadata:
                     record = group_record(group, ledger.metadata[group])
             elif self._foreign:

@@ -24,8 +24,8 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import epochs, events
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.epoch_group import AnyEpochGroup, Member, Metadata
-from odradek.core.features.groups.shard_context import Turn
-from odradek.core.features.groups.state_records import RowKey
+from odradek.core.features.groups.shard_context import ShardContext
+from odradek.core.features.groups.state_records import RecordKey
 
 Group = TypeVar("Group", bound=AnyEpochGroup)
 
@@ -51,7 +51,7 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
         `respond` gets the updated member.  It refreshes the group, reconciles the member and writes the draft.  A group
         that is new then enters the shard's table.  Raises `Refused`, after discarding the draft.
         """
-        t = draft.t
+        t = draft.ctx
         with self.discarding_if_refused(draft, group):
             member = self.update(draft, group, member_id, metadata)
             revoking = member.revoking
@@ -90,7 +90,7 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
         self._check_bounds(draft, group)
         if old_metadata is None:
             member = group.members[member_id]
-            self._label(draft.t, group, "Join", member_id)
+            self._label(draft.ctx, group, "Join", member_id)
             draft.report(events.JOINED, **self._identity(member), client=member.metadata.client_id, **fields)
         return old_metadata
 
@@ -98,12 +98,12 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
         """Remove a member because of this event, and begin an epoch.  What it was assigned is free at once."""
         metadata = member.metadata
         if event == events.TIMED_OUT:
-            fields["silent_ms"] = epochs.session_timeout_ms(draft.t, group, member)
+            fields["silent_ms"] = epochs.session_timeout_ms(draft.ctx, group, member)
         draft.report(event, **self._identity(member), **fields)
         self._report_released(draft, group, member)
-        self._label(draft.t, group, "Remove", member.id)
+        self._label(draft.ctx, group, "Remove", member.id)
         self._erase(draft, group, member.id)
-        self._forget(draft.t, group, member.id)
+        self._forget(draft.ctx, group, member.id)
         self._metadata_dropped(draft, group, metadata)
         self.begin_epoch(draft, group, event, member=member.id)
 
@@ -115,8 +115,8 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
     # Epochs ------------------------------------------------------------------------------------------------------
     def begin_epoch(self, draft: Draft, group: Group, why: str, **fields: Any) -> None:
         """Increase the group epoch.  The target assignment is then out of date."""
-        self._label(draft.t, group, "BeginEpoch")
-        draft.put(group.KINDS.group_epoch, "", self._epoch_record(draft.t, group, group.epoch + 1))
+        self._label(draft.ctx, group, "BeginEpoch")
+        draft.put(group.KINDS.group_epoch, "", self._epoch_record(draft.ctx, group, group.epoch + 1))
         draft.report(events.REBALANCE, why=why, generation=group.epoch, members=len(group.members), **fields)
         if not group.members:
             epochs.put_target_epoch(draft, group)
@@ -144,19 +144,19 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
             yield
         except Refused:
             keys = list(draft.changes)
-            self._label(draft.t, group, "Discard")
+            self._label(draft.ctx, group, "Discard")
             draft.discard()
-            self.rolled_back(draft.t, group, keys)
+            self.rolled_back(draft.ctx, group, keys)
             raise
 
-    def rolled_back(self, t: Turn, group: Group, keys: list[RowKey]) -> None:
+    def rolled_back(self, t: ShardContext, group: Group, keys: list[RecordKey]) -> None:
         """Repair a group after these records have got their earlier values back."""
         # A new target does not change the timers of a member.
         kinds = (group.KINDS.member_metadata, group.KINDS.member_assignment)
         if keys:
             self.repair(t, group, [key.name for key in keys if key.kind in kinds])
 
-    def repair(self, t: Turn, group: Group, member_ids: Iterable[str]) -> None:
+    def repair(self, t: ShardContext, group: Group, member_ids: Iterable[str]) -> None:
         """Bring what is only in memory in line with the records of these members, which were loaded or rolled back."""
         self._drop_caches(group)
         for member_id in member_ids:
@@ -172,7 +172,7 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
         member that it has replaced; None for a new member."""
 
     @abstractmethod
-    def _epoch_record(self, t: Turn, group: Group, epoch: int) -> object:
+    def _epoch_record(self, t: ShardContext, group: Group, epoch: int) -> object:
         """The value of the record that begins this group epoch."""
 
     @abstractmethod
@@ -185,13 +185,13 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
 
     def _check_bounds(self, draft: Draft, group: Group) -> None:
         """Raise `Refused` if the group is too large with the member whose records are in the draft."""
-        epochs.check_room(draft, group)
+        epochs.check_budget(draft, group)
 
     def _identity(self, member: Member) -> dict[str, str | None]:
         """The fields that name a member in the events of its arrival and its removal."""
         return {"member": member.id}
 
-    def _forget(self, t: Turn, group: Group, member_id: str) -> None:
+    def _forget(self, t: ShardContext, group: Group, member_id: str) -> None:
         """Drop what is only in memory of a member that no longer exists."""
         epochs.disarm(t, group, member_id)
 
@@ -204,7 +204,7 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
     def _drop_caches(self, group: Group) -> None:
         """Drop what was derived from records that may have changed."""
 
-    def _label(self, t: Turn, group: Group, action: str, *witnesses: Any) -> None:
+    def _label(self, t: ShardContext, group: Group, action: str, *witnesses: Any) -> None:
         """Report an action of the type's TLA+ specification, if it has one."""
 
 
@@ -217,10 +217,10 @@ class ExclusiveMembership(Membership[Group, Member, Metadata]):
     def pause(self, draft: Draft, group: Group, member: Member, reply: tuple[Ticket, Any]) -> None:
         """Handle the heartbeat of a static member that leaves temporarily.  It keeps its assignment, and its session
         continues.  Raises `Refused`, after discarding the draft."""
-        self._label(draft.t, group, "Pause", member.id)
+        self._label(draft.ctx, group, "Pause", member.id)
         draft.report(events.PAUSED, **self._identity(member))
         self._put_paused(draft, group, member)
-        epochs.await_revocation(draft.t, group, member)
+        epochs.await_revocation(draft.ctx, group, member)
         self.write(draft, group, [reply])
 
     def _put_metadata(
@@ -240,15 +240,15 @@ class ExclusiveMembership(Membership[Group, Member, Metadata]):
         draft.put(group.KINDS.member_assignment, member_id, inheritance.assignment)
         self._check_bounds(draft, group)
 
-        self._forget(draft.t, group, predecessor.id)
-        self._label(draft.t, group, "Replace", predecessor.id, member_id, inheritance.keeps_assignment)
+        self._forget(draft.ctx, group, predecessor.id)
+        self._label(draft.ctx, group, "Replace", predecessor.id, member_id, inheritance.keeps_assignment)
         draft.report(events.REPLACED, member=member_id, old=predecessor.id, instance=self._instance_id(metadata))
         return old_metadata
 
     def _identity(self, member: Member) -> dict[str, str | None]:
         return {"member": member.id, "instance": member.instance_id}
 
-    def _label(self, t: Turn, group: Group, action: str, *witnesses: Any) -> None:
+    def _label(self, t: ShardContext, group: Group, action: str, *witnesses: Any) -> None:
         t.label(group.id, "Consumer", action, *witnesses)
 
     @abstractmethod

@@ -1,12 +1,12 @@
 """This module holds the memory budget of the groups of a node.
 
-The number of groups, members and offsets is bounded, and so is the size of each.  The budget bounds their product,
-which clients could otherwise make very large.
+The number of groups, members and offsets is bounded, and so is the size of each. The budget bounds their product, which
+clients could otherwise make very large.
 
-An application that takes a new group id at each start could use up the budget for all others.  So ids are sorted into
+An application that takes a new group id at each start could use up the budget for all others. So ids are sorted into
 *families* (see `family_of`), and a large family is denied new groups earlier.
 
-Invariant: `Room.used` is the sum of the bytes that were taken and not released.
+Invariant: `CoordinatorMemory.used` is the sum of the bytes that were taken and not released.
 """
 
 from collections import Counter
@@ -30,19 +30,19 @@ GENERATION_OVERHEAD: Final = 1_000
 FAMILIES: Final = 251
 """Names are hashed into this many families, so two applications share a family with a chance of 1 in 251."""
 
-CROWD_MIN: Final = 10
+LARGE_FAMILY_MIN: Final = 10
 """A family with fewer groups is never treated as the cause of a memory shortage."""
 
 _DIGITS: Final = b"0123456789abcdefABCDEF"
 
 
 def family_of(name: str) -> int:
-    """Names that differ only in decimal and hexadecimal digits are one family: an application that takes a new name
-    each time appends a counter, a time or a UUID."""
+    """Return the number of a name's family. Names that differ only in decimal and hexadecimal digits are one family,
+    because an application that takes a new name each time appends a counter, a time or a UUID."""
     return crc32(name.encode(errors="replace").translate(None, _DIGITS)) % FAMILIES
 
 
-class Room:
+class CoordinatorMemory:
     """A memory budget that all shards of a node share.
 
     `bytes_max` bounds `used`, except that whatever is loaded from a log at a start is always accepted.
@@ -71,16 +71,17 @@ class Room:
         The last tenth of the budget is reserved for the groups that exist.  The last quarter is denied to a family that
         has a tenth of all groups.
         """
-        is_large_family = self._families[family_of(group_id)] >= max(CROWD_MIN, self._groups // 10)
+        is_large_family = self._families[family_of(group_id)] >= max(LARGE_FAMILY_MIN, self._groups // 10)
         return 100 * (self.used + more) <= (75 if is_large_family else 90) * self.bytes_max
 
     def count(self, group_id: str, change: int) -> None:
-        """A group was added (1) or removed (-1)."""
+        """Count a group that was added (`change` is 1) or removed (-1)."""
         self._families[family_of(group_id)] += change
         self._groups += change
 
     def became_nearly_full(self) -> bool:
-        """True once when seven tenths are used, and again only after `used` was below six tenths."""
+        """Return whether to warn now: True once when seven tenths of the budget are used, and again only after the use
+        was below six tenths."""
         before = self._warned
         self._warned = 10 * self.used >= (6 if before else 7) * self.bytes_max
         return self._warned and not before

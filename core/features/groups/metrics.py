@@ -6,7 +6,7 @@ from odradek.core.config.node import BROKER_ROLE
 from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.kinds import CLASSIC, AnyGroup
-from odradek.core.metrics.metric import Figure, Kind, Labels, Source, Table
+from odradek.core.metrics.metric import Kind, Labels, Metric, Source, Table
 
 
 def groups(source: Source) -> Iterator[AnyGroup]:
@@ -30,18 +30,18 @@ NUM_GROUPS = "kafka_coordinator_group_groupmetadatamanager_numgroups"
 COORDINATOR = Table(
     groups,
     sums=(
-        Figure(NUM_GROUPS, "Classic groups that this node coordinates.", lambda group: group.kind == CLASSIC),
+        Metric(NUM_GROUPS, "Classic groups that this node coordinates.", lambda group: group.kind == CLASSIC),
         *(
-            Figure(
+            Metric(
                 f"{NUM_GROUPS}{state.value.lower()}", f"Classic groups in the state {state.value}.", _groups_in(state)
             )
             for state in GroupState
         ),
     ),
     groups=(
-        Figure(f"{BY_TYPE}_group_count", "Groups of each type.", lambda group: (("protocol", group.kind),)),
-        Figure(f"{BY_TYPE}_consumer_group_count", "Groups of the type consumer in each state.", _states_of("consumer")),
-        Figure(f"{BY_TYPE}_streams_group_count", "Groups of the type streams in each state.", _states_of("streams")),
+        Metric(f"{BY_TYPE}_group_count", "Groups of each type.", lambda group: (("protocol", group.kind),)),
+        Metric(f"{BY_TYPE}_consumer_group_count", "Groups of the type consumer in each state.", _states_of("consumer")),
+        Metric(f"{BY_TYPE}_streams_group_count", "Groups of the type streams in each state.", _states_of("streams")),
     ),
 )
 
@@ -54,12 +54,12 @@ def committed(source: Source) -> Iterator[Sized]:
 
 OFFSETS = Table(
     committed,
-    sums=(Figure(f"{NUM_GROUPS.removesuffix('groups')}offsets", "Offsets that groups committed.", len),),
+    sums=(Metric(f"{NUM_GROUPS.removesuffix('groups')}offsets", "Offsets that groups committed.", len),),
 )
 
 
-def _rebalances(kind: str, name: str, what: str) -> tuple[Figure, Figure]:
-    count = Figure(f"{BY_TYPE}_{name}_rebalance_count", f"{what}.", lambda counts: counts[kind], Kind.COUNTER)
+def _rebalances(kind: str, name: str, what: str) -> tuple[Metric, Metric]:
+    count = Metric(f"{BY_TYPE}_{name}_rebalance_count", f"{what}.", lambda counts: counts[kind], Kind.COUNTER)
     return count, count._replace(name=f"{BY_TYPE}_{name}_rebalance_rate", help=f"{what}, per second.", kind=Kind.RATE)
 
 

@@ -17,7 +17,7 @@ SKIMMED_PER_WORK = 50
 class DeletedTopics:
     """Tracks the offsets of deleted topics that have no tombstone yet."""
 
-    __slots__ = ("_group", "_ledger", "_places", "_topics", "groups")
+    __slots__ = ("_group", "_ledger", "_partitions", "_topics", "groups")
 
     def __init__(self, ledger: GroupLedger) -> None:
         self._ledger = ledger
@@ -27,11 +27,11 @@ class DeletedTopics:
         """The group whose offsets are being deleted."""
         self._topics: dict[str, None] = {}
         """The deleted topics that the current pass over `_group` covers."""
-        self._places: list[TopicAndPartition] = []
+        self._partitions: list[TopicAndPartition] = []
         """The partitions of `_group` that still need a tombstone."""
 
     def add(self, topic: str) -> None:
-        """A topic was deleted."""
+        """Schedule the deletion of all groups' offsets of a topic that was deleted."""
         if topic in self._ledger.by_topic:
             self.groups[topic] = dict.fromkeys(self._ledger.by_topic[topic])
             self._group = None  # It may have offsets of a second topic of this name by now.
@@ -55,10 +55,10 @@ class DeletedTopics:
             budget.spend(1)
             if self._group is None:
                 self._begin(budget)
-            elif not self._places:
+            elif not self._partitions:
                 self._forget(self._group, self._topics)
                 self._group = None
-            elif self._concerns(self._group, (where := self._places.pop())[0]):
+            elif self._concerns(self._group, (where := self._partitions.pop())[0]):
                 changes.append(offset_change(OffsetKey(self._group, *where), None))
         return changes
 
@@ -67,8 +67,8 @@ class DeletedTopics:
         group = self._group = next(reversed(self.groups[topic]))
         partitions = self._ledger.partitions_of(group)
         budget.spend(len(partitions) // SKIMMED_PER_WORK)
-        self._places = [where for where in partitions if self._concerns(group, where[0])]
-        self._topics = dict.fromkeys([topic, *[name for name, _ in self._places]])
+        self._partitions = [where for where in partitions if self._concerns(group, where[0])]
+        self._topics = dict.fromkeys([topic, *[name for name, _ in self._partitions]])
 
     def take_now(self, group: str, topics: Iterable[str]) -> list[LedgerChange]:
         """The tombstones that must be written before a group commits for these topics."""

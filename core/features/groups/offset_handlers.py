@@ -1,8 +1,8 @@
 """This module handles OffsetCommit, OffsetFetch and OffsetDelete, the APIs for the committed offsets of groups.
 
-The handlers translate between topic ids and topic names, so that the group shards need only names.  The shard decides
-which member may commit.  A ticket is the object that is passed to a shard with a request, and that receives the shard's
-response in its method `told`.
+The handlers translate between topic ids and topic names, so that the group shards need only names. The shard decides
+which member may commit. A ticket is the object that is passed to a shard with a request, and that receives the shard's
+response in its method `on_shard_response`.
 
 Invariant: an offset is reported as committed only after its record is committed.
 """
@@ -17,9 +17,9 @@ from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.commits import asked_groups, commit_refused, fetch_response
+from odradek.core.features.groups.commits import commit_refused, fetch_response, requested_groups
 from odradek.core.features.groups.feature import GROUPS
-from odradek.core.features.groups.handlers import GatheredCall, ShardQuestions, ask_shard
+from odradek.core.features.groups.handlers import GatheredCall, ShardRequests, run_in_shard
 from odradek.core.features.groups.shard import Shard
 from odradek.core.kernel.broker import Broker
 from odradek.core.replica.topic import Topic
@@ -88,7 +88,7 @@ class PartitionOutcomes:
                 outcome.error_code = unknown_topic if topic is None else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         return exist
 
-    def told(self, body: Any, out: Out) -> None:
+    def on_shard_response(self, body: Any, out: Out) -> None:
         """Copy the error codes from the shard's response, and respond to the client."""
         if isinstance(body, OffsetDeleteResponse) and body.error_code:
             self.broker.reply(self.call, body, out)
@@ -120,22 +120,22 @@ def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
     def ask(shard: Shard, step: ShardOut) -> None:
         shard.commit(body, call.version, ticket, now, step)
 
-    ask_shard(broker, body.group_id, ticket, partial(commit_refused, body), ask, now, out)
+    run_in_shard(broker, body.group_id, ticket, partial(commit_refused, body), ask, now, out)
 
 
 def fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle an OffsetFetch request (key 9). An unknown group is not an error: its offsets are -1. If a group has
     pending transactional offsets, the request first waits for markers that are on their way."""
-    offerings = _offerings(broker, call)
-    if not offerings:
+    pending_producers = _pending_producers(broker, call)
+    if not pending_producers:
         _fetch(broker, call, now, out)
         return
     from odradek.core.features.transactions.marker_waits import MarkerWait  # noqa: PLC0415 - only transactions need it
 
-    MarkerWait(broker, call, _fetch, offerings=offerings).begin(now, out)
+    MarkerWait(broker, call, _fetch, pending_producers=pending_producers).begin(now, out)
 
 
-def _offerings(broker: Broker, call: Call) -> dict[tuple[Shard, int], None]:
+def _pending_producers(broker: Broker, call: Call) -> dict[tuple[Shard, int], None]:
     """Return the producers that have pending transactional offsets in the requested groups, each with its group shard.
     Shards under their minimum ISR are left out, because no marker can be written there now."""
     producers: dict[tuple[Shard, int], None] = {}
@@ -143,14 +143,14 @@ def _offerings(broker: Broker, call: Call) -> dict[tuple[Shard, int], None]:
     for group_id in {group.group_id: None for group in body.groups} or (body.group_id,):
         with suppress(Refused):
             host = GROUPS.of(broker).host_of(group_id)
-            for offers in () if host.leader.short else host.shard.ledger.pending_of(group_id).values():
+            for offers in () if host.leader.under_min_isr else host.shard.ledger.pending_of(group_id).values():
                 producers.update({(host.shard, producer_id): None for producer_id, _ in offers})
     return producers
 
 
 def _fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
     body: OffsetFetchRequest = call.body
-    groups = list({group.group_id: group for group in asked_groups(body, call.version)}.values())
+    groups = list({group.group_id: group for group in requested_groups(body, call.version)}.values())
     by_id = call.version >= TOPIC_IDS_SINCE
     gathering = GatheredCall(broker, call, len(groups), _fetched)
     parts = []
@@ -170,10 +170,10 @@ def _fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
                 if topic.topic_id in broker.topics_by_id
             )
         ticket = OffsetFetchCall(broker, gathering, index, unknown, by_id)
-        parts.append(partial(_ask, broker, requested, body.require_stable, ticket))
-    ShardQuestions(call, parts).begin(broker, now, out)
+        parts.append(partial(_fetch_group, broker, requested, body.require_stable, ticket))
+    ShardRequests(call, parts).begin(broker, now, out)
     if not groups:
-        gathering.nothing_to_ask(out)
+        gathering.respond_empty(out)
 
 
 class OffsetFetchCall:
@@ -197,7 +197,7 @@ class OffsetFetchCall:
         """The error entries for requested topic ids that this node does not know."""
         self.by_id = by_id
 
-    def told(self, body: OffsetFetchResponseGroup, out: Out) -> None:
+    def on_shard_response(self, body: OffsetFetchResponseGroup, out: Out) -> None:
         """Receive the shard's response. If the client names topics by id, offsets of deleted topics are left out,
         because those topics have no id."""
         if self.by_id:
@@ -209,7 +209,7 @@ class OffsetFetchCall:
         self.gathering.put(self.index, body, out)
 
 
-def _ask(
+def _fetch_group(
     broker: Broker, group: OffsetFetchRequestGroup, require_stable: bool, ticket: OffsetFetchCall, now: Now, out: Out
 ) -> int:
     def refusal(code: ErrorCode) -> OffsetFetchResponseGroup:
@@ -218,7 +218,7 @@ def _ask(
     def ask(shard: Shard, step: ShardOut) -> None:
         shard.fetch(group, ticket, step, require_stable)
 
-    work = ask_shard(broker, group.group_id, ticket, refusal, ask, now, out)
+    work = run_in_shard(broker, group.group_id, ticket, refusal, ask, now, out)
     return work if group.topics is None else 1 + sum([len(topic.partition_indexes) for topic in group.topics])
 
 
@@ -262,4 +262,4 @@ def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
     def ask(shard: Shard, step: ShardOut) -> None:
         shard.delete_offsets(body, ticket, now, step)
 
-    ask_shard(broker, body.group_id, ticket, lambda code: OffsetDeleteResponse(error_code=code), ask, now, out)
+    run_in_shard(broker, body.group_id, ticket, lambda code: OffsetDeleteResponse(error_code=code), ask, now, out)

@@ -15,7 +15,7 @@ from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.feature import GROUPS
-from odradek.core.features.groups.handlers import GatheredPart, ask_each
+from odradek.core.features.groups.handlers import GatheredPart, run_for_each_group
 from odradek.core.features.groups.shard import Shard
 from odradek.core.kernel.broker import Broker
 from odradek.core.security.acl import Operation, ResourceType
@@ -77,7 +77,7 @@ def _has_returned(broker: Broker, call: Call) -> bool:
         leader = GROUPS.of(broker).host_of(call.body.group_id).leader
     except Refused:
         return False
-    return leader.epoch >= 2 and leader.since > call.session.opened
+    return leader.epoch >= 2 and leader.leading_since > call.session.opened
 
 
 def check_may_describe(broker: Broker, call: Call, topics: Iterable[str], out: Out) -> None:
@@ -88,7 +88,7 @@ def check_may_describe(broker: Broker, call: Call, topics: Iterable[str], out: O
 
 
 def describe_groups(api: DescribeApi, broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a request of this API."""
+    """Handle a request of the describe API that `api` defines."""
     try:
         api.check(broker)
     except Refused as refused:
@@ -96,10 +96,10 @@ def describe_groups(api: DescribeApi, broker: Broker, call: Call, now: Now, out:
         return
 
     def ask(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
-        shard.describe_as(api.entry, api.described, group, ticket, shard.turn(now, step))
+        shard.describe_as(api.entry, api.described, group, ticket, shard.context(now, step))
 
     combine = partial(_with_rights, api, broker, call.body.include_authorized_operations)
-    ask_each(broker, call, call.body.group_ids, combine, api.entry, ask, now, out)
+    run_for_each_group(broker, call, call.body.group_ids, combine, api.entry, ask, now, out)
 
 
 def _with_rights(api: DescribeApi, broker: Broker, operations: bool, call: Call, groups: list[Any]) -> Any:

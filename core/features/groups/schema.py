@@ -11,7 +11,7 @@ from typing import NamedTuple, TypeVar
 
 from odradek.core.coordinator.out import Record
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.state_records import ROW_KINDS, RowKey, read_row_key, row_key_bytes
+from odradek.core.features.groups.state_records import RECORD_KINDS, RecordKey, decode_record_key, encode_record_key
 from odradek.core.types import NO_TIMESTAMP
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.schema import ZERO_UUID, array, bytes_, int32, int64, record, string, struct, uuid
@@ -40,7 +40,7 @@ class ForeignKey(NamedTuple):
     key: bytes
 
 
-KnownKey = OffsetKey | GroupKey | RowKey
+KnownKey = OffsetKey | GroupKey | RecordKey
 Key = KnownKey | ForeignKey
 
 
@@ -108,7 +108,7 @@ OFFSET_VALUE_VERSION_WITH_ID = 4
 
 
 Value = OffsetCommitValue | GroupMetadataValue | bytes | None
-"""The value of a record in the ledger.  Bytes are the encoded value of a row; None is a tombstone."""
+"""The value of a record in the ledger. Bytes are the encoded value for a `RecordKey`; None is a tombstone."""
 
 
 class LedgerChange(NamedTuple):
@@ -120,18 +120,18 @@ class LedgerChange(NamedTuple):
 
 
 def offset_change(name: OffsetKey, value: OffsetCommitValue | None) -> LedgerChange:
-    """Commit an offset; None deletes it."""
+    """Return the change that commits an offset; a value of None deletes it."""
     return LedgerChange(name, value, offset_record(name, value))
 
 
 def group_change(name: GroupKey, value: GroupMetadataValue | None) -> LedgerChange:
-    """Store a generation; None deletes the group."""
+    """Return the change that stores a generation; a value of None deletes the group."""
     return LedgerChange(name, value, group_record(name.group, value))
 
 
-def row_change(name: RowKey, data: bytes | None) -> LedgerChange:
-    """Store a row; None deletes it."""
-    return LedgerChange(name, data, (row_key_bytes(name), data))
+def record_change(name: RecordKey, data: bytes | None) -> LedgerChange:
+    """Return the change that stores a record of a consumer, share or streams group; None deletes it."""
+    return LedgerChange(name, data, (encode_record_key(name), data))
 
 
 def offset_record(key: OffsetKey, value: OffsetCommitValue | None) -> Record:
@@ -164,7 +164,7 @@ def read_key(key: bytes) -> Key:
         )
     kind = int.from_bytes(key[:2], "big", signed=True)
     if kind not in (0, 1, 2):
-        return (read_row_key(kind, key) if kind in ROW_KINDS else None) or ForeignKey(bytes(key))
+        return (decode_record_key(kind, key) if kind in RECORD_KINDS else None) or ForeignKey(bytes(key))
     try:
         if kind == 2:
             return GroupKey(decode_struct(GroupMetadataKey, 2, key[2:]).group)

@@ -1,15 +1,15 @@
 """A group shard is the group coordinator for one partition of `__consumer_offsets`.
 
-Its state has two parts.  The *ledger* is what the records of the partition say (see `ledger`).  The groups in memory
-are built from the ledger, and add sessions and parked requests.  The shard itself handles offsets, expiry, deletion,
-listing and loading; it leaves membership to the rules of each type of group (see `kinds`).  It does no I/O: its host
-appends the records and sends the responses (see `coordinator.host`).
+Its state has two parts. The *ledger* is what the records of the partition say (see `ledger`). The groups in memory are
+built from the ledger, and add sessions and parked requests. The shard itself handles offsets, expiry, deletion, listing
+and loading; it leaves membership to the rules of each type of group (see `kinds`). It does no I/O: its host appends the
+records and sends the responses (see `coordinator.host`).
 
-The host calls `replayed` for the records of the partition, then `loaded`.  Then the shard serves requests, until
+The host calls `replayed` for the records of the partition, then `loaded`. Then the shard serves requests, until
 `resign` says that another node leads the partition.
 
-Invariant: only records change the ledger: a record appended in the same step (`Turn.write`), or one read from the log
-(`replayed`).  A response that depends on the ledger is sent only after the records are committed.
+Invariant: only records change the ledger: a record appended in the same step (`ShardContext.write`), or one read from
+the log (`replayed`). A response that depends on the ledger is sent only after the records are committed.
 """
 
 from collections import Counter
@@ -29,21 +29,21 @@ from odradek.core.features.groups import describe as viewing
 from odradek.core.features.groups.classic import joining, rebalance, syncing
 from odradek.core.features.groups.classic import rules as classic
 from odradek.core.features.groups.classic.group import Group
-from odradek.core.features.groups.classic.member import Client, PendingAnswer, protocols_of
+from odradek.core.features.groups.classic.member import Client, ParkedRequest, protocols_of
 from odradek.core.features.groups.cluster_view import ClusterView
 from odradek.core.features.groups.config import GroupConfig
-from odradek.core.features.groups.drafts import take_row
+from odradek.core.features.groups.drafts import apply_record
 from odradek.core.features.groups.events import GroupEvent
 from odradek.core.features.groups.explain import explained
-from odradek.core.features.groups.kinds import CLASSIC, AnyGroup, RowGroup, rules_of
+from odradek.core.features.groups.kinds import CLASSIC, AnyGroup, RecordGroup, rules_of
 from odradek.core.features.groups.ledger import GroupLedger, GroupOffsets, OffersKey
 from odradek.core.features.groups.live_records import LedgerRestatement
-from odradek.core.features.groups.memory_budget import Room
+from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.features.groups.offset_deletion import DeletedTopics
 from odradek.core.features.groups.output import GroupAction, refuse
 from odradek.core.features.groups.schema import ForeignKey, Key, LedgerChange, OffsetKey, offset_change
-from odradek.core.features.groups.shard_context import DELETE, ERASE, EXPIRY, Timer, Turn
-from odradek.core.features.groups.state_records import ROW_KINDS, RowKey
+from odradek.core.features.groups.shard_context import DELETE, ERASE, EXPIRY, ShardContext, Timer
+from odradek.core.features.groups.state_records import RECORD_KINDS, RecordKey
 from odradek.core.features.groups.table import GroupTable
 from odradek.core.features.groups.uncommitted import UncommittedChanges, Undo
 from odradek.core.limits import Limits
@@ -74,8 +74,8 @@ GROUP_ID_MISSING_SINCE = 9
 NEVER = Now(0, 0)
 """A placeholder for the time, in a step that only reads."""
 
-ROW_WORK = 3
-"""The units of work for applying one loaded row to its group."""
+RECORD_WORK = 3
+"""The units of work for applying one loaded record to its group."""
 
 TIMER_WORK = 5
 """The units of work for handling one timer of a group (see `Budget`)."""
@@ -84,11 +84,11 @@ TIMER_WORK = 5
 class Shard:
     """The groups of one partition, with one method for each request.
 
-    Each method responds to its `ticket` through `out`, in the same step or in a later one.  A request that cannot be
-    served gets Kafka's error code; during loading, COORDINATOR_LOAD_IN_PROGRESS.  The bounds are
+    Each method responds to its `ticket` through `out`, in the same step or in a later one. A request that cannot be
+    served gets Kafka's error code; during loading, COORDINATOR_LOAD_IN_PROGRESS. The bounds are
     `Limits.groups_per_shard` and the other fields under "Groups".
 
-    The constructor's `high` is the high watermark when the load begins.  Without a `cluster`, every topic with offsets
+    The constructor gets the high watermark at the start of the load. Without a `cluster`, every topic with offsets
     counts as existing.
     """
 
@@ -97,26 +97,26 @@ class Shard:
         "_expiring",
         "_groups_to_build",
         "_has_topic",
-        "_high",
+        "_high_watermark",
+        "_keys_to_apply",
         "_replayed",
         "_restating",
-        "_rows_to_apply",
         "cluster",
         "config",
         "deleted_topics",
         "deleting",
-        "doubtful",
         "labels",
         "ledger",
         "limits",
+        "memory_budget",
         "partition",
         "rng",
-        "room",
         "serving",
         "table",
         "timers",
         "txn_ids",
         "uncommitted",
+        "unconfirmed",
     )
 
     failed = staticmethod(responses.failed)
@@ -127,7 +127,7 @@ class Shard:
         config: GroupConfig,
         limits: Limits,
         rng: Random,
-        room: Room,
+        memory_budget: CoordinatorMemory,
         high: Offset = 0,
         cluster: ClusterView | None = None,
     ) -> None:
@@ -135,9 +135,9 @@ class Shard:
         self.config = config
         self.limits = limits
         self.rng = rng
-        self.room = room
-        self.ledger = GroupLedger(limits.foreign_records_per_shard, room)
-        self.table = GroupTable(limits.groups_per_shard, room)
+        self.memory_budget = memory_budget
+        self.ledger = GroupLedger(limits.foreign_records_per_shard, memory_budget)
+        self.table = GroupTable(limits.groups_per_shard, memory_budget)
         self.cluster = cluster or ClusterView()
         self.timers = Timers()
         self.serving = False
@@ -145,7 +145,7 @@ class Shard:
         """Set by the checker that compares this shard with its specification: each action is appended.  None: no
         checker."""
         self.uncommitted = UncommittedChanges()
-        self.doubtful: dict[str, None] | None = {}
+        self.unconfirmed: dict[str, None] | None = {}
         """Groups with loaded records that are not known to be committed; None if that may be any group.  An earlier
         coordinator may have acknowledged these records, so neither the old nor the new offsets can be shown."""
         self.txn_ids: dict[int, str] = {}
@@ -153,15 +153,15 @@ class Shard:
         self.deleted_topics = DeletedTopics(self.ledger)
         self.deleting: dict[str, Ticket] = {}
         """The groups that are too large to be deleted in one step, each with the ticket of its DeleteGroups request."""
-        self._high = high
+        self._high_watermark = high
         self._replayed = False
         self._has_topic: Callable[[str], bool] = bool if cluster is None else cluster.image.topics.__contains__
         self._deleted_meanwhile: dict[str, None] = {}
         """Topics that were deleted during the load."""
         self._groups_to_build: list[str] | None = None
         """The groups that are in the replayed ledger and not yet built in memory; None before that work begins."""
-        self._rows_to_apply: list[RowKey] = []
-        """The rows that are not yet applied to the last group of `_groups_to_build`."""
+        self._keys_to_apply: list[RecordKey] = []
+        """The keys of the records that are not yet applied to the last group of `_groups_to_build`."""
         self._expiring: expiry.ExpiryRound | None = None
         self._restating: LedgerRestatement | None = None
 
@@ -175,43 +175,43 @@ class Shard:
         self, request: JoinGroupRequest, version: int, client: Client, ticket: Ticket, now: Now, out: ShardOut
     ) -> None:
         """JoinGroup, versions 0 to 9.  The response waits until the generation begins."""
-        t = self.turn(now, out)
+        ctx = self.context(now, out)
         protocols = protocols_of(request)
         # Version 0 has no rebalance timeout.
         timeout_ms = request.rebalance_timeout_ms if version >= 1 else request.session_timeout_ms
-        attempt = joining.Join(request, version, client, PendingAnswer(ticket, version), protocols, timeout_ms)
+        attempt = joining.Join(request, version, client, ParkedRequest(ticket, version), protocols, timeout_ms)
         try:
             self.check_writable(request.group_id)
-            joining.check_join(t, request, protocols)
-            group = self._group_to_join(t, request)
-            rules_of(group.kind).ask_classic(t, group, attempt, version, ticket)
+            joining.check_join(ctx, request, protocols)
+            group = self._group_to_join(ctx, request)
+            rules_of(group.kind).handle_classic(ctx, group, attempt, version, ticket)
         except Refused as refused:
             refuse(out, ticket, responses.join_error(refused.code, version, request.member_id), refused.code)
         else:
             if group.id not in self.groups:
-                self.table.enter(t, group)
-        self.table.drop_if_void(t, request.group_id)
+                self.table.enter(ctx, group)
+        self.table.drop_if_unused(ctx, request.group_id)
 
-    def _group_to_join(self, t: Turn, request: JoinGroupRequest) -> AnyGroup:
-        """An empty group of another type becomes classic, and keeps its offsets."""
+    def _group_to_join(self, ctx: ShardContext, request: JoinGroupRequest) -> AnyGroup:
+        """Return the group for a JoinGroup. An empty one of another type becomes classic, with its offsets."""
         group = self.groups.get(request.group_id)
         if group is not None and (group.kind == CLASSIC or not group.is_empty):
             return group
         if request.member_id:
             raise Refused(ErrorCode.UNKNOWN_MEMBER_ID)
         if group is None:
-            return self._new_group(t, request.group_id)
+            return self._new_group(ctx, request.group_id)
         if not request.protocol_type or not request.protocols:
             raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-        t.write_split(self.ledger.membership_tombstones(group.id))
-        self.table.enter(t, group := classic.blank(t, group.id))
+        ctx.write_split(self.ledger.membership_tombstones(group.id))
+        self.table.enter(ctx, group := classic.blank(ctx, group.id))
         return group
 
     def sync(self, request: SyncGroupRequest, version: int, ticket: Ticket, now: Now, out: ShardOut) -> None:
         """SyncGroup, versions 0 to 5.  The response waits until the leader's assignment is committed."""
         try:
             group = self._group_of_member(request.group_id)
-            rules_of(group.kind).ask_classic(self.turn(now, out), group, request, version, ticket)
+            rules_of(group.kind).handle_classic(self.context(now, out), group, request, version, ticket)
         except Refused as refused:
             refuse(out, ticket, responses.sync_error(refused.code), refused.code)
 
@@ -220,20 +220,20 @@ class Shard:
         member learns of the next generation a little later, and its commits are checked until then."""
         try:
             group = self._group_of_member(request.group_id)
-            rules_of(group.kind).ask_classic(self.turn(now, out), group, request, 0, ticket)
+            rules_of(group.kind).handle_classic(self.context(now, out), group, request, 0, ticket)
         except Refused as refused:
             refuse(out, ticket, HeartbeatResponse(error_code=refused.code), refused.code)
 
     def leave(self, request: LeaveGroupRequest, version: int, ticket: Ticket, now: Now, out: ShardOut) -> None:
         """LeaveGroup, versions 0 to 5."""
-        t = self.turn(now, out)
+        ctx = self.context(now, out)
         try:
             group = self._group_of_member(request.group_id)
-            rules_of(group.kind).ask_classic(t, group, request, version, ticket)
+            rules_of(group.kind).handle_classic(ctx, group, request, version, ticket)
         except Refused as refused:
             refuse(out, ticket, syncing.leave_refused(request, version, refused.code), refused.code)
         else:
-            self.table.drop_if_void(t, group.id)
+            self.table.drop_if_unused(ctx, group.id)
 
     # Offsets -----------------------------------------------------------------------------------------------------
     def commit(
@@ -247,29 +247,29 @@ class Shard:
     ) -> None:
         """OffsetCommit, versions 2 to 10; with a `producer` (id and epoch), TxnOffsetCommit.  Every topic has its name:
         the node has resolved the topic ids of version 10."""
-        t = self.turn(now, out)
+        ctx = self.context(now, out)
         try:
             self.check_writable(request.group_id)
             if self.deleted_topics.groups:
                 self._erase_topics(
-                    t, self.deleted_topics.take_now(request.group_id, [topic.name for topic in request.topics])
+                    ctx, self.deleted_topics.take_now(request.group_id, [topic.name for topic in request.topics])
                 )
             group = self.groups.get(request.group_id)
             if group is None:
-                group = self._group_to_commit_to(t, request, version)
-            rules_of(group.kind).check_commit(t, group, request, version, producer is not None)
-            commits.commit(t, group, request, ticket, producer)
+                group = self._group_to_commit_to(ctx, request, version)
+            rules_of(group.kind).check_commit(ctx, group, request, version, producer is not None)
+            commits.commit(ctx, group, request, ticket, producer)
         except Refused as refused:
             refuse(out, ticket, commits.commit_refused(request, refused.code), refused.code)
             return
         if self.ledger.knows(group.id):
-            self.table.enter(t, group)
+            self.table.enter(ctx, group)
 
-    def _group_to_commit_to(self, t: Turn, request: OffsetCommitRequest, version: int) -> Group:
+    def _group_to_commit_to(self, ctx: ShardContext, request: OffsetCommitRequest, version: int) -> Group:
         """A commit without a generation creates a group for a consumer without group management.  A commit with a
         generation is rejected: its group no longer exists."""
         if request.generation_id_or_member_epoch < 0:
-            return self._new_group(t, request.group_id)
+            return self._new_group(ctx, request.group_id)
         if version >= GROUP_ID_MISSING_SINCE:
             raise Refused(ErrorCode.GROUP_ID_NOT_FOUND)
         raise Refused(ErrorCode.ILLEGAL_GENERATION)
@@ -277,15 +277,14 @@ class Shard:
     def end_txn(self, producer_id: int, commit: bool, now: Now, out: ShardOut) -> None:
         """Apply a transaction marker that was appended to the log.  No response shows its effect before it is
         committed."""
-        t = self.turn(now, out)
-        t.label("", "Marker", producer_id, commit)
+        ctx = self.context(now, out)
+        ctx.label("", "Marker", producer_id, commit)
         self.txn_ids.pop(producer_id, None)
-        for group_id in dict.fromkeys([name.group for name in t.end_txn(producer_id, commit)]):
-            self.table.drop_if_void(t, group_id)
+        for group_id in dict.fromkeys([name.group for name in ctx.end_txn(producer_id, commit)]):
+            self.table.drop_if_unused(ctx, group_id)
 
     def fetch(self, request: OffsetFetchRequestGroup, ticket: Ticket, out: ShardOut, stable: bool = False) -> None:
-        """Handle one group of an OffsetFetch; the response is an `OffsetFetchResponseGroup` (see
-        `commits.asked_groups`)."""
+        """Handle one group of an OffsetFetch; the response is an `OffsetFetchResponseGroup`."""
         try:
             self._check_serving()
             if (group := self.groups.get(request.group_id)) is not None:
@@ -306,13 +305,13 @@ class Shard:
 
     def _fetched_committed(self, request: OffsetFetchRequestGroup, stable: bool) -> OffsetFetchResponseGroup:
         group_id = request.group_id
-        if self.doubtful is None or group_id in self.doubtful:
+        if self.unconfirmed is None or group_id in self.unconfirmed:
             return OffsetFetchResponseGroup(group_id=group_id, error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         return self._fetched(self.uncommitted.offsets(self.ledger, group_id), request, stable)
 
     def delete_offsets(self, request: OffsetDeleteRequest, ticket: Ticket, now: Now, out: ShardOut) -> None:
         """OffsetDelete, version 0.  The node has removed unknown topics from the request."""
-        t = self.turn(now, out)
+        ctx = self.context(now, out)
         try:
             self._check_serving()
             if not request.group_id:
@@ -320,11 +319,11 @@ class Shard:
             group = self._existing(request.group_id)
             if group.kind == "share":  # It has no committed offsets, and an API of its own.
                 raise Refused(ErrorCode.GROUP_ID_NOT_FOUND)
-            commits.delete(t, group, request, ticket)
+            commits.delete(ctx, group, request, ticket)
         except Refused as refused:
             refuse(out, ticket, OffsetDeleteResponse(error_code=refused.code), refused.code)
         else:
-            self.table.drop_if_void(t, group.id)
+            self.table.drop_if_unused(ctx, group.id)
 
     def topic_deleted(self, topic: str, now: Now) -> None:
         """Delete every group's offsets of a deleted topic, so that a new topic of that name begins without committed
@@ -336,11 +335,11 @@ class Shard:
         if self.deleted_topics.groups:
             self.timers.set(Timer(ERASE, ""), now.mono)
 
-    def _erase_topics(self, t: Turn, changes: list[LedgerChange]) -> None:
+    def _erase_topics(self, ctx: ShardContext, changes: list[LedgerChange]) -> None:
         for group_id in dict.fromkeys([change.name.group for change in changes]):
-            t.label(group_id, "TopicDeleted")
-        expiry.log_dropped_offsets(t, changes, "the topic was deleted")
-        self._erase(t, changes)
+            ctx.label(group_id, "TopicDeleted")
+        expiry.log_dropped_offsets(ctx, changes, "the topic was deleted")
+        self._erase(ctx, changes)
 
     # Administration ----------------------------------------------------------------------------------------------
     def describe(self, group_id: str, version: int, ticket: Ticket, out: ShardOut) -> None:
@@ -351,7 +350,7 @@ class Shard:
             return
         group = self.groups.get(group_id)
         body = viewing.description(group_id, version, None if group is None else (group, group.state))
-        out.show(ticket, body, partial(self._described_committed, self.turn(NEVER, out), group_id, version))
+        out.show(ticket, body, partial(self._described_committed, self.context(NEVER, out), group_id, version))
 
     def explain(
         self, group_id: str, may_describe: Callable[[str], bool], ticket: Ticket, now: Now, out: ShardOut
@@ -366,13 +365,15 @@ class Shard:
         history = self.table.histories.get(group_id)
         out.reply(ticket, explained(group_id, self.groups.get(group_id), history, may_describe, now.wall))
 
-    def _described_committed(self, t: Turn, group_id: str, version: int) -> DescribedGroup:
+    def _described_committed(self, ctx: ShardContext, group_id: str, version: int) -> DescribedGroup:
         try:
-            return viewing.description(group_id, version, self.seen_committed(t, group_id))
+            return viewing.description(group_id, version, self.seen_committed(ctx, group_id))
         except Refused as refused:
             return DescribedGroup(group_id=group_id, error_code=refused.code)
 
-    def describe_as(self, entry: Any, described: Callable[..., Any], group_id: str, ticket: Ticket, t: Turn) -> None:
+    def describe_as(
+        self, entry: Any, described: Callable[..., Any], group_id: str, ticket: Ticket, ctx: ShardContext
+    ) -> None:
         """Describe one group for the describe API of consumer, share or streams groups.
 
         `entry` is the class of the API's result for one group.  `described` builds that result from the cluster, the
@@ -380,23 +381,23 @@ class Shard:
         """
         if not self.serving or not group_id:
             code = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if group_id else ErrorCode.INVALID_GROUP_ID
-            t.out.reply(ticket, entry(group_id=group_id, error_code=code))
+            ctx.out.reply(ticket, entry(group_id=group_id, error_code=code))
             return
-        body = described(t.cluster, group_id, self.groups.get(group_id))
-        t.out.show(ticket, body, partial(self._committed_as, entry, described, group_id, t))
+        body = described(ctx.cluster, group_id, self.groups.get(group_id))
+        ctx.out.show(ticket, body, partial(self._committed_as, entry, described, group_id, ctx))
 
-    def _committed_as(self, entry: Any, described: Callable[..., Any], group_id: str, t: Turn) -> Any:
+    def _committed_as(self, entry: Any, described: Callable[..., Any], group_id: str, ctx: ShardContext) -> Any:
         try:
-            seen = self.seen_committed(t, group_id)
+            seen = self.seen_committed(ctx, group_id)
         except Refused as refused:
             return entry(group_id=group_id, error_code=refused.code)
-        return described(t.cluster, group_id, None if seen is None else seen[0])
+        return described(ctx.cluster, group_id, None if seen is None else seen[0])
 
-    def seen_committed(self, t: Turn, group_id: str) -> tuple[AnyGroup, Enum] | None:
+    def seen_committed(self, ctx: ShardContext, group_id: str) -> tuple[AnyGroup, Enum] | None:
         """A group and its state, if only committed records count.  Raises `Refused` if it is not known whether the
         group exists."""
-        seen = viewing.committed(t, group_id)
-        if seen is None and (self.doubtful is None or group_id in self.doubtful):
+        seen = viewing.committed(ctx, group_id)
+        if seen is None and (self.unconfirmed is None or group_id in self.unconfirmed):
             raise Refused(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         return seen
 
@@ -408,11 +409,13 @@ class Shard:
             out.reply(ticket, ListGroupsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS))
             return
         body = viewing.listed([(group, group.state) for group in self.groups.values()], request)
-        out.show(ticket, body, partial(viewing.listed_committed, self.turn(NEVER, out), body, request), current=False)
+        out.show(
+            ticket, body, partial(viewing.listed_committed, self.context(NEVER, out), body, request), current=False
+        )
 
     def delete_group(self, group_id: str, ticket: Ticket, now: Now, out: ShardOut) -> None:
         """Handle one group of a DeleteGroups, versions 0 to 2; the response is a `DeletableGroupResult`."""
-        t = self.turn(now, out)
+        ctx = self.context(now, out)
         try:
             self.check_writable(group_id)
             group = self._existing(group_id)
@@ -423,26 +426,26 @@ class Shard:
             return
         if isinstance(group, Group):
             for member_id in list(group.pending):
-                rebalance.forget_pending(t, group, member_id)
+                rebalance.forget_pending(ctx, group, member_id)
         self.deleting[group_id] = ticket
-        self._delete(t, group_id, Budget(self.limits.shard_work_per_step))
+        self._delete(ctx, group_id, Budget(self.limits.shard_work_per_step))
 
-    def _delete(self, t: Turn, group_id: str, budget: Budget) -> None:
+    def _delete(self, ctx: ShardContext, group_id: str, budget: Budget) -> None:
         """Write the next tombstones of a group that is being deleted; the response waits for the last of them."""
         offsets = self.ledger.offsets_of(group_id)
         if len(offsets) > budget.left:
             changes = [offset_change(OffsetKey(group_id, *where), None) for where in islice(offsets, budget.left)]
-            t.write_split(changes)
-            t.arm(Timer(DELETE, group_id), 1)
+            ctx.write_split(changes)
+            ctx.arm(Timer(DELETE, group_id), 1)
         else:
             changes = self.ledger.tombstones(group_id)
-            t.write_split(changes, [(self.deleting.pop(group_id), DeletableGroupResult(group_id=group_id))])
-            self.room.histories.forget(self.table.histories, group_id)
-            self.table.drop_if_void(t, group_id)
+            ctx.write_split(changes, [(self.deleting.pop(group_id), DeletableGroupResult(group_id=group_id))])
+            self.memory_budget.histories.forget(self.table.histories, group_id)
+            self.table.drop_if_unused(ctx, group_id)
         budget.spend(len(changes))
 
     def size_of(self, group_id: str) -> int:
-        """The members and the offsets of a group: about the work of showing or deleting it (see `Budget`)."""
+        """Count a group's members and offsets, which estimates the work of showing or deleting it."""
         group = self.groups.get(group_id)
         return 0 if group is None else len(group.members) + len(self.ledger.offsets_of(group_id))
 
@@ -459,47 +462,47 @@ class Shard:
 
     def wake(self, budget: Budget, now: Now, out: ShardOut) -> None:
         """Process the timers that are due, as far as the budget allows."""
-        t = self.turn(now, out)
+        ctx = self.context(now, out)
         while budget.left > 0 and (timer := self.timers.pop_due(now.mono)) is not None:
             assert isinstance(timer, Timer)
             if timer.kind == EXPIRY:
-                self._expire(t, budget)
+                self._expire(ctx, budget)
             elif timer.kind == ERASE:
-                self._erase_topics(t, self.deleted_topics.take(budget))
+                self._erase_topics(ctx, self.deleted_topics.take(budget))
                 if self.deleted_topics.groups:
-                    t.arm(timer, 1)
+                    ctx.arm(timer, 1)
             elif timer.kind == DELETE:
-                self._delete(t, timer.group, budget)
+                self._delete(ctx, timer.group, budget)
             else:
                 budget.spend(TIMER_WORK)
                 group = self.groups[timer.group]
-                rules_of(group.kind).wake(t, group, timer, budget)
-                self.table.drop_if_void(t, timer.group)
+                rules_of(group.kind).wake(ctx, group, timer, budget)
+                self.table.drop_if_unused(ctx, timer.group)
 
-    def _expire(self, t: Turn, budget: Budget) -> None:
+    def _expire(self, ctx: ShardContext, budget: Budget) -> None:
         if self._expiring is None or self._expiring.complete:
             self._expiring = expiry.ExpiryRound(self.groups)
-        changes = self._expiring.take(t, self.groups, budget)
+        changes = self._expiring.take(ctx, self.groups, budget)
         if changes:
-            t.out.note("offsets expired", partition=self.partition, records=len(changes))
-        self._erase(t, changes)
-        t.arm(Timer(EXPIRY, ""), self.config.offsets_retention_check_interval_ms if self._expiring.complete else 1)
+            ctx.out.note("offsets expired", partition=self.partition, records=len(changes))
+        self._erase(ctx, changes)
+        ctx.arm(Timer(EXPIRY, ""), self.config.offsets_retention_check_interval_ms if self._expiring.complete else 1)
 
-    def _erase(self, t: Turn, changes: list[LedgerChange]) -> None:
-        t.write_split(changes)
+    def _erase(self, ctx: ShardContext, changes: list[LedgerChange]) -> None:
+        ctx.write_split(changes)
         for group_id in dict.fromkeys([change.name.group for change in changes]):
             if group_id not in self.groups:
                 continue
-            self.table.drop_if_void(t, group_id)
+            self.table.drop_if_unused(ctx, group_id)
             if group_id not in self.groups:
-                t.out.note(GROUP_REMOVED, group=group_id)
+                ctx.out.note(GROUP_REMOVED, group=group_id)
 
     # Loading and giving up ---------------------------------------------------------------------------------------
     def replayed(self, header: Header, records: list[LogRecord]) -> None:
         """Replay records of one batch.  Raises `Refused`: see `GroupLedger.apply`."""
         assert not self.serving
-        if not self._replayed and header.base_offset > self._high:
-            self.doubtful = None
+        if not self._replayed and header.base_offset > self._high_watermark:
+            self.unconfirmed = None
         self._replayed = True
         names: Sequence[Key]
         if header.is_control:
@@ -507,45 +510,47 @@ class Shard:
             names = self.ledger.end_txn(header.producer_id, outcome is not None and outcome.commit)
         else:
             names = [self.ledger.apply(record.key or b"", record.value, header.producer_id) for record in records]
-        if header.next_offset > self._high and self.doubtful is not None:
-            self.doubtful |= {name.group: None for name in names if not isinstance(name, ForeignKey)}
+        if header.next_offset > self._high_watermark and self.unconfirmed is not None:
+            self.unconfirmed |= {name.group: None for name in names if not isinstance(name, ForeignKey)}
 
     def loaded(self, budget: Budget, now: Now, out: ShardOut) -> bool:
         """The log is replayed: build the groups, then serve requests.  Members of loaded groups begin new sessions;
         groups with too many members rebalance."""
         assert not self.serving
-        t = self.turn(now, out)
+        ctx = self.context(now, out)
         if self._groups_to_build is None:
             self._groups_to_build = list(reversed(self.ledger.weights))
         while self._groups_to_build and budget.left > 0:
-            if self._build_group(t, self._groups_to_build[-1], budget):
+            if self._build_group(ctx, self._groups_to_build[-1], budget):
                 self._groups_to_build.pop()
         if self._groups_to_build:
             return False
         self.serving = True
         out.steps.append(None)
-        t.arm(Timer(EXPIRY, ""), self.config.offsets_retention_check_interval_ms)
+        ctx.arm(Timer(EXPIRY, ""), self.config.offsets_retention_check_interval_ms)
         # The last coordinator may have stopped before it wrote all tombstones for a topic.
         for topic in [*self._deleted_meanwhile, *filterfalse(self._has_topic, self.ledger.by_topic)]:
             self.topic_deleted(topic, now)
         self._deleted_meanwhile.clear()
         return True
 
-    def _build_group(self, t: Turn, group_id: str, budget: Budget) -> bool:
+    def _build_group(self, ctx: ShardContext, group_id: str, budget: Budget) -> bool:
         """Build a group from the ledger, as far as the budget allows.  Returns whether it is complete."""
-        rules, rows = rules_of(self.ledger.type_of(group_id) or CLASSIC), self.ledger.rows_of(group_id)
-        if not self._rows_to_apply:
-            self.table.enter(t, rules.blank(t, group_id))
-            self._rows_to_apply = sorted(rows, reverse=True)
+        rules, records = rules_of(self.ledger.type_of(group_id) or CLASSIC), self.ledger.records_of(group_id)
+        if not self._keys_to_apply:
+            self.table.enter(ctx, rules.blank(ctx, group_id))
+            self._keys_to_apply = sorted(records, reverse=True)
         group = self.groups[group_id]
-        while self._rows_to_apply and budget.left > 0:
-            key = self._rows_to_apply.pop()
-            budget.spend(ROW_WORK, 8 * len(rows[key]))
-            if ROW_KINDS[key.kind].group_type != group.kind or not take_row(cast("RowGroup", group), key, rows[key]):
-                t.out.note("unreadable record of a group ignored", group=group_id, kind=key.kind, level="warning")
-        if self._rows_to_apply:
+        while self._keys_to_apply and budget.left > 0:
+            key = self._keys_to_apply.pop()
+            budget.spend(RECORD_WORK, 8 * len(records[key]))
+            if RECORD_KINDS[key.kind].group_type != group.kind or not apply_record(
+                cast("RecordGroup", group), key, records[key]
+            ):
+                ctx.out.note("unreadable record of a group ignored", group=group_id, kind=key.kind, level="warning")
+        if self._keys_to_apply:
             return False
-        rules.loaded(t, group)
+        rules.loaded(ctx, group)
         budget.spend(1 + len(group.members))
         return True
 
@@ -559,20 +564,20 @@ class Shard:
         """These batches are committed, so their undo values can be dropped.  None stands for all loaded records."""
         for undo in steps:
             if undo is None:
-                self.doubtful = {}
+                self.unconfirmed = {}
             else:
                 self.uncommitted.remove(undo)
 
     def resign(self, now: Now, out: ShardOut) -> list[dict[Any, Any]]:
         """This node no longer leads the partition: parked requests get NOT_COORDINATOR. The shard is not used again."""
-        t = self.turn(now, out)
+        ctx = self.context(now, out)
         self.serving = False
-        groups = self.table.resign(t)
+        groups = self.table.resign(ctx)
         for group_id in list(self.deleting):
-            self._stop_deleting(t, group_id, ErrorCode.NOT_COORDINATOR)
-        self.ledger.give_back()
+            self._stop_deleting(ctx, group_id, ErrorCode.NOT_COORDINATOR)
+        self.ledger.release_memory()
         self.timers = Timers()
-        return [groups, self.ledger.metadata, self.ledger.rows, self.ledger.offsets, self.ledger.by_topic]
+        return [groups, self.ledger.metadata, self.ledger.records, self.ledger.offsets, self.ledger.by_topic]
 
     def refused(self, appended: ShardAppend, code: ErrorCode, now: Now, out: ShardOut) -> None:
         """The log rejected a batch: restore the values that it replaced, and fail its requests with the error that
@@ -581,7 +586,7 @@ class Shard:
         Batches are returned newest first, in the step that produced them.  A batch whose outcome is unknown stays
         applied: the host only sends `failed(body, code)` in place of its responses.
         """
-        t = self.turn(now, out)
+        ctx = self.context(now, out)
         self.uncommitted.remove(appended.undo)
         for name, value in reversed(appended.undo):
             if isinstance(name, OffersKey):
@@ -592,30 +597,34 @@ class Shard:
             out.reply(ticket, responses.failed(body, code))
         out.note("records refused", partition=self.partition, code=code.name, records=len(appended.records))
         for group_id, count in Counter([name.group for name, _ in appended.undo]).items():
-            t.label(group_id, "Refused", count)
+            ctx.label(group_id, "Refused", count)
             if group_id in self.deleting:
-                self._stop_deleting(t, group_id, code)
-            self._undo_group(t, group_id, appended.undo)
-            self.table.drop_if_void(t, group_id)
+                self._stop_deleting(ctx, group_id, code)
+            self._undo_group(ctx, group_id, appended.undo)
+            self.table.drop_if_unused(ctx, group_id)
 
-    def _undo_group(self, t: Turn, group_id: str, undo: Undo) -> None:
+    def _undo_group(self, ctx: ShardContext, group_id: str, undo: Undo) -> None:
         group = self.groups.get(group_id)
         if group is None or group.kind != (self.ledger.type_of(group_id) or CLASSIC):
-            self._build_group(t, group_id, Budget(1 << 60))
+            self._build_group(ctx, group_id, Budget(1 << 60))
             return
         for name, value in reversed(undo):
-            if isinstance(name, RowKey) and name.group == group_id and ROW_KINDS[name.kind].group_type == group.kind:
-                take_row(cast("RowGroup", group), name, value)
-        rules_of(group.kind).refused(t, group, undo)
+            if (
+                isinstance(name, RecordKey)
+                and name.group == group_id
+                and RECORD_KINDS[name.kind].group_type == group.kind
+            ):
+                apply_record(cast("RecordGroup", group), name, value)
+        rules_of(group.kind).refused(ctx, group, undo)
 
-    def _stop_deleting(self, t: Turn, group_id: str, code: ErrorCode) -> None:
-        t.disarm(Timer(DELETE, group_id))
-        t.out.reply(self.deleting.pop(group_id), responses.failed(DeletableGroupResult(group_id=group_id), code))
+    def _stop_deleting(self, ctx: ShardContext, group_id: str, code: ErrorCode) -> None:
+        ctx.disarm(Timer(DELETE, group_id))
+        ctx.out.reply(self.deleting.pop(group_id), responses.failed(DeletableGroupResult(group_id=group_id), code))
 
     # Parts -------------------------------------------------------------------------------------------------------
-    def turn(self, now: Now, out: ShardOut) -> Turn:
-        """The context of a step, for the rules."""
-        return Turn(
+    def context(self, now: Now, out: ShardOut) -> ShardContext:
+        """Return the context that the rules of groups get for one step."""
+        return ShardContext(
             self.config, self.limits, self.rng, self.ledger, self.uncommitted, self.timers, now, out, self.table,
             self.cluster, self.labels,
         )  # fmt: skip
@@ -645,7 +654,7 @@ class Shard:
             raise Refused(ErrorCode.UNKNOWN_MEMBER_ID)
         return group
 
-    def _new_group(self, t: Turn, group_id: str) -> Group:
-        """A classic group that is not in the table yet: if its request is rejected, no group remains."""
-        self.table.check_room(group_id)
-        return classic.blank(t, group_id)
+    def _new_group(self, ctx: ShardContext, group_id: str) -> Group:
+        """Create a classic group outside of the table, so that a rejected request leaves no group behind."""
+        self.table.check_capacity(group_id)
+        return classic.blank(ctx, group_id)

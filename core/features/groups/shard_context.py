@@ -1,4 +1,4 @@
-"""This module defines `Turn`, the context that the rules of groups get for one step of their shard.
+"""This module defines `ShardContext`, which the rules of groups get for one step of their shard, as `ctx`.
 
 Through it the rules read the time, the settings and the cluster, set timers, report events, and write records.
 
@@ -17,7 +17,7 @@ from odradek.core.features.groups.kinds import CLASSIC, AnyGroup
 from odradek.core.features.groups.ledger import GroupLedger, OffersKey
 from odradek.core.features.groups.output import GroupAction
 from odradek.core.features.groups.schema import LedgerChange, OffsetCommitValue, OffsetKey
-from odradek.core.features.groups.state_records import RowKey
+from odradek.core.features.groups.state_records import RecordKey
 from odradek.core.features.groups.table import GroupTable
 from odradek.core.features.groups.uncommitted import UncommittedChanges, Undo
 from odradek.core.limits import Limits
@@ -39,7 +39,7 @@ ERASE: Final = "erase"
 DELETE: Final = "delete"
 
 
-TOLD_CHARS_MAX: Final = 300
+REPORTED_CHARS_MAX: Final = 300
 """Longest text of a client in a note.  The name of a member and its reason may each have 32,767 bytes."""
 
 
@@ -51,7 +51,7 @@ class Timer(NamedTuple):
     member: str = ""
 
 
-class Turn:
+class ShardContext:
     """The context of one step of one shard: passed to the rules, and not kept."""
 
     __slots__ = (
@@ -108,16 +108,16 @@ class Turn:
         """Cancel a timer, whether it is set or not."""
         self.timers.cancel(timer)
 
-    def tell(self, group: AnyGroup, text: str, **fields: Any) -> None:
-        """Report what happened (see `events`): to the group's history, and as a note.  Texts from clients are cut to
-        TOLD_CHARS_MAX characters."""
+    def report(self, group: AnyGroup, text: str, **fields: Any) -> None:
+        """Report an event (see `events`) to the group's history, and as a note. Texts from clients are cut to
+        REPORTED_CHARS_MAX characters."""
         for name, value in fields.items():
-            if isinstance(value, str) and len(value) > TOLD_CHARS_MAX:
-                fields[name] = value[:TOLD_CHARS_MAX]
+            if isinstance(value, str) and len(value) > REPORTED_CHARS_MAX:
+                fields[name] = value[:REPORTED_CHARS_MAX]
         event, table = GroupEvent(self.now.wall, text, fields), self.table
-        group.history = table.room.histories.add(table.histories, group.id, group.history, event)
+        group.history = table.memory_budget.histories.add(table.histories, group.id, group.history, event)
         if text == (STORED if group.kind == CLASSIC else REBALANCE):  # As Kafka counts them.
-            table.room.rebalances[group.kind] += 1
+            table.memory_budget.rebalances[group.kind] += 1
         if text not in MOVES:
             self.out.note(text, group=group.id, **fields)
 
@@ -165,8 +165,8 @@ class Turn:
         return undo
 
     def write_split(self, changes: list[LedgerChange], replies: list[tuple[Ticket, Any]] | None = None) -> None:
-        """Apply changes that need not be in one batch: tombstones or rows.  The replies wait until the last batch is
-        committed."""
+        """Apply and append changes that need not be atomic, in as many batches as they need. The replies wait until the
+        last batch is committed."""
         batch: list[LedgerChange] = []
         size = BATCH_OVERHEAD
         for change in changes:
@@ -189,7 +189,7 @@ class Turn:
         if isinstance(name, OffsetKey):
             self.label(name.group, "Expire", (name.topic, name.partition))
         else:
-            self.label(name.group, "Row" if isinstance(name, RowKey) else "ExpireGroup")
+            self.label(name.group, "Row" if isinstance(name, RecordKey) else "ExpireGroup")
 
 
 def record_bytes(record: Record) -> int:

@@ -64,14 +64,15 @@ class Standstills:
         """Whether the group has partitions that are not tracked."""
 
     def assign(self, member: str, partitions: Iterable[NamedPartition], at: WallMs) -> None:
-        """The member may read these partitions."""
+        """Record that the member now owns and may read these partitions, which ends their standstills."""
         for partition in partitions:
             if (standstill := self._followed(partition, member)) is not None:
                 standstill.resume(at)
                 self._own(partition, standstill, member)
 
     def stop(self, member: str, partitions: Iterable[NamedPartition], at: WallMs, cause: str, release: bool) -> None:
-        """The member no longer reads these partitions; with `release` it no longer holds them either."""
+        """Record that the member no longer reads these partitions; with `release`, that it no longer owns them
+        either."""
         for partition in partitions:
             if (standstill := self._followed(partition, member)) is not None and standstill.owner == member:
                 standstill.stop(at, cause)
@@ -83,13 +84,14 @@ class Standstills:
         self.stop(member, list(self.held.get(member, ())), at, cause, release)
 
     def resume_held(self, at: WallMs) -> None:
-        """Every member reads what it still holds."""
+        """End the standstills of all partitions that have an owner."""
         for partitions in self.held.values():
             for standstill in partitions.values():
                 standstill.resume(at)
 
     def hand_over(self, old: str, new: str, at: WallMs, cause: str) -> None:
-        """A member takes the place of `old`, which may be itself.  Standstills with this `cause` end."""
+        """Move the partitions of the member `old` to the member `new`, which may be the same. Standstills with this
+        `cause` end."""
         for partition, standstill in list(self.held.get(old, {}).items()):
             if standstill.cause == cause:
                 standstill.resume(at)

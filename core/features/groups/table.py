@@ -10,67 +10,68 @@ from typing import TYPE_CHECKING
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import events
 from odradek.core.features.groups.classic.group import empty_weight
-from odradek.core.features.groups.histories import Shelf
+from odradek.core.features.groups.histories import ShardHistories
 from odradek.core.features.groups.kinds import AnyGroup, rules_of
-from odradek.core.features.groups.memory_budget import Room
+from odradek.core.features.groups.memory_budget import CoordinatorMemory
 
 if TYPE_CHECKING:
-    from odradek.core.features.groups.shard_context import Turn
+    from odradek.core.features.groups.shard_context import ShardContext
 
 
 class GroupTable:
     """The groups of one shard, by id."""
 
-    __slots__ = ("groups", "groups_max", "histories", "room")
+    __slots__ = ("groups", "groups_max", "histories", "memory_budget")
 
-    def __init__(self, groups_max: int, room: Room) -> None:
+    def __init__(self, groups_max: int, memory_budget: CoordinatorMemory) -> None:
         self.groups: dict[str, AnyGroup] = {}
-        self.histories: Shelf = {}
+        self.histories: ShardHistories = {}
         """The event histories by group id, including those of groups that were removed."""
         self.groups_max = groups_max
-        self.room = room
+        self.memory_budget = memory_budget
 
-    def check_room(self, group_id: str) -> None:
+    def check_capacity(self, group_id: str) -> None:
         """Raise `Refused(POLICY_VIOLATION)` when the shard has too many groups, or the node no memory for another."""
-        if len(self.groups) >= self.groups_max or not self.room.admits(group_id, empty_weight(group_id)):
+        if len(self.groups) >= self.groups_max or not self.memory_budget.admits(group_id, empty_weight(group_id)):
             raise Refused(ErrorCode.POLICY_VIOLATION, "The coordinator has no room for another group.")
 
-    def enter(self, t: Turn, group: AnyGroup) -> None:
-        """Add a group, unless it is here.  It replaces a group of its id, and continues its history."""
+    def enter(self, ctx: ShardContext, group: AnyGroup) -> None:
+        """Add a group, unless it is in the table already. It replaces any other group with the same id, and continues
+        that group's history."""
         old = self.groups.get(group.id)
         if old is group:
             return
         if old is not None:
-            self.remove(t, old)
+            self.remove(ctx, old)
             group.history = old.history
-            t.tell(group, events.CONVERTED, old=old.kind, new=group.kind)
+            ctx.report(group, events.CONVERTED, old=old.kind, new=group.kind)
         self.groups[group.id] = group
         group.weight += empty_weight(group.id)
-        self.room.take(empty_weight(group.id))
-        self.room.count(group.id, 1)
+        self.memory_budget.take(empty_weight(group.id))
+        self.memory_budget.count(group.id, 1)
 
-    def remove(self, t: Turn, group: AnyGroup) -> None:
+    def remove(self, ctx: ShardContext, group: AnyGroup) -> None:
         """Remove a group from memory."""
-        rules_of(group.kind).retire(t, group, False)
-        self._give_back(self.groups.pop(group.id))
+        rules_of(group.kind).retire(ctx, group, False)
+        self._release_memory(self.groups.pop(group.id))
 
-    def drop_if_void(self, t: Turn, group_id: str) -> None:
+    def drop_if_unused(self, ctx: ShardContext, group_id: str) -> None:
         """Remove a group if it has no members, expects none, and has nothing in the ledger."""
         group = self.groups.get(group_id)
-        if group is not None and group.is_idle and not t.ledger.knows(group_id):
-            self.remove(t, group)
+        if group is not None and group.is_idle and not ctx.ledger.knows(group_id):
+            self.remove(ctx, group)
 
-    def resign(self, t: Turn) -> dict[str, AnyGroup]:
+    def resign(self, ctx: ShardContext) -> dict[str, AnyGroup]:
         """Remove all groups, and return them."""
         groups, self.groups = self.groups, {}
         for group in groups.values():
-            rules_of(group.kind).retire(t, group, True)
-            self._give_back(group)
+            rules_of(group.kind).retire(ctx, group, True)
+            self._release_memory(group)
         for group_id in list(self.histories):
-            self.room.histories.forget(self.histories, group_id)
+            self.memory_budget.histories.forget(self.histories, group_id)
         return groups
 
-    def _give_back(self, group: AnyGroup) -> None:
-        self.room.take(-group.weight)
-        self.room.count(group.id, -1)
+    def _release_memory(self, group: AnyGroup) -> None:
+        self.memory_budget.take(-group.weight)
+        self.memory_budget.count(group.id, -1)
         group.weight = 0

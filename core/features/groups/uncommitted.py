@@ -12,7 +12,7 @@ from typing import Any
 
 from odradek.core.features.groups.ledger import GroupLedger, GroupOffsets, OffersKey
 from odradek.core.features.groups.schema import GroupKey, GroupMetadataValue, OffsetKey
-from odradek.core.features.groups.state_records import RowKey
+from odradek.core.features.groups.state_records import RecordKey
 
 Undo = tuple[tuple[Any, Any], ...]
 """What one batch or marker replaced: keys of the ledger, each with its earlier value."""
@@ -74,9 +74,10 @@ class UncommittedChanges:
                 stored = value
         return stored
 
-    def rows(self, ledger: GroupLedger, group: str) -> dict[RowKey, bytes] | None:
-        """The committed rows of a group; None if they are those of the ledger."""
-        earlier = {name: value for name, value in self._replaced(group) if isinstance(name, RowKey)}
+    def records(self, ledger: GroupLedger, group: str) -> dict[RecordKey, bytes] | None:
+        """Return the committed records of a consumer, share or streams group; None if they equal those in the
+        ledger."""
+        earlier = {name: value for name, value in self._replaced(group) if isinstance(name, RecordKey)}
         if not earlier:
             return None
-        return {name: data for name, data in (ledger.rows_of(group) | earlier).items() if data is not None}
+        return {name: data for name, data in (ledger.records_of(group) | earlier).items() if data is not None}

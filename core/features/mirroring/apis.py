@@ -54,7 +54,8 @@ def _resets(change: "MirrorChange") -> bool:
 _TO_ATTACH: Final = When("to attach", lambda _, change: _attaches(change))
 _TO_RESET: Final = When("to reset", lambda _, change: _resets(change))
 _TO_PROMOTE: Final = When("to promote", lambda _, change: not _attaches(change) and not _resets(change))
-"""It includes unknown operations, so that none is served without a right."""
+"""The condition for the rights of a promotion. It includes unknown operations, so that none is served without a
+right."""
 
 
 def _created_by_attach(broker: Broker, change: "MirrorChange", existing: int | None) -> int:

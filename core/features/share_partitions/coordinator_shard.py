@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 
 from odradek.core.coordinator.out import Budget, Record, ShardAppend, ShardOut, Ticket
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.memory_budget import Room
+from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.features.groups.responses import coordinator_error
 from odradek.core.features.share_partitions import states
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare
@@ -107,10 +107,10 @@ def summarize(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare |
 class ShareShard:
     """The share states of one partition of `__share_group_state`. It implements `HostedShard`."""
 
-    __slots__ = ("_is_deleted", "_restating", "_sweeping", "deadline", "room", "serving", "stored", "weight")
+    __slots__ = ("_is_deleted", "_restating", "_sweeping", "deadline", "memory_budget", "serving", "stored", "weight")
 
-    def __init__(self, room: Room, is_deleted: Callable[[TopicId], bool]) -> None:
-        self.room = room
+    def __init__(self, memory_budget: CoordinatorMemory, is_deleted: Callable[[TopicId], bool]) -> None:
+        self.memory_budget = memory_budget
         """The memory budget of all share coordinators of the node."""
         self.stored: dict[ShareKey, StoredShare] = {}
         self.weight = 0
@@ -124,7 +124,9 @@ class ShareShard:
         self._sweeping: list[ShareKey] = []
         """The keys that the current search for deleted topics has still to examine."""
 
-    def ask(self, rule: StateRule, key: ShareKey, entry: Any, ticket: Ticket, now: Now, out: ShardOut) -> None:
+    def handle_request(
+        self, rule: StateRule, key: ShareKey, entry: Any, ticket: Ticket, now: Now, out: ShardOut
+    ) -> None:
         """Apply a rule to one entry of a request, and respond with a `StateResult`."""
         if not self.serving:
             out.reply(ticket, StateResult(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS))
@@ -132,7 +134,7 @@ class ShareShard:
         before = self.stored.get(key)
         try:
             after = rule(before, entry, now)
-            self._check_room(key, before, after)
+            self._check_budget(key, before, after)
         except Refused as refused:
             out.reply(ticket, StateResult(refused.code, refused.message), after_commit=True, current=True)
             return
@@ -149,15 +151,15 @@ class ShareShard:
             (states.state_record(key, after),), now.wall, ((ticket, StateResult(stored=after)),), ((key, before),)
         )
 
-    def _check_room(self, key: ShareKey, before: StoredShare | None, after: StoredShare | None) -> None:
+    def _check_budget(self, key: ShareKey, before: StoredShare | None, after: StoredShare | None) -> None:
         grows = after is not None and (before is None or len(after.ranges) > RANGES_FREE)
-        if grows and not self.room.has(_weight(key, after) - _weight(key, before)):
+        if grows and not self.memory_budget.has(_weight(key, after) - _weight(key, before)):
             raise Refused(ErrorCode.POLICY_VIOLATION, "The share coordinator has no room: raise limits.shares.bytes.")
 
     def _put(self, key: ShareKey, stored: StoredShare | None) -> None:
         more = _weight(key, stored) - _weight(key, self.stored.get(key))
         self.weight += more
-        self.room.take(more)
+        self.memory_budget.take(more)
         if stored is None:
             self.stored.pop(key, None)
         else:
@@ -228,7 +230,7 @@ class ShareShard:
 
     def resign(self, now: Now, out: ShardOut) -> list[dict[Any, Any]]:
         """Stop serving, and return the memory to the budget. No request waits in this shard."""
-        self.room.take(-self.weight)
+        self.memory_budget.take(-self.weight)
         self.serving, self.weight, self.deadline = False, 0, None
         return [self.stored]
 

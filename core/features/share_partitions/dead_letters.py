@@ -56,17 +56,17 @@ Originals = dict[Offset, Record]
 
 
 class DeadRecord(NamedTuple):
-    """A record that needs a letter."""
+    """A record that needs a dead letter, with its delivery count and the cause that the letter will state."""
 
     offset: Offset
     deliveries: int
-    why: str
+    cause: str
 
 
 class DeadLetters:
     """The writer of the dead letters of one share partition. It has one batch in flight at a time."""
 
-    __slots__ = ("is_reading", "partition", "reading", "round", "stored", "told")
+    __slots__ = ("is_reading", "logged_reason", "partition", "reading", "round", "stored")
 
     def __init__(self, partition: SharePartition) -> None:
         self.partition = partition
@@ -75,12 +75,13 @@ class DeadLetters:
         """The ranges that the share coordinator has stored as ARCHIVING. Only these may get letters."""
         self.round: list[DeadRecord] = []
         """The records whose letters are in the current batch."""
-        self.told = ""
+        self.logged_reason = ""
         """The last reason of a failure that was logged, so that it is not logged again."""
         self.is_reading = False
-        """Whether the round waits for a read or a download.  A download that it no longer needs may still end."""
+        """Whether the current batch waits for a read or a download of its original records. A download that is no
+        longer needed may still complete."""
 
-    def want(self, stored: list[StateRange], now: Now, out: Out) -> None:
+    def write_for(self, stored: list[StateRange], now: Now, out: Out) -> None:
         """Write letters for these ranges, which are now stored as ARCHIVING."""
         self.stored = stored
         if not self.round:
@@ -94,7 +95,7 @@ class DeadLetters:
         self.round = self._next_round()
         if not self.round:
             return
-        first, after = self.round[0].offset, min(self.round[-1].offset + 1, partition.leader.high)
+        first, after = self.round[0].offset, min(self.round[-1].offset + 1, partition.leader.high_watermark)
         if not partition.settings.copies or first < log.earliest:
             if partition.settings.copies:
                 self.round = [dead for dead in self.round if dead.offset < log.earliest]
@@ -103,7 +104,7 @@ class DeadLetters:
         try:
             if first >= after:
                 raise Refused(ErrorCode.OFFSET_NOT_AVAILABLE)
-            batches = self.reading.find(first, after, partition.leader.high, READ_BYTES, True, out)
+            batches = self.reading.find(first, after, partition.leader.high_watermark, READ_BYTES, True, out)
         except Refused as refused:
             self._retry(refused.code.name, now, out)
             return
@@ -143,7 +144,7 @@ class DeadLetters:
             self._send({}, now, out)  # It creates the topic or gives up, and writes no letter.
             return
         search = partial(_originals, data, [dead.offset for dead in self.round], topic.config.max_message_bytes)
-        broker.turns.run(self, Computation(broker.turns, search, self._searched), now, out)
+        broker.scheduler.run(self, Computation(broker.scheduler, search, self._searched), now, out)
 
     def _searched(self, result: tuple[Originals, int], now: Now, out: Out) -> None:
         """Send the letters of the records that were searched for. The others wait for the next batch."""
@@ -172,7 +173,7 @@ class DeadLetters:
         data = PartitionProduceData(index=index, records=memoryview(build(letters)))
         topics = (TopicProduceData(name=name, topic_id=topic.id, partition_data=(data,)),)
         request = ProduceRequest(acks=-1, timeout_ms=COMMIT_MS, topic_data=topics)
-        shares.peers.ask(topic_image.partitions[index].leader, request, self, now, out)
+        shares.peers.send_request(topic_image.partitions[index].leader, request, self, now, out)
 
     def _why_unusable(self, name: str) -> str | None:
         broker = self.partition.shares.broker
@@ -197,7 +198,7 @@ class DeadLetters:
                 "offset": dead.offset,
                 "group": key.group,
                 "delivery.count": dead.deliveries,
-                "message": dead.why,
+                "message": dead.cause,
             }
             headers = tuple([(f"__dlq.errors.{name}".encode(), str(value).encode()) for name, value in fields.items()])
             original = originals.get(dead.offset)
@@ -209,7 +210,7 @@ class DeadLetters:
             bytes_left -= size
         return letters
 
-    def answered(self, body: ProduceResponse, now: Now, out: Out) -> None:
+    def on_response(self, body: ProduceResponse, now: Now, out: Out) -> None:
         """Handle the produce response: retry after a retriable error, otherwise archive the records."""
         code = ErrorCode(body.responses[0].partition_responses[0].error_code)
         if code and code not in NOT_RETRIABLE:
@@ -217,36 +218,36 @@ class DeadLetters:
         else:
             self._finish(code.name if code else "", now, out)
 
-    def unanswered(self, why: object, now: Now, out: Out) -> None:
+    def damage_unconfirmed(self, why: object, now: Now, out: Out) -> None:
         """Retry later, because the produce request got no response."""
         self._retry("the leader of the topic does not answer", now, out)
 
     def _retry(self, why: str, now: Now, out: Out) -> None:
-        self._tell("dead letters wait for their topic", "warning", why, out)
+        self._log_failure("dead letters wait for their topic", "warning", why, out)
         self.partition.shares.broker.timers.set(self, now.mono + RETRY_MS * MS)
 
     def _finish(self, failure: str, now: Now, out: Out) -> None:
         partition = self.partition
         if partition.flight is None:
             return
-        self._tell("records are archived without dead letters", "error", failure, out)
+        self._log_failure("records are archived without dead letters", "error", failure, out)
         partition.shares.letters["lost" if failure else "written"] += len(self.round)
         for dead in self.round:
             partition.flight.archive(dead.offset, dead.offset + 1)
         self.round = []
         partition.changed(now, out)
 
-    def _tell(self, text: str, level: str, why: str, out: Out) -> None:
-        if why and why != self.told:
+    def _log_failure(self, text: str, level: str, why: str, out: Out) -> None:
+        if why and why != self.logged_reason:
             out.note(text, level=level, group=self.partition.key.group[:255], topic=self.partition.leader.name, why=why)
-        self.told = why
+        self.logged_reason = why
 
 
 def _originals(data: bytes, offsets: list[Offset], bytes_max: int) -> Sliced[tuple[Originals, int]]:
-    """The records with these ascending offsets, and how many of the offsets were searched.
+    """Return the records of `data` that have these ascending offsets, and how many of the offsets were searched.
 
-    The search ends when the records have more than `bytes_max`, because one batch of letters holds no more.  A record
-    that is larger by itself is left out, and so are those of a batch that cannot be read.
+    The search ends when the records have more than `bytes_max`, because one batch of letters holds no more. A record
+    that is larger by itself is left out, and so are the records of a batch that cannot be read.
     """
     found: Originals = {}
     view, total = memoryview(data), 0

@@ -31,7 +31,7 @@ from odradek.core.features.groups.share.handlers import check_shares
 from odradek.core.features.groups.share.heartbeats import MEMBER_ID_CHARS_MAX
 from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.in_flight import GAP, REJECT, RENEW
-from odradek.core.features.share_partitions.partition import SharePartition, ShareWish
+from odradek.core.features.share_partitions.partition import ShareFetchBudget, SharePartition
 from odradek.core.features.share_partitions.sessions import CLOSING, OPENING, ShareSession
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.log import Slice
@@ -48,7 +48,7 @@ RECORD_LIMIT: Final = 1
 STORE_MS: Final = 5_000
 """How long a call waits for the share coordinator, or for a read, whatever its MaxWaitMs."""
 
-TURN_MS: Final = 200
+HOLD_MS: Final = 200
 """How long a partition that waits for the share coordinator or a read holds back the later partitions of a fetch."""
 
 ACKNOWLEDGED_MAX: Final = 100_000
@@ -98,8 +98,28 @@ class ShareCall:
     """One ShareFetch or ShareAcknowledge request in progress. It runs as a task (see `work.Task`)."""
 
     __slots__ = (
-        "broker", "busy", "call", "due", "ending", "failed", "holder", "limit", "named", "pages", "partial", "queued",
-        "registered", "results", "seen", "session", "stage", "turn_ends", "unproven", "unsaved", "until", "used",
+        "broker",
+        "busy",
+        "call",
+        "due",
+        "ending",
+        "failed",
+        "hold_until",
+        "holder",
+        "limit",
+        "named",
+        "pages",
+        "partial",
+        "queued",
+        "registered",
+        "results",
+        "seen",
+        "session",
+        "stage",
+        "unconfirmed",
+        "unsaved",
+        "until",
+        "used",
     )  # fmt: skip
 
     def __init__(
@@ -120,7 +140,7 @@ class ShareCall:
         self.busy: dict[int, dict[SharePartition, None]] = {}
         """By page, the partitions that wait for a state request or a read of the log."""
         self.holder: int | None = None
-        """A page that has records in a busy partition. Until `turn_ends`, only this page may deliver."""
+        """A page that has records in a busy partition. Until `hold_until`, only this page may deliver."""
         self.queued = False
         """Whether the call waits in the node's queue of tasks."""
         self.failed = False
@@ -133,8 +153,8 @@ class ShareCall:
         """When MaxWaitMs is over."""
         self.limit: Instant = max(self.until, now.mono + STORE_MS * MS)
         """When the call also stops waiting for the share coordinator and for reads."""
-        self.turn_ends: Instant | None = None
-        """When busy partitions stop holding back the others (see TURN_MS)."""
+        self.hold_until: Instant | None = None
+        """When busy partitions stop holding back the others (see HOLD_MS)."""
         self.results: dict[TopicPartition, wire.ShareFetchResponsePartitionData] = {}
         """The partitions of the response. They have the form of ShareFetch, also for ShareAcknowledge."""
         self.unsaved: dict[SharePartition, int] = {}
@@ -146,7 +166,7 @@ class ShareCall:
         """The share partitions of this call.  Unlike its session, the call keeps those that have ended."""
         self.registered: dict[SharePartition, int] = {}
         """The share partitions in whose queues the call may be waiting, each with its page."""
-        self.unproven: dict[SharePartition, None] = {}
+        self.unconfirmed: dict[SharePartition, None] = {}
         """The share partitions that cannot deliver until a state request has succeeded."""
 
     def result(self, topic_partition: TopicPartition) -> wire.ShareFetchResponsePartitionData:
@@ -177,17 +197,19 @@ class ShareCall:
         if partition.leader.failure is not None:
             raise Refused(partition.leader.failure)
         if partition not in self.seen:
-            self.seen[partition] = (partition.begun + 1, partition.leader.log.written)
+            self.seen[partition] = (partition.last_request_sent + 1, partition.leader.log.written)
             partition.refresh(now, out)
-            broker.turns.left -= CHANGE_WORK * (partition.flight is None)
+            broker.scheduler.left -= CHANGE_WORK * (partition.flight is None)
         return partition, number
 
     def _acknowledge(self, topic_partition: TopicPartition, batches: Sequence[Any], now: Now, out: Out) -> None:
         result = self.result(topic_partition)
-        self.broker.turns.left -= LOOK_WORK
+        self.broker.scheduler.left -= LOOK_WORK
         if not batches:
             return
-        self.broker.turns.left -= CHANGE_WORK + BATCH_WORK * sum([len(batch.acknowledge_types) for batch in batches])
+        self.broker.scheduler.left -= CHANGE_WORK + BATCH_WORK * sum(
+            [len(batch.acknowledge_types) for batch in batches]
+        )
         try:
             _check_batches(batches, self.call.body.is_renew_ack)
             partition, _ = self._use(topic_partition, now, out)
@@ -196,25 +218,26 @@ class ShareCall:
         except Refused as refused:
             result.acknowledge_error_code, result.acknowledge_error_message = refused.code, refused.message
 
-    def go_on(self, now: Now, out: Out) -> None:
+    def proceed(self, now: Now, out: Out) -> None:
         """Continue the call: send the response if that is possible now, otherwise wait."""
-        self.broker.turns.begin(now)
+        self.broker.scheduler.begin(now)
         if not self.queued and not self.advance(now, out):
             self._queue()
 
     def _queue(self) -> None:
         self.queued = True
         self.broker.park(self.call, self, None)
-        self.broker.turns.add(self, self)
+        self.broker.scheduler.add(self, self)
 
     def advance(self, now: Now, out: Out) -> bool:
-        """Work while the turn lasts.  The task also ends when the call waits."""
-        while self.call.answer is None and not self.call.session.closing:
-            if self.broker.turns.left <= 0:
+        """Work while the turn lasts. Returns False if the turn ended first; True if the call has responded, or
+        waits."""
+        while self.call.response is None and not self.call.session.closing:
+            if self.broker.scheduler.left <= 0:
                 return False
             until = self._step(now, out)
             if until is None or (until > now.mono and not self.broker.park(self.call, self, until)):
-                self._answer(out)
+                self._respond(out)
             elif until > now.mono:
                 break
         if self.call.session.closing:
@@ -227,7 +250,7 @@ class ShareCall:
         respond."""
         if self.stage is ShareCallStage.ACKNOWLEDGING:
             while self.named:
-                if self.broker.turns.left <= 0:
+                if self.broker.scheduler.left <= 0:
                     return now.mono
                 self._acknowledge(*self.named.popleft(), now, out)
             if self.call.body.share_session_epoch == CLOSING:
@@ -249,19 +272,19 @@ class ShareCall:
     def expire(self, now: Now, out: Out) -> None:
         """Continue the call, because one of its deadlines has passed."""
         self.due |= dict.fromkeys([0, *self.busy] if self.pages else ())
-        self.go_on(now, out)
+        self.proceed(now, out)
 
     def offered(self, partition: SharePartition, now: Now, out: Out) -> None:
         """Continue the call, because a partition has records (see `ShareWaiter`)."""
         self._mark(partition, now)
-        self.go_on(now, out)
+        self.proceed(now, out)
 
     def resume(self, partition: SharePartition, now: Now, out: Out) -> None:
         """Continue the call, because what it waited for in a partition has ended (see `ShareWaiter`)."""
         self._mark(partition, now)
         if len(self.seen) <= NARROW_MAX:
-            self.go_on(now, out)
-        elif not self.queued and self.call.answer is None:
+            self.proceed(now, out)
+        elif not self.queued and self.call.response is None:
             self._queue()
 
     def _mark(self, partition: SharePartition, now: Now) -> None:
@@ -271,14 +294,14 @@ class ShareCall:
     def _waits_for_store(self, now: Now) -> bool:
         """Return whether acknowledgements are still being stored. The call waits for one partition at a time."""
         for partition, number in list(self.unsaved.items()):
-            if partition.proven < number and partition.failure is None:
+            if partition.last_request_confirmed < number and partition.failure is None:
                 if now.mono >= self.limit:
                     continue
                 partition.expecting[self] = None
                 self.registered[partition] = 0
                 return True
             del self.unsaved[partition]
-            if partition.proven < number:
+            if partition.last_request_confirmed < number:
                 fenced = partition.failure is ErrorCode.FENCED_STATE_EPOCH
                 code = ErrorCode.NOT_LEADER_OR_FOLLOWER if fenced else partition.failure
                 self.result(partition.key.topic_partition).acknowledge_error_code = code or 0
@@ -286,7 +309,7 @@ class ShareCall:
 
     def _time_out_acknowledgements(self) -> None:
         for partition, number in self.unsaved.items():
-            if partition.proven < number:
+            if partition.last_request_confirmed < number:
                 self.result(partition.key.topic_partition).acknowledge_error_code = ErrorCode.REQUEST_TIMED_OUT
         self.unsaved.clear()
 
@@ -303,7 +326,7 @@ class ShareCall:
             self._report_withheld(now)
             return None
         until = self.limit if overdue else self.until
-        return until if self.turn_ends is None or self.turn_ends <= now.mono else min(until, self.turn_ends)
+        return until if self.hold_until is None or self.hold_until <= now.mono else min(until, self.hold_until)
 
     def _has_only_errors(self) -> bool:
         wanted = self.session.wanted
@@ -317,7 +340,7 @@ class ShareCall:
         The error of another partition is held back too. Each fetch needs a new state request, so an error that lasts
         would otherwise starve these records.
         """
-        return self.holder is not None and now.mono < min(self.turn_ends or 0, self.limit)
+        return self.holder is not None and now.mono < min(self.hold_until or 0, self.limit)
 
     def _next_page(self, now: Now) -> int | None:
         if self._holds(now):
@@ -330,7 +353,7 @@ class ShareCall:
         topic_partitions = [
             topic_partition for topic_partition in self.pages[page] if topic_partition in self.session.wanted
         ]
-        self.broker.turns.left -= LOOK_WORK * (1 + len(topic_partitions))
+        self.broker.scheduler.left -= LOOK_WORK * (1 + len(topic_partitions))
         offers, busy = self._offers(topic_partitions, now, out)
         takes = offers and (now.mono >= self.until or self.failed or len(self.pages) > 1 or self._has_enough(offers))
         if takes and self._acquire(offers, busy, now, out):
@@ -371,15 +394,15 @@ class ShareCall:
                 offers[partition] = pick.first
                 if pick.first < written and partition.leader.followers is not None:
                     required_request = max(required_request, next_request)
-            if partition.proven < required_request:
-                partition.need(required_request, now, out)
-                self.unproven[partition] = None
-                if partition.trouble is None:
+            if partition.last_request_confirmed < required_request:
+                partition.require_request(required_request, now, out)
+                self.unconfirmed[partition] = None
+                if partition.last_error is None:
                     busy[partition] = None
                 else:
                     offers.pop(partition, None)
-            elif self.unproven:
-                self.unproven.pop(partition, None)
+            elif self.unconfirmed:
+                self.unconfirmed.pop(partition, None)
         return offers, busy
 
     def _report_withheld(self, now: Now) -> None:
@@ -388,12 +411,12 @@ class ShareCall:
         The error is KAFKA_STORAGE_ERROR, after which every client fetches again. The Java client stops at an error of a
         coordinator.
         """
-        withheld = [partition for partition in self.unproven if partition.trouble is not None]
+        withheld = [partition for partition in self.unconfirmed if partition.last_error is not None]
         if now.mono >= self.limit:
             withheld += [partition for busy in self.busy.values() for partition in busy]
         for partition in withheld:
             result = self.result(partition.key.topic_partition)
-            if partition.trouble is ErrorCode.INVALID_REQUEST:
+            if partition.last_error is ErrorCode.INVALID_REQUEST:
                 result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
             elif not result.error_code:
                 result.error_code, result.error_message = ErrorCode.KAFKA_STORAGE_ERROR, WITHHELD
@@ -423,8 +446,8 @@ class ShareCall:
         since = self.call.received - broker.limits.fetch_trust_ms * MS
         for partition in offers:
             topic_partition, exact = partition.key.topic_partition, body.share_acquire_mode == RECORD_LIMIT
-            budget = ShareWish(self.session.member, records, max(0, size), exact, not served, since)
-            broker.turns.left -= CHANGE_WORK
+            budget = ShareFetchBudget(self.session.member, records, max(0, size), exact, not served, since)
+            broker.scheduler.left -= CHANGE_WORK
             try:
                 delivery = None if partition in busy else partition.deliver(budget, now, out)
             except Refused as refused:
@@ -436,10 +459,10 @@ class ShareCall:
                 wanted[topic_partition] = wanted.pop(topic_partition)
                 records -= sum([after - first for first, after, _ in delivery.acquired])
                 size, served = size - delivery.size, True
-            elif partition in busy or partition.reading.asked is not None:
+            elif partition in busy or partition.reading.in_flight is not None:
                 busy[partition] = None
-                self.turn_ends = self.turn_ends or now.mono + TURN_MS * MS
-                if now.mono < self.turn_ends:
+                self.hold_until = self.hold_until or now.mono + HOLD_MS * MS
+                if now.mono < self.hold_until:
                     break
             if served and (records <= 0 or size <= 0):
                 break
@@ -465,7 +488,7 @@ class ShareCall:
             partition.waiting.pop(self, None)
             partition.expecting.pop(self, None)
 
-    def _answer(self, out: Out) -> None:
+    def _respond(self, out: Out) -> None:
         broker, call = self.broker, self.call
         broker.unpark(call)
         self.abandon(out)
@@ -607,4 +630,4 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
         if not (waits and broker.park(call, late, now.mono + body.max_wait_ms * MS)):
             late.expire(now, out)
         return
-    ShareCall(broker, call, session, named, now).go_on(now, out)
+    ShareCall(broker, call, session, named, now).proceed(now, out)

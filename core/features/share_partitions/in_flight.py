@@ -31,7 +31,8 @@ GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 """The types of acknowledgement."""
 
 REJECTED: Final = "rejected"
-"""The `member` of an ARCHIVING span that did not reach the delivery limit."""
+"""The value of `FlightSpan.member` that marks ARCHIVING records as rejected by a client, as opposed to having reached
+the delivery limit."""
 
 SKIPPED_MAX: Final = 256
 """A response is one range of the log. It ends before a run of more than this many records that are not acquired."""
@@ -41,7 +42,7 @@ _NO_BATCH: Final = range(0)
 _first_of = attrgetter("first")
 
 AckRun = tuple[Offset, Offset, int]
-"""The first offset, the offset after the last, and their type of acknowledgement."""
+"""A run of equal acknowledgements: the first offset, the offset after the last, and the type of acknowledgement."""
 
 
 class FlightSpan:
@@ -63,8 +64,8 @@ class FlightSpan:
         self.due = due
         """When the lock expires, if the records are acquired."""
         self.batch = _NO_BATCH
-        """The offsets that were first delivered together with these, while they are unfinished.  A new leader knows
-        only the stored ranges, and takes each for a batch."""
+        """The range of offsets that were first delivered together with these records; empty once they are finished. A
+        new leader knows only the stored ranges, and treats each as one batch."""
 
 
 class FlightPick(NamedTuple):
@@ -72,7 +73,7 @@ class FlightPick(NamedTuple):
 
     first: Offset
     after: Offset
-    loose: bool
+    may_extend: bool
     """Whether the range may grow to the end of its last batch."""
 
 
@@ -100,7 +101,7 @@ class Flight:
 
     @property
     def unfinished(self) -> int:
-        """The records that count against `share.partition.max.record.locks`."""
+        """The number of records that count against `share.partition.max.record.locks`."""
         return self.sizes[AVAILABLE] + self.sizes[ACQUIRED] + self.sizes[ARCHIVING]
 
     def stored(self) -> list[StateRange]:
@@ -144,8 +145,8 @@ class Flight:
         return None if first < 0 else FlightPick(first, after, False)
 
     def _pick_portion(self, lowest: FlightSpan, size: int, end: Offset, limit: int) -> FlightPick:
-        """Up to `size` available records of one batch, from this span on.  It ends before a record that has its last
-        delivery ahead."""
+        """Select up to `size` available records of one batch, from the span `lowest` on. The range ends before a record
+        whose next delivery is its last."""
         after = lowest.first
         for span in self.within(lowest.first, min(end, max(lowest.after, lowest.batch.stop))):
             if span.state != AVAILABLE:
@@ -220,7 +221,7 @@ class Flight:
         return False
 
     def acknowledge(self, runs: list[AckRun], settings: ShareSettings, due: Instant) -> None:
-        """Apply what `check` has returned.  Renewed locks last until `due`."""
+        """Apply the runs of acknowledgements that `check` has returned. Renewed locks last until `due`."""
         for first, after, kind in runs:
             low_index, high_index = self._split(first), self._split(after)
             for span in self.spans[low_index:high_index]:
@@ -237,7 +238,8 @@ class Flight:
             self._coalesce(low_index, high_index)
 
     def release(self, member: str | None, until: Instant, settings: ShareSettings) -> int:
-        """End the locks of a member, and those that are due at `until`.  Returns the number of their records."""
+        """Release the locks of `member`, and all locks that expire by `until`. Returns the number of released
+        records."""
         before = self.sizes[ACQUIRED]
         for span in self.spans if before else ():
             if span.state == ACQUIRED and (span.member == member or span.due <= until):
@@ -250,7 +252,7 @@ class Flight:
         spent = ARCHIVING if settings.dead_letters else ARCHIVED
         self._set(span, AVAILABLE if span.count < settings.delivery_limit else spent, "Release")
 
-    def retire_spent(self, settings: ShareSettings) -> bool:
+    def archive_exhausted(self, settings: ShareSettings) -> bool:
         """Give up the available records that have reached a lowered delivery limit. Returns whether there were any."""
         spent = [span for span in self.spans if span.state == AVAILABLE and span.count >= settings.delivery_limit]
         for span in spent:
@@ -266,14 +268,14 @@ class Flight:
         self._coalesce(low_index, high_index)
 
     def within(self, first: Offset, after: Offset) -> Iterator[FlightSpan]:
-        """The spans that have a record of this range."""
+        """Yield the spans that overlap the range from `first` to before `after`."""
         index = max(0, bisect_right(self.spans, first, key=_first_of) - 1)
         while index < len(self.spans) and self.spans[index].first < after:
             yield self.spans[index]
             index += 1
 
     @property
-    def first_due(self) -> Instant | None:
+    def next_lock_expiry(self) -> Instant | None:
         """When the next lock expires; None if there are no locks."""
         return min([span.due for span in self.spans if span.state == ACQUIRED], default=None)
 
@@ -329,8 +331,11 @@ class Flight:
 
 
 def _portion(span: FlightSpan, limit: int) -> int:
-    """How many records of an available span may be delivered together; 0 for any number, also with others.  As in
-    Kafka it is half of their batch, and is halved again with each further delivery."""
+    """Return how many records of an available span may be delivered together, or 0 if there is no limit.
+
+    The limit applies once the records have used half of their deliveries. As in Kafka it is half of their batch, and is
+    halved again with each further delivery.
+    """
     half = max(2, (limit + 1) // 2)
     if span.count < half:
         return 0

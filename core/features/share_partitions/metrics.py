@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from odradek.core.config.node import BROKER_ROLE
 from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
-from odradek.core.metrics.metric import Figure, Kind, Source, Table
+from odradek.core.metrics.metric import Kind, Metric, Source, Table
 
 if TYPE_CHECKING:
     from odradek.core.features.share_partitions.partition import SharePartition
@@ -29,14 +29,14 @@ def partitions(source: Source) -> Iterator[SharePartition]:
         yield from tuple(shares.partitions.values())
 
 
-def _counter(name: str, text: str, read: Callable[[Shares], int]) -> Figure:
-    return Figure(f"{_PREFIX}_{name}_total", text, read, Kind.COUNTER)
+def _counter(name: str, text: str, read: Callable[[Shares], int]) -> Metric:
+    return Metric(f"{_PREFIX}_{name}_total", text, read, Kind.COUNTER)
 
 
 TOTALS = Table(
     used,
     sums=(
-        Figure(f"{_PREFIX}_sessions", "Open share sessions.", lambda shares: len(shares.sessions.by_member)),
+        Metric(f"{_PREFIX}_sessions", "Open share sessions.", lambda shares: len(shares.sessions.by_member)),
         _counter(
             "sessions_lost", "Share sessions that ended with their connection.", lambda shares: shares.sessions.evicted
         ),
@@ -71,18 +71,18 @@ TOTALS = Table(
 PARTITIONS = Table(
     partitions,
     sums=(
-        Figure(
+        Metric(
             f"{_PREFIX}_partitions", "Share partitions that this node leads, and that are in use.", lambda partition: 1
         ),
-        Figure(
+        Metric(
             f"{_PREFIX}_records_in_flight",
             "Records that are locked, wait for another delivery, or wait for their dead letter.",
             lambda partition: 0 if partition.flight is None else partition.flight.unfinished,
         ),
-        Figure(
+        Metric(
             f"{_PREFIX}_partitions_stalled",
             "Share partitions whose last request to their share coordinator has failed.",
-            lambda partition: int(partition.trouble is not None),
+            lambda partition: int(partition.last_error is not None),
         ),
     ),
     role=BROKER_ROLE,

@@ -12,7 +12,7 @@ from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.consumer.schema import by_topic
 from odradek.core.features.groups.feature import GROUPS
-from odradek.core.features.groups.handlers import GatheredCall, GatheredPart, ShardQuestions
+from odradek.core.features.groups.handlers import GatheredCall, GatheredPart, ShardRequests
 from odradek.core.features.groups.share.group import ShareGroup
 from odradek.core.features.groups.share.handlers import check_shares
 from odradek.core.features.groups.share.provision import Provision
@@ -44,7 +44,7 @@ def _check(broker: Broker, group_id: str) -> None:
         raise Refused(ErrorCode.INVALID_GROUP_ID)
 
 
-def _place(broker: ImageServices, name: str, index: int) -> TopicPartition | None:
+def _topic_partition(broker: ImageServices, name: str, index: int) -> TopicPartition | None:
     topic = broker.metadata.image.topics.get(name)
     if topic is None or not 0 <= index < len(topic.partitions):
         return None
@@ -52,7 +52,7 @@ def _place(broker: ImageServices, name: str, index: int) -> TopicPartition | Non
 
 
 def _id_of(broker: ImageServices, name: str) -> TopicId:
-    first = _place(broker, name, 0)
+    first = _topic_partition(broker, name, 0)
     return NO_TOPIC_ID if first is None else first.topic_id
 
 
@@ -79,19 +79,19 @@ class ShareOffsetsView:
         """The number of ListOffsets requests in flight."""
 
     def begin(self, topics: Any, now: Now, out: Out) -> int:
-        """Send the requests to the share coordinators. Returns the amount of work done (see `ShardQuestions`)."""
+        """Send the requests to the share coordinators. Returns the amount of work done (see `ShardRequests`)."""
         try:
             named = self._named(topics)
         except Refused as refused:
             self.entry.error_code, self.entry.error_message = refused.code, refused.message
-            self.ticket.told(self.entry, out)
+            self.ticket.on_shard_response(self.entry, out)
             return 1
         self.entry.topics = tuple([self._topic(name, indexes, out) for name, indexes in named.items()])
         entries = {
             topic_partition: ReadShareGroupStateSummaryRequestPartitionData(partition=topic_partition.partition)
             for topic_partition in self.shown
         }
-        SHARE_PARTITIONS.of(self.broker).persister.ask_all(self.entry.group_id, entries, self._summarized, now, out)
+        SHARE_PARTITIONS.of(self.broker).persister.submit_all(self.entry.group_id, entries, self._summarized, now, out)
         return 1 + sum(map(len, named.values()))
 
     def _named(self, topics: Any) -> dict[str, tuple[int, ...]]:
@@ -117,7 +117,7 @@ class ShareOffsetsView:
         code = ErrorCode.NONE if allowed else ErrorCode.TOPIC_AUTHORIZATION_FAILED
         partitions = [Shown(partition_index=index, start_offset=NO_OFFSET, error_code=code) for index in indexes]
         for partition in partitions if allowed else ():
-            if (topic_partition := _place(self.broker, name, partition.partition_index)) is not None:
+            if (topic_partition := _topic_partition(self.broker, name, partition.partition_index)) is not None:
                 self.shown[topic_partition] = partition
         topic_id = _id_of(self.broker, name) if allowed else NO_TOPIC_ID
         return wire.DescribeShareGroupOffsetsResponseTopic(
@@ -142,12 +142,12 @@ class ShareOffsetsView:
         self.awaited = len(by_leader) + 1
         for node, topics in by_leader.items():
             listed = tuple([ListOffsetsTopic(name=name, partitions=tuple(lookups)) for name, lookups in topics.items()])
-            SHARE_PARTITIONS.of(self.broker).peers.ask(
+            SHARE_PARTITIONS.of(self.broker).peers.send_request(
                 node, ListOffsetsRequest(replica_id=-1, topics=listed), self, now, out
             )
         self._count_completed(now, out)
 
-    def answered(self, body: ListOffsetsResponse, now: Now, out: Out) -> None:
+    def on_response(self, body: ListOffsetsResponse, now: Now, out: Out) -> None:
         """Compute the lag from the end offsets that a leader has reported."""
         for topic in body.topics:
             for end in topic.partitions:
@@ -155,7 +155,7 @@ class ShareOffsetsView:
                     known[0].lag = max(0, end.offset - known[1])
         self._count_completed(now, out)
 
-    def unanswered(self, why: object, now: Now, out: Out) -> None:
+    def damage_unconfirmed(self, why: object, now: Now, out: Out) -> None:
         """A leader has not responded, so the lag of its partitions stays -1."""
         self._count_completed(now, out)
 
@@ -163,7 +163,7 @@ class ShareOffsetsView:
         """Count one ListOffsets request, or the sending of all, as completed.  Finish after the last."""
         self.awaited -= 1
         if not self.awaited:
-            self.ticket.told(self.entry, out)
+            self.ticket.on_shard_response(self.entry, out)
 
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -171,9 +171,9 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     groups = {group.group_id: group.topics for group in call.body.groups}
     gathering = GatheredCall(broker, call, len(groups), _described)
     views = [ShareOffsetsView(broker, call, name, gathering.part(index)) for index, name in enumerate(groups)]
-    ShardQuestions(call, [partial(view.begin, groups[view.entry.group_id]) for view in views]).begin(broker, now, out)
+    ShardRequests(call, [partial(view.begin, groups[view.entry.group_id]) for view in views]).begin(broker, now, out)
     if not groups:
-        gathering.nothing_to_ask(out)
+        gathering.respond_empty(out)
 
 
 def _described(call: Call, parts: list[Any]) -> wire.DescribeShareGroupOffsetsResponse:
@@ -203,7 +203,7 @@ def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
         for topic in call.body.topics
         for partition in topic.partitions
         if partition.start_offset >= 0
-        and (topic_partition := _place(broker, topic.topic_name, partition.partition_index)) is not None
+        and (topic_partition := _topic_partition(broker, topic.topic_name, partition.partition_index)) is not None
     }
     if (change := _change(broker, call, _altered, out)) is not None:
         change.reset(starts, now, out)
@@ -241,7 +241,7 @@ def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def _deleted(call: Call, change: Provision) -> wire.DeleteShareGroupOffsetsResponse:
-    to_delete, failures = dict(change.doomed), {topic_id: error for (topic_id, _), error in change.failures.items()}
+    to_delete, failures = dict(change.to_delete), {topic_id: error for (topic_id, _), error in change.failures.items()}
     topics = []
     for topic in call.body.topics:
         result = wire.DeleteShareGroupOffsetsResponseTopic(topic_name=topic.topic_name)

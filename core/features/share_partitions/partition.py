@@ -60,7 +60,7 @@ class ShareWaiter(Protocol):
         """Notify the request that a state request or a log read has completed, or that the partition has ended."""
 
 
-class ShareWish(NamedTuple):
+class ShareFetchBudget(NamedTuple):
     """The budget that a fetch has left when it comes to one partition."""
 
     member: str
@@ -69,9 +69,9 @@ class ShareWish(NamedTuple):
     bytes: int
     exact: bool
     """Whether `records` is a strict limit. Otherwise the range may grow to the end of its last batch."""
-    must: bool
+    at_least_one: bool
     """Whether the first batch is returned even if it exceeds `bytes` (Kafka's `minOneMessage`)."""
-    since: Instant
+    checked_since: Instant
     """Bytes that were not written or checked since this time are checked first (see `log.checked`)."""
 
 
@@ -102,9 +102,34 @@ class SharePartition:
     """One partition as one share group consumes it: its records in flight, and the requests that wait for it."""
 
     __slots__ = (
-        "asking", "begun", "dirty", "expecting", "failure", "flight", "kept_start", "key", "leader", "letters",
-        "lost_from", "needed", "needs_epoch_check", "proven", "reading", "resting_until", "sent", "settings", "shares",
-        "sieved", "state", "state_epoch", "stirred", "trouble", "users", "waiting", "wake_at", "weight",
+        "dirty",
+        "expecting",
+        "failure",
+        "flight",
+        "key",
+        "last_error",
+        "last_request_confirmed",
+        "last_request_sent",
+        "last_write",
+        "leader",
+        "letters",
+        "lost_from",
+        "needs_epoch_check",
+        "reading",
+        "request_in_flight",
+        "request_required",
+        "retry_at",
+        "scanned_to",
+        "settings",
+        "shares",
+        "state",
+        "state_epoch",
+        "stored_start",
+        "users",
+        "waiting",
+        "wake_at",
+        "wake_pending",
+        "weight",
     )  # fmt: skip
 
     def __init__(self, shares: Shares, key: ShareKey, leader: Leader) -> None:
@@ -119,11 +144,11 @@ class SharePartition:
         """The writer of dead letters, created when the first one is needed."""
         self.state = SharePartitionState.LOADING
         self.state_epoch = 0
-        self.begun = 0
+        self.last_request_sent = 0
         """The number of the last state request that was sent."""
-        self.proven = 0
+        self.last_request_confirmed = 0
         """The number of the last state request that succeeded."""
-        self.needed = 0
+        self.request_required = 0
         """Waiting fetches need a state request with this number, or a later one, to succeed."""
         self.users = 0
         """The number of share sessions that use this partition."""
@@ -131,21 +156,21 @@ class SharePartition:
         """The bytes that are charged to the node's memory budget for this partition."""
         self.dirty = False
         """Whether `flight` has changes that the next write must store."""
-        self.asking = False
+        self.request_in_flight = False
         """Whether a state request, or the lookup of the start offset, is in flight."""
-        self.stirred = False
+        self.wake_pending = False
         """Whether `poke` has scheduled a wake-up that has not run yet."""
-        self.kept_start = NO_OFFSET
+        self.stored_start = NO_OFFSET
         """The start offset that the share coordinator is known to have stored."""
-        self.sieved = NO_OFFSET
+        self.scanned_to = NO_OFFSET
         """The log was scanned up to this offset for offsets that have no record to deliver."""
-        self.sent: tuple[Offset, list[StateRange]] = (NO_OFFSET, [])
+        self.last_write: tuple[Offset, list[StateRange]] = (NO_OFFSET, [])
         """The start offset and the ranges of the last write."""
-        self.resting_until: Instant = 0
+        self.retry_at: Instant = 0
         """After a failure, no state request is sent before this time."""
         self.wake_at: Instant | None = None
         """The time for which the timer of this partition is set."""
-        self.trouble: ErrorCode | None = None
+        self.last_error: ErrorCode | None = None
         """The error of the last state request, until a read or a write succeeds."""
         self.failure: ErrorCode | None = None
         """The error that requests get in the state ENDED; None in all other states."""
@@ -155,17 +180,24 @@ class SharePartition:
         """The requests that wait for a state request or a log read to complete."""
         image = shares.broker.metadata.image
         self.needs_epoch_check = leader.epoch > 0 and level.reached(image, level.SHARE_STATE_EPOCHS)
-        """The stored state may be that of an earlier leader, and is not compared with this leader's log yet."""
+        """Whether the stored state still has to be compared with this leader's log, because an earlier leader may have
+        written it."""
         self.lost_from: Offset | None = None
-        """From this offset on, the stored state is about records that the log has lost."""
+        """The offset from which the stored state describes records that the log has lost; None if no such loss was
+        found."""
         leader.listen(self)
 
     # Delivering --------------------------------------------------------------------------------------------------
 
     @property
     def end(self) -> Offset:
-        """Records before this offset may be delivered."""
-        return self.leader.log.stable(self.leader.high) if self.settings.read_committed else self.leader.high
+        """The offset before which records may be delivered: the high watermark, or with `read_committed` the last
+        stable offset."""
+        return (
+            self.leader.log.last_stable_offset(self.leader.high_watermark)
+            if self.settings.read_committed
+            else self.leader.high_watermark
+        )
 
     def pick(self, max_records: int, now: Now, out: Out) -> FlightPick | None:
         """Return the range that a fetch of `max_records` would acquire now, or None if there is none."""
@@ -174,9 +206,9 @@ class SharePartition:
             return None
         if self.leader.log.earliest > flight.start:
             self._skip_deleted(flight, now, out)
-        if not flight.sizes[AVAILABLE] and flight.end >= self.leader.high:
+        if not flight.sizes[AVAILABLE] and flight.end >= self.leader.high_watermark:
             return None
-        budget, locks = self.shares.room, self.settings.locks_max
+        budget, locks = self.shares.memory_budget, self.settings.locks_max
         fresh = locks - max(flight.unfinished, len(flight.spans) // 2)
         fresh = min(fresh, max((budget.bytes_max - budget.used) // RECORD_BYTES, LOCKS_GUARANTEED - flight.unfinished))
         return flight.pick(min(max_records, ACQUIRED_MAX), fresh, self.end, self.settings.delivery_limit)
@@ -193,23 +225,23 @@ class SharePartition:
     def _log_fields(self) -> dict[str, Any]:
         return {"group": self.key.group[:255], "topic": self.leader.name, "partition": self.key.partition}
 
-    def deliver(self, budget: ShareWish, now: Now, out: Out) -> ShareDelivery | None:
+    def deliver(self, budget: ShareFetchBudget, now: Now, out: Out) -> ShareDelivery | None:
         """Acquire records for a fetch. Raises `Refused`.
 
         Returns None if there are no records, or if a read of the log (`reading`) must complete first.
         """
         flight, log, end = self.flight, self.leader.log, self.end
         pick = self.pick(budget.records, now, out)
-        if flight is None or pick is None or self.reading.asked is not None:
+        if flight is None or pick is None or self.reading.in_flight is not None:
             return None
         first, after, loose = pick
         max_bytes = budget.bytes
         needs_scan = not reading.is_plain(log, first, after)
-        if needs_scan and first < self.sieved:
-            after, end = min(after, self.sieved), min(end, self.sieved)
+        if needs_scan and first < self.scanned_to:
+            after, end = min(after, self.scanned_to), min(end, self.scanned_to)
         elif needs_scan:
             max_bytes = min(max_bytes, self.shares.broker.limits.recovery_read_bytes)
-        batches = self.reading.find(first, after, end, max_bytes, budget.must, out)
+        batches = self.reading.find(first, after, end, max_bytes, budget.at_least_one, out)
         if batches is None:
             return None
         if not batches.size:
@@ -217,18 +249,18 @@ class SharePartition:
             if first >= log.start and (segment is None or segment.base >= end) and flight.skip(first, end):
                 self.changed(now, out)
             return None
-        if needs_scan and first >= self.sieved:
-            self.reading.load(batches, budget.since, out)
+        if needs_scan and first >= self.scanned_to:
+            self.reading.load(batches, budget.checked_since, out)
             return None
-        if not self.reading.is_intact(batches, end, budget.since, out):
+        if not self.reading.is_intact(batches, end, budget.checked_since, out):
             return None
 
-        grows = loose and not budget.exact and self.shares.room.has(RECORD_BYTES * (batches.next - first))
+        grows = loose and not budget.exact and self.shares.memory_budget.has(RECORD_BYTES * (batches.next - first))
         after = min(batches.next, max(after, first + ACQUIRED_MAX) if grows else after)
         due = now.mono + self.settings.lock_ms * MS
         acquired = flight.acquire(first, after, budget.member, due)
         self._wake_by(due)
-        self._weigh()
+        self._update_weight()
         return ShareDelivery(batches.slices, batches.size, acquired)
 
     def has_read(self, read: Unchecked | None, data: bytes, now: Now, out: Out) -> None:
@@ -239,8 +271,8 @@ class SharePartition:
             and self.state is not SharePartitionState.ENDED
             and read.next <= self.end
         ):
-            empty_ranges = reading.void_ranges(self.leader.log, read, data, self.settings.read_committed)
-            self.sieved = read.next
+            empty_ranges = reading.empty_ranges_in(self.leader.log, read, data, self.settings.read_committed)
+            self.scanned_to = read.next
             if sum([self.flight.skip(first, after) for first, after in empty_ranges]):
                 self.changed(now, out)
         self._resume(now, out)
@@ -249,8 +281,8 @@ class SharePartition:
         """Apply the current settings of the group."""
         settings = self.shares.settings_of(self.key.group)
         if settings is not self.settings:
-            self.settings, self.sieved = settings, NO_OFFSET
-            if self.flight is not None and self.flight.retire_spent(settings):
+            self.settings, self.scanned_to = settings, NO_OFFSET
+            if self.flight is not None and self.flight.archive_exhausted(settings):
                 self.changed(now, out)
 
     # Ending deliveries -------------------------------------------------------------------------------------------
@@ -275,7 +307,7 @@ class SharePartition:
             self._wake_by(due)
         if renewals == len(runs):
             return 0
-        number = self.begun + 1
+        number = self.last_request_sent + 1
         self.changed(now, out)
         return number
 
@@ -297,7 +329,7 @@ class SharePartition:
                 self.shares.expired += expired
                 out.note("locks of a share partition expired", level="debug", records=expired)
                 self.changed(now, out)
-            self._wake_by(self.flight.first_due)
+            self._wake_by(self.flight.next_lock_expiry)
         self.settle(now, out)
 
     def _wake_by(self, due: Instant | None) -> None:
@@ -314,28 +346,28 @@ class SharePartition:
     def changed(self, now: Now, out: Out) -> None:
         """Schedule a write because `flight` has changed, and wake the waiting fetches."""
         self.dirty = True
-        self._weigh()
+        self._update_weight()
         self.settle(now, out)
         self.poke(self.leader.partition, out)
 
-    def need(self, number: int, now: Now, out: Out) -> None:
+    def require_request(self, number: int, now: Now, out: Out) -> None:
         """Make sure that a state request with this number, or a later one, is sent."""
-        if number > self.needed:
-            self.needed = number
+        if number > self.request_required:
+            self.request_required = number
             self.settle(now, out)
 
     def settle(self, now: Now, out: Out) -> None:
         """Send the next state request if one is due. End this object if it is unused and nothing depends on it."""
         flight, key, epoch = self.flight, self.key, self.leader.epoch
-        if self.asking or self.state is SharePartitionState.ENDED:
+        if self.request_in_flight or self.state is SharePartitionState.ENDED:
             return
         if not self.users and not self.dirty:
             if flight is None or not (flight.sizes[ACQUIRED] or flight.sizes[ARCHIVING]):
                 self.stop(ErrorCode.FENCED_STATE_EPOCH, now, out)
-        elif now.mono < self.resting_until:
-            self._wake_by(self.resting_until)
+        elif now.mono < self.retry_at:
+            self._wake_by(self.retry_at)
         elif flight is not None and self.dirty:
-            self.dirty, self.sent = False, (flight.start, flight.stored())
+            self.dirty, self.last_write = False, (flight.start, flight.stored())
             if flight.labels is not None:
                 flight.labels.append(("Send",))
             entry = wire.WriteShareGroupStateRequestPartitionData(
@@ -343,31 +375,31 @@ class SharePartition:
                 state_epoch=self.state_epoch,
                 leader_epoch=epoch,
                 start_offset=flight.start,
-                state_batches=states.batches_of(self.sent[1], wire.WriteShareGroupStateRequestStateBatch),
+                state_batches=states.batches_of(self.last_write[1], wire.WriteShareGroupStateRequestStateBatch),
             )
-            self._ask(entry, self._written, now, out)
-        elif self.needed > self.proven or self._needs_loading():
+            self._send_request(entry, self._written, now, out)
+        elif self.request_required > self.last_request_confirmed or self._needs_loading():
             if self.needs_epoch_check:  # This comes first, because a read replaces the stored leader epoch.
                 summary = wire.ReadShareGroupStateSummaryRequestPartitionData(partition=key.partition)
-                self._ask(summary, self._compare_with_log, now, out)
+                self._send_request(summary, self._compare_with_log, now, out)
                 return
             read = wire.ReadShareGroupStateRequestPartitionData(partition=key.partition, leader_epoch=epoch)
-            self._ask(read, self._read, now, out)
+            self._send_request(read, self._read, now, out)
 
     def _needs_loading(self) -> bool:
         """Whether to read the stored state in order to become active.  After a failure, only a waiting fetch does."""
-        return self.state is not SharePartitionState.ACTIVE and (self.trouble is None or bool(self.waiting))
+        return self.state is not SharePartitionState.ACTIVE and (self.last_error is None or bool(self.waiting))
 
-    def _ask(self, entry: Any, then: Any, now: Now, out: Out) -> None:
-        self.asking = True
-        self.begun += 1
-        self.shares.persister.ask(self.key, entry, then, now, out)
+    def _send_request(self, entry: Any, then: Any, now: Now, out: Out) -> None:
+        self.request_in_flight = True
+        self.last_request_sent += 1
+        self.shares.persister.submit(self.key, entry, then, now, out)
 
     def _written(self, result: Any, now: Now, out: Out) -> None:
         self.dirty |= bool(result.error_code)
         if self._succeeded(result, now, out):
-            self.kept_start = self.sent[0]
-            self._confirm_request(self.sent[1], now, out)
+            self.stored_start = self.last_write[0]
+            self._confirm_request(self.last_write[1], now, out)
 
     def _compare_with_log(self, summary: Any, now: Now, out: Out) -> None:
         """Detect stored state that describes records which this log has lost.
@@ -392,48 +424,48 @@ class SharePartition:
         start, log, flight = result.start_offset, self.leader.log, self.flight
         ranges = list(states.merged(states.ranges_in(result.state_batches), start))
         if flight is not None:
-            if result.state_epoch == self.state_epoch and self.kept_start <= start <= flight.start:
+            if result.state_epoch == self.state_epoch and self.stored_start <= start <= flight.start:
                 self._confirm_request(ranges, now, out)
             else:
                 self.stop(ErrorCode.FENCED_STATE_EPOCH, now, out)
             return
         was_reset = result.state_epoch != self.state_epoch
         valid_end = log.end if self.lost_from is None or was_reset else self.lost_from
-        self.state_epoch, self.kept_start = result.state_epoch, start
+        self.state_epoch, self.stored_start = result.state_epoch, start
         if start < 0:
             self._choose_start(now, out)
         elif max(start, ranges[-1][1] if ranges else 0) > valid_end:
             self._rewind(min(start, valid_end), now, out)
         else:
-            self._take(Flight(start, ranges), now, out)
+            self._set_flight(Flight(start, ranges), now, out)
             self._confirm_request(ranges, now, out)
 
-    def _take(self, flight: Flight, now: Now, out: Out) -> None:
+    def _set_flight(self, flight: Flight, now: Now, out: Out) -> None:
         self.flight = flight
         self.state = SharePartitionState.STORING_START
         if self.shares.labels is not None:
             flight.labels = [("Load",)]
             self.shares.labels.append((self, flight))
-        self.dirty = flight.retire_spent(self.settings) or self.kept_start < 0
-        self._weigh()
+        self.dirty = flight.archive_exhausted(self.settings) or self.stored_start < 0
+        self._update_weight()
 
     def _choose_start(self, now: Now, out: Out) -> None:
         reset = self.settings.reset
         if reset.lower() == "earliest":
             self.started(self.leader.log.earliest, now, out)
         else:
-            self.asking, age_ms = True, duration_ms(reset)
+            self.request_in_flight, age_ms = True, duration_ms(reset)
             StartLookup(self).begin(None if age_ms is None else max(0, now.wall - age_ms), now, out)
 
     def started(self, start: Offset | None, now: Now, out: Out) -> None:
         """Begin at the offset that `share.auto.offset.reset` selects. With None the lookup failed, and is retried."""
-        self.asking = False
+        self.request_in_flight = False
         if start is None:
-            self.resting_until = now.mono + RETRY_MS * MS
+            self.retry_at = now.mono + RETRY_MS * MS
         elif self.state is not SharePartitionState.ENDED:
             chosen = {"reset": self.settings.reset, "start": start, "skipped": max(0, start - self.leader.log.earliest)}
             out.note("first offset of a share partition chosen", **self._log_fields(), **chosen)
-            self._take(Flight(start), now, out)
+            self._set_flight(Flight(start), now, out)
         self.settle(now, out)
 
     def _rewind(self, start: Offset, now: Now, out: Out) -> None:
@@ -445,7 +477,7 @@ class SharePartition:
         entry = wire.InitializeShareGroupStateRequestPartitionData(
             partition=self.key.partition, state_epoch=self.state_epoch, start_offset=start
         )
-        self._ask(entry, self._rewound, now, out)
+        self._send_request(entry, self._rewound, now, out)
 
     def _rewound(self, result: Any, now: Now, out: Out) -> None:
         if self._succeeded(result, now, out):
@@ -453,7 +485,7 @@ class SharePartition:
 
     def _succeeded(self, result: Any, now: Now, out: Out) -> bool:
         """Return whether to go on after a state request. Fencing ends this object; other errors begin a pause."""
-        self.asking, code = False, ErrorCode(result.error_code)
+        self.request_in_flight, code = False, ErrorCode(result.error_code)
         if self.state is SharePartitionState.ENDED:
             return False
         if not code:
@@ -464,23 +496,25 @@ class SharePartition:
         elif code is ErrorCode.FENCED_STATE_EPOCH or (code is ErrorCode.INVALID_REQUEST and self.flight is not None):
             self.stop(ErrorCode.FENCED_STATE_EPOCH, now, out)
         else:
-            if code is not self.trouble and code is not ErrorCode.INVALID_REQUEST:
+            if code is not self.last_error and code is not ErrorCode.INVALID_REQUEST:
                 why = result.error_message or code.name
                 out.note("share coordinator not usable", level="warning", group=self.key.group[:255], why=why)
-            self.trouble, self.resting_until = code, now.mono + RETRY_MS * MS
-            self.needed = self.needed if self.waiting else self.proven  # An idle session must not cause work.
+            self.last_error, self.retry_at = code, now.mono + RETRY_MS * MS
+            self.request_required = (
+                self.request_required if self.waiting else self.last_request_confirmed
+            )  # An idle session must not cause work.
             self.settle(now, out)
             self._resume(now, out)
         return False
 
     def _confirm_request(self, stored: list[StateRange], now: Now, out: Out) -> None:
         """Record that the last state request succeeded, and resume the requests that waited for it."""
-        self.proven = self.begun
-        self.trouble = None
+        self.last_request_confirmed = self.last_request_sent
+        self.last_error = None
         self.state = SharePartitionState.ACTIVE
         if self.flight is not None and self.flight.sizes[ARCHIVING]:
             self.letters = self.letters or self.shares.letters_of(self)
-            self.letters.want([state_range for state_range in stored if state_range[2] == ARCHIVING], now, out)
+            self.letters.write_for([state_range for state_range in stored if state_range[2] == ARCHIVING], now, out)
         self._resume(now, out)
         self.settle(now, out)
 
@@ -488,13 +522,13 @@ class SharePartition:
 
     def poke(self, partition: TopicPartition, out: Out) -> None:
         """Schedule a wake-up: there may be more to deliver, or the leader has failed (see `ReadListener`)."""
-        if not self.stirred and (self.waiting or self.leader.failure is not None):
-            self.stirred = True
+        if not self.wake_pending and (self.waiting or self.leader.failure is not None):
+            self.wake_pending = True
             self.shares.broker.soon(self._wake_up, out)  # One log has a share partition for each group.
 
     def _wake_up(self, now: Now, out: Out) -> None:
         """Run the wake-up that `poke` scheduled: serve the fetches that have waited longest."""
-        self.stirred = False
+        self.wake_pending = False
         if self.leader.failure is not None:
             self.stop(self.leader.failure, now, out)
         for waiter in list(self.waiting):
@@ -502,7 +536,7 @@ class SharePartition:
                 break
             if waiter in self.waiting and waiter not in self.expecting:
                 waiter.offered(self, now, out)
-                if self.reading.asked is not None:
+                if self.reading.in_flight is not None:
                     break
 
     def _resume(self, now: Now, out: Out) -> None:
@@ -520,17 +554,17 @@ class SharePartition:
         self.leader.unlisten(self)
         self.shares.broker.timers.cancel(self)
         self.shares.forget(self)
-        self._weigh()
+        self._update_weight()
         self.flight = self.letters = None
         self.expecting, self.waiting = self.expecting | self.waiting, {}
         self._resume(now, out)
 
-    def _weigh(self) -> None:
+    def _update_weight(self) -> None:
         """Update the charge of this partition against the node's memory budget."""
         flight = self.flight
         weight = 0
         if flight is not None and self.state is not SharePartitionState.ENDED:
             held = flight.sizes[ACQUIRED] + min(flight.sizes[AVAILABLE] + flight.sizes[ARCHIVING], 2 * ACQUIRED_MAX)
             weight = PARTITION_BYTES + RECORD_BYTES * (held + len(flight.spans))
-        self.shares.room.take(weight - self.weight)
+        self.shares.memory_budget.take(weight - self.weight)
         self.weight = weight

@@ -1,6 +1,6 @@
 """This module sends the requests that share groups need to any broker, this one included, and creates topics.
 
-Invariant: every request completes exactly once, and never before `ask` has returned.
+Invariant: every request completes exactly once, and never before `send_request` has returned.
 """
 
 from __future__ import annotations
@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.controllers import InternalSession
-from odradek.core.cluster.links import Asker
+from odradek.core.cluster.links import Requester
 from odradek.core.cluster.neighbours import Neighbour
-from odradek.core.cluster.new_topics import CREATE_MS, wanted_topic
+from odradek.core.cluster.new_topics import CREATE_MS, auto_created_topic
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
 from odradek.core.types import MS, Instant, NodeId, Now
@@ -22,7 +22,7 @@ from odradek.core.wire.topics import CreatableTopicConfig, CreateTopicsRequest, 
 if TYPE_CHECKING:
     from odradek.core.features.share_partitions.ports import SharePartitionServices
 
-ANSWER_MS: Final = 8_000
+REQUEST_TIMEOUT_MS: Final = 8_000
 """The timeout of a request to another broker."""
 
 CREATE_AGAIN_MS: Final = 2_000
@@ -39,15 +39,15 @@ class SharePeers:
         self._creating: dict[str, Instant] = {}
         """The topics whose creation was requested recently, each with the time of the request."""
 
-    def ask(self, node: NodeId, body: Any, asker: Asker, now: Now, out: Out) -> None:
+    def send_request(self, node: NodeId, body: Any, requester: Requester, now: Now, out: Out) -> None:
         """Send a request to a broker.  Each API has its own lane, so that none waits behind another."""
         broker, key = self.broker, type(body).__wire__.key
         if node == broker.config.node_id:
-            session = InternalSession(asker, broker, broker.hand_back)
+            session = InternalSession(requester, broker, broker.hand_back)
             call = Call(session, key, APIS[key].settled, 0, None, body, 0, now.mono)
             broker.serve_own(call, now, out)
         else:
-            Neighbour(broker, node, f"shares-{key}").ask(body, ANSWER_MS, asker, now, out)
+            Neighbour(broker, node, f"shares-{key}").send_request(body, REQUEST_TIMEOUT_MS, requester, now, out)
 
     def create(self, name: str, settings: Mapping[str, str], now: Now, out: Out) -> None:
         """Send CreateTopics to the controller, unless that was done for this topic within CREATE_AGAIN_MS."""
@@ -59,17 +59,17 @@ class SharePeers:
         if name in self._creating:
             return
         self._creating[name] = now.mono
-        topic = wanted_topic(self.broker, name)
+        topic = auto_created_topic(self.broker, name)
         topic.configs += tuple([CreatableTopicConfig(name=key, value=value) for key, value in settings.items()])
         request = CreateTopicsRequest(topics=(topic,), timeout_ms=CREATE_MS)
-        self.broker.controllers.ask(request, 2 * CREATE_MS, self, now, out)
+        self.broker.controllers.send_request(request, 2 * CREATE_MS, self, now, out)
 
-    def answered(self, body: CreateTopicsResponse, now: Now, out: Out) -> None:
+    def on_response(self, body: CreateTopicsResponse, now: Now, out: Out) -> None:
         """Log the errors of a CreateTopics response."""
         for result in body.topics:
             if result.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS, ErrorCode.NOT_CONTROLLER):
                 why = result.error_message or ErrorCode(result.error_code).name
                 out.note("a topic that share groups need was not created", level="warning", topic=result.name, why=why)
 
-    def unanswered(self, why: object, now: Now, out: Out) -> None:
+    def damage_unconfirmed(self, why: object, now: Now, out: Out) -> None:
         """Ignore that there is no active controller: the request is sent again when the topic is next needed."""

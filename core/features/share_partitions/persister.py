@@ -3,8 +3,8 @@
 Callers submit one entry for each partition. The entries of one step that have the same API, group and node go into one
 request. An entry that fails with a retriable error is sent again.
 
-Invariant: every entry completes once, with the result of its coordinator or with an error, and never before `ask` has
-returned.
+Invariant: every entry completes once, with the result of its coordinator or with an error, and never before `submit`
+has returned.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from odradek.core.base.facts import Soon
 from odradek.core.base.machine import Out
-from odradek.core.base.work import Chore
+from odradek.core.base.work import CallbackTask
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode
 from odradek.core.features.share_partitions.coordinator_shard import StateResult
@@ -28,7 +28,7 @@ from odradek.core.wire import share_state as wire
 if TYPE_CHECKING:
     from odradek.core.features.share_partitions.peers import SharePeers
 
-PATIENCE_MS: Final = 5_000
+RETRY_TIMEOUT_MS: Final = 5_000
 """How long an entry is retried after retriable errors."""
 
 RETRY_MS: Final = 50
@@ -95,13 +95,13 @@ class SharePersister:
         self._failed: list[PendingStateEntry] = []
         """The entries that wait for their retry."""
 
-    def ask(self, key: ShareKey, entry: Any, then: Then, now: Now, out: Out) -> None:
+    def submit(self, key: ShareKey, entry: Any, then: Then, now: Now, out: Out) -> None:
         """Queue an entry. `then` gets the response's entry, or an object with `error_code` and `error_message`."""
         if not self._queue:
-            out.tell(Soon(self._send_queued))
-        self._queue.append(PendingStateEntry(key, entry, then, now.mono + PATIENCE_MS * MS))
+            out.emit(Soon(self._send_queued))
+        self._queue.append(PendingStateEntry(key, entry, then, now.mono + RETRY_TIMEOUT_MS * MS))
 
-    def ask_all(self, group: str, entries: dict[TopicPartition, Any], then: Then, now: Now, out: Out) -> None:
+    def submit_all(self, group: str, entries: dict[TopicPartition, Any], then: Then, now: Now, out: Out) -> None:
         """Queue entries of one group. `then` gets all results by partition; at once if there are no entries."""
         results: dict[TopicPartition, Any] = {}
 
@@ -114,12 +114,12 @@ class SharePersister:
             return take
 
         for partition, entry in entries.items():
-            self.ask(ShareKey(group, *partition), entry, taker(partition), now, out)
+            self.submit(ShareKey(group, *partition), entry, taker(partition), now, out)
         if not entries:
             then(results, now, out)
 
     def _send_queued(self, now: Now, out: Out) -> None:
-        """Send the next entries of the queue. This runs after `ask` has returned."""
+        """Send the next entries of the queue. This runs after `submit` has returned."""
         broker = self._peers.broker
         topic = broker.metadata.image.topics.get(SHARE_STATE_TOPIC)
         if topic is None:
@@ -141,7 +141,9 @@ class SharePersister:
             topics = tuple(
                 [data(topic_id=topic_id, partitions=tuple(partitions)) for topic_id, partitions in entries.items()]
             )
-            self._peers.ask(node, request(group_id=group, topics=topics), SentStateRequest(self, batch), now, out)
+            self._peers.send_request(
+                node, request(group_id=group, topics=topics), SentStateRequest(self, batch), now, out
+            )
 
     def expire(self, now: Now, out: Out) -> None:
         """Retry the entries that failed, and go on with a long queue."""
@@ -149,15 +151,17 @@ class SharePersister:
         self._failed = []
         self._send_queued(now, out)
 
-    def take(self, batch: list[PendingStateEntry], results: dict[TopicPartition, Any], now: Now, out: Out) -> None:
+    def deliver_results(
+        self, batch: list[PendingStateEntry], results: dict[TopicPartition, Any], now: Now, out: Out
+    ) -> None:
         """Deliver the results of one request as a task, because one commit may complete any number of requests."""
 
         def end(now: Now, out: Out) -> None:
             for pending in batch:
                 self._ended(pending, results.get(pending.key.topic_partition, _UNAVAILABLE), now, out)
 
-        turns = self._peers.broker.turns
-        turns.run(self, Chore(turns, RESULT_WORK * len(batch), end), now, out)
+        turns = self._peers.broker.scheduler
+        turns.run(self, CallbackTask(turns, RESULT_WORK * len(batch), end), now, out)
 
     def _ended(self, pending: PendingStateEntry, result: Any, now: Now, out: Out) -> None:
         if result.error_code not in RETRIABLE or now.mono >= pending.until:
@@ -169,21 +173,21 @@ class SharePersister:
 
 
 class SentStateRequest:
-    """One request in flight, which passes its response to the persister (see `links.Asker`)."""
+    """One request in flight, which passes its response to the persister."""
 
-    __slots__ = ("persister", "questions")
+    __slots__ = ("entries", "persister")
 
-    def __init__(self, persister: SharePersister, questions: list[PendingStateEntry]) -> None:
+    def __init__(self, persister: SharePersister, entries: list[PendingStateEntry]) -> None:
         self.persister = persister
-        self.questions = questions
+        self.entries = entries
 
-    def answered(self, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, body: Any, now: Now, out: Out) -> None:
         results = {
             TopicPartition(bytes(topic.topic_id), result.partition): result
             for topic in body.results
             for result in topic.partitions
         }
-        self.persister.take(self.questions, results, now, out)
+        self.persister.deliver_results(self.entries, results, now, out)
 
-    def unanswered(self, why: object, now: Now, out: Out) -> None:
-        self.persister.take(self.questions, {}, now, out)
+    def damage_unconfirmed(self, why: object, now: Now, out: Out) -> None:
+        self.persister.deliver_results(self.entries, {}, now, out)

@@ -36,7 +36,7 @@ class ReadOwner(Protocol):
 class ShareReading:
     """A reader of one log that has at most one read in flight."""
 
-    __slots__ = ("_broker", "_log", "_owner", "_wants_bytes", "asked")
+    __slots__ = ("_broker", "_log", "_owner", "_wants_bytes", "in_flight")
 
     def __init__(self, broker: SharePartitionServices, log: Log, owner: ReadOwner) -> None:
         self._broker = broker
@@ -44,7 +44,7 @@ class ShareReading:
         self._owner = owner
         self._wants_bytes = False
         """Whether the owner needs the bytes of the read in flight, and not only its completion."""
-        self.asked: Probe | Unchecked | None = None
+        self.in_flight: Probe | Unchecked | None = None
         """The read in flight, if there is one."""
 
     def find(
@@ -81,7 +81,7 @@ class ShareReading:
 
     def arrived(self, now: Now, out: Out) -> None:
         """Notify the owner that a download from tiered storage has ended (see `ObjectWaiter`)."""
-        if self.asked is None:
+        if self.in_flight is None:
             self._owner.has_read(None, b"", now, out)
 
     def is_intact(self, batches: Slice, end: Offset, since: Instant, out: Out) -> bool:
@@ -101,13 +101,13 @@ class ShareReading:
         self._read(read, True, out)
 
     def _read(self, read: Probe | Unchecked, wants_bytes: bool, out: Out) -> None:
-        assert self.asked is None
-        self.asked, self._wants_bytes = read, wants_bytes
+        assert self.in_flight is None
+        self.in_flight, self._wants_bytes = read, wants_bytes
         out.do(Read(read.file, read.at, read.size, self._broker.expect_read(self)))
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
         """Pass the bytes of a completed read to the log, and notify the owner (see `FileReader`)."""
-        log, read, self.asked = self._log, self.asked, None
+        log, read, self.in_flight = self._log, self.in_flight, None
         assert read is not None
         log.learn(read, data, now, out)
         if self._wants_bytes and isinstance(read, Unchecked) and not (log.quarantined or checked.is_stale(log, read)):
@@ -117,20 +117,23 @@ class ShareReading:
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
         """Report a failed read to the log, and notify the owner (see `FileReader`)."""
-        read, self.asked = self.asked, None
+        read, self.in_flight = self.in_flight, None
         assert read is not None
         self._log.unreadable(read, why, now, out)
         self._owner.has_read(None, b"", now, out)
 
 
 def is_plain(log: Log, first: Offset, after: Offset) -> bool:
-    """Whether every offset of a range can be taken for a record to deliver.  A client that finds none there reports a
-    gap."""
+    """Return whether a range can be delivered without scanning it for markers, aborted records and gaps from
+    compaction.
+
+    Every offset of such a range is taken to hold a record. A client that finds none there reports a gap.
+    """
     txns = log.producers.txns
     return first >= log.start and log.cleaned is UNCLEANED and not txns.ended and not txns.aborted(first, after)
 
 
-def void_ranges(log: Log, read: Unchecked, data: bytes, read_committed: bool) -> list[tuple[Offset, Offset]]:
+def empty_ranges_in(log: Log, read: Unchecked, data: bytes, read_committed: bool) -> list[tuple[Offset, Offset]]:
     """Return the ranges of `data` without records for consumers: gaps, markers, empty and aborted batches."""
     aborted: dict[int, list[tuple[Offset, Offset]]] = {}
     for txn in log.aborted(read.file, read.offset, read.next) if read_committed else ():

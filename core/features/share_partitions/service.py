@@ -16,7 +16,7 @@ from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.cluster_view import ClusterView
-from odradek.core.features.groups.memory_budget import Room
+from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.features.share_partitions.coordinator_shard import CHECKPOINT_KEY, ShareShard
 from odradek.core.features.share_partitions.dead_letters import DeadLetters
 from odradek.core.features.share_partitions.partition import SharePartition
@@ -54,8 +54,22 @@ class Shares:
     """The state that one node has for share groups (`SHARE_PARTITIONS.of`). It is created when it is first needed."""
 
     __slots__ = (
-        "_settings", "_settings_for", "acknowledged", "broker", "coordinator_room", "delivered", "expired", "labels",
-        "letters", "newest", "partitions", "peers", "persister", "room", "sessions", "shards",
+        "_settings",
+        "_settings_for",
+        "acknowledged",
+        "broker",
+        "coordinator_room",
+        "delivered",
+        "expired",
+        "labels",
+        "letters",
+        "memory_budget",
+        "newest",
+        "partitions",
+        "peers",
+        "persister",
+        "sessions",
+        "shards",
     )  # fmt: skip
 
     letters_of = DeadLetters
@@ -64,12 +78,12 @@ class Shares:
         self.broker = broker
         self.newest = NewestConnections(broker.limits.group_senders_max)
         """The newest connection on which each reset of offsets has arrived, by which a delayed copy is recognised."""
-        self.room = Room(broker.limits.share_bytes_total)
+        self.memory_budget = CoordinatorMemory(broker.limits.share_bytes_total)
         """The memory budget for records in flight."""
         kind = ShardKind(SHARE_STATE_TOPIC, txn_shard_of, self._shard, CHECKPOINT_KEY)
         self.shards: ShardHosts[ShareShard] = ShardHosts(broker, kind, Random(0))
         """The share coordinators on this node."""
-        self.coordinator_room = Room(self.room.bytes_max)
+        self.coordinator_room = CoordinatorMemory(self.memory_budget.bytes_max)
         """The memory budget of the share coordinators."""
         self.peers = SharePeers(broker)
         self.persister = SharePersister(self.peers)

@@ -76,7 +76,7 @@ class ShareSessions:
         if old is not None:
             self._remove(old)
             session.used, old.used = (
-                {key: (partition, partition.begun + 1) for key, (partition, _) in old.used.items()},
+                {key: (partition, partition.last_request_sent + 1) for key, (partition, _) in old.used.items()},
                 {},
             )
         self.by_member[group, member] = session
@@ -96,7 +96,8 @@ class ShareSessions:
     def change(
         self, session: ShareSession, added: Iterable[TopicPartition], forgotten: Iterable[TopicPartition]
     ) -> None:
-        """Change the partitions that are fetched.  Raises `Refused` if there are too many: end the session then."""
+        """Add and remove partitions that a session fetches. Raises `Refused` if there are too many; the caller must
+        then end the session."""
         wanted, before, limits = session.wanted, len(session.wanted), self._shares.broker.limits
         wanted |= dict.fromkeys(added)
         for topic_partition in forgotten:
@@ -106,7 +107,7 @@ class ShareSessions:
             raise Refused(ErrorCode.SHARE_SESSION_LIMIT_REACHED, "The share sessions have too many partitions.")
 
     def use(self, session: ShareSession, topic_partition: TopicPartition) -> tuple[SharePartition, int]:
-        """The entry of `used` for a partition, which is made if it is missing.  Raises `Refused`."""
+        """Return the session's entry in `used` for a partition, and create it if it is missing. Raises `Refused`."""
         entry = session.used.get(topic_partition)
         if (
             entry is None
@@ -119,7 +120,7 @@ class ShareSessions:
             partition.users += 1
             self.entries += 1
             self._members.setdefault(partition, {})[session.member] = None
-            entry = session.used[topic_partition] = (partition, partition.begun + 1)
+            entry = session.used[topic_partition] = (partition, partition.last_request_sent + 1)
         return entry
 
     def partition_ended(self, partition: SharePartition) -> None:
@@ -149,11 +150,11 @@ class ShareSessions:
             self._remove(session)
             to_release += [(session.member, partition) for partition, _ in session.used.values()]
             session.used = {}
-        turns = self._shares.broker.turns
-        sweep = Sweep(turns, to_release, self._let_go)
+        turns = self._shares.broker.scheduler
+        sweep = Sweep(turns, to_release, self._release_partition)
         return None if turns.run(sweep, sweep, now, out) else sweep
 
-    def _let_go(self, entry: tuple[str, SharePartition], now: Now, out: Out) -> int:
+    def _release_partition(self, entry: tuple[str, SharePartition], now: Now, out: Out) -> int:
         """Release one partition of an ended session. If the member's new session uses it, the locks stay."""
         member, partition = entry
         successor = self.by_member.get((partition.key.group, member))

@@ -35,15 +35,15 @@ class StartLookup:
             isolation_level=int(self.partition.settings.read_committed),
             topics=(ListOffsetsTopic(name=leader.name, partitions=(entry,)),),
         )
-        shares.peers.ask(leader.member.id, request, self, now, out)
+        shares.peers.send_request(leader.context.id, request, self, now, out)
 
-    def answered(self, body: ListOffsetsResponse, now: Now, out: Out) -> None:
+    def on_response(self, body: ListOffsetsResponse, now: Now, out: Out) -> None:
         """Pass the offset in the response to the share partition, or None after an error."""
         result = body.topics[0].partitions[0]
         self.partition.started(
             None if result.error_code else self.end if result.offset < 0 else result.offset, now, out
         )
 
-    def unanswered(self, why: object, now: Now, out: Out) -> None:
+    def damage_unconfirmed(self, why: object, now: Now, out: Out) -> None:
         """Report to the share partition that the lookup failed."""
         self.partition.started(None, now, out)

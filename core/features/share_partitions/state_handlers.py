@@ -12,7 +12,7 @@ from hashlib import blake2b
 from typing import Any, Final, NamedTuple
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.controllers import INSIDE
+from odradek.core.cluster.controllers import INTERNAL_CONN
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
@@ -59,7 +59,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a request of one of the five APIs."""
     body, api = call.body, _APIS[call.api_key]
     entries = [(topic.topic_id, entry) for topic in body.topics for entry in topic.partitions]
-    if call.api_key == INITIALIZE and _is_given_up(broker, call, [entry for _, entry in entries]):
+    if call.api_key == INITIALIZE and _is_delayed_reset(broker, call, [entry for _, entry in entries]):
         out.note("delayed reset of a share group dropped", conn=call.session.conn)
         call.session.close(out)
         return
@@ -74,23 +74,23 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
             continue
         step, leader = ShardOut(), host.leader
         offset = leader.log.end
-        host.shard.ask(api.rule, key, entry, gathering.part(index), now, step)
+        host.shard.handle_request(api.rule, key, entry, gathering.part(index), now, step)
         host.perform(step, now, out)
         labels = SHARE_PARTITIONS.of(broker).labels
         if labels is not None and leader.log.end > offset:
             labels.append(StateWritten(leader, offset, key, entry, host.shard.stored.get(key)))
     if not entries:
-        gathering.nothing_to_ask(out)
+        gathering.respond_empty(out)
 
 
-def _is_given_up(broker: Broker, call: Call, entries: list[Any]) -> bool:
+def _is_delayed_reset(broker: Broker, call: Call, entries: list[Any]) -> bool:
     """Return whether this reset of offsets is a delayed copy of one that has arrived on a newer connection.
 
     The copy would undo the acknowledgements made since then. The state epoch cannot reveal it, because a leader moves
     the start offset back within its epoch. A sender that still uses the old connection opens another, and retries.
     """
     epoch = next((entry.state_epoch for entry in entries if entry.start_offset >= 0), None)
-    if epoch is None or call.session.conn == INSIDE:
+    if epoch is None or call.session.conn == INTERNAL_CONN:
         return False
     sender = (INITIALIZE, blake2b(call.body.group_id.encode(), digest_size=16).digest(), epoch)
     return not SHARE_PARTITIONS.of(broker).newest.saw(sender, call.session.conn)

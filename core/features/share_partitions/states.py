@@ -31,7 +31,7 @@ StateRange = tuple[Offset, Offset, int, int]
 """The first offset, the offset after the last, their state, and how often they were delivered."""
 
 _HEAD: Final = Struct(">hH")
-_PLACE: Final = Struct(">16si")
+_TOPIC_PARTITION: Final = Struct(">16si")
 
 
 class ShareKey(NamedTuple):
@@ -152,7 +152,7 @@ def merged(ranges: Iterable[StateRange], start: Offset) -> tuple[StateRange, ...
 def state_record(key: ShareKey, stored: StoredShare | None) -> tuple[bytes, bytes | None]:
     """Return the key and the value of a state's snapshot record, or of a tombstone for None."""
     group = key.group.encode()
-    name = _HEAD.pack(SNAPSHOT, len(group)) + group + _PLACE.pack(key.topic_id, key.partition)
+    name = _HEAD.pack(SNAPSHOT, len(group)) + group + _TOPIC_PARTITION.pack(key.topic_id, key.partition)
     if stored is None:
         return name, None
     value = ShareSnapshotValue(
@@ -172,10 +172,10 @@ def read_state_key(data: bytes) -> tuple[int, ShareKey] | None:
     """The kind of a record and its share partition; None for an unknown kind.  Raises `Refused(CORRUPT_MESSAGE)`."""
     if data[:2] not in (b"\0\0", b"\0\1"):
         return None
-    end = len(data) - _PLACE.size
+    end = len(data) - _TOPIC_PARTITION.size
     if end < _HEAD.size or _HEAD.unpack_from(data)[1] != end - _HEAD.size:
         raise Refused(ErrorCode.CORRUPT_MESSAGE, f"a key in __share_group_state has {len(data)} bytes")
-    return data[1], ShareKey(data[_HEAD.size : end].decode(errors="replace"), *_PLACE.unpack_from(data, end))
+    return data[1], ShareKey(data[_HEAD.size : end].decode(errors="replace"), *_TOPIC_PARTITION.unpack_from(data, end))
 
 
 def read_state_value(kind: int, data: bytes) -> Any:
@@ -187,7 +187,8 @@ def read_state_value(kind: int, data: bytes) -> Any:
 
 
 def state_after(before: StoredShare | None, kind: int, data: bytes | None) -> StoredShare | None:
-    """The state after a record.  Raises like `read_state_value`."""
+    """Return the state that results from applying a snapshot, an update or a tombstone to `before`. Raises
+    `Refused(CORRUPT_MESSAGE)`."""
     if data is None:
         return None if kind == SNAPSHOT else before
     value = read_state_value(kind, data)

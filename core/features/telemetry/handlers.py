@@ -48,5 +48,5 @@ def push(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 def _telemetry(broker: Broker) -> Telemetry:
     telemetry = TELEMETRY.of(broker)
-    telemetry.follow(broker.metadata.image, broker.metadata.applied)
+    telemetry.apply_subscriptions(broker.metadata.image, broker.metadata.applied)
     return telemetry

@@ -4,14 +4,14 @@ from collections.abc import Iterator
 from operator import attrgetter
 
 from odradek.core.features.telemetry.feature import TELEMETRY
-from odradek.core.metrics.metric import Figure, Kind, NamedReading, Source, Table
+from odradek.core.metrics.metric import Kind, Metric, NamedReading, Source, Table
 
 
 def _pushed(source: Source) -> Iterator[NamedReading]:
     telemetry = TELEMETRY.if_loaded(source.node.broker)
     for series in tuple(telemetry.readings.by_client.values()) if telemetry else ():
         for (name, labels), (value, is_counter) in series.items():
-            yield NamedReading(Figure(name, "Pushed by clients.", float, _KINDS[is_counter]), labels, value)
+            yield NamedReading(Metric(name, "Pushed by clients.", float, _KINDS[is_counter]), labels, value)
 
 
 _KINDS = {False: Kind.GAUGE, True: Kind.COUNTER}
@@ -19,8 +19,8 @@ _KINDS = {False: Kind.GAUGE, True: Kind.COUNTER}
 KEPT = Table(
     lambda source: (TELEMETRY.if_loaded(source.node.broker),),
     sums=(
-        Figure("odradek_client_metrics_series", "Series that clients have pushed.", attrgetter("readings.series")),
-        Figure(
+        Metric("odradek_client_metrics_series", "Series that clients have pushed.", attrgetter("readings.series")),
+        Metric(
             "odradek_client_metrics_dropped_total",
             "Pushed points that were beyond a bound; the unread rest of a push counts as one.",
             attrgetter("readings.dropped"),
@@ -29,4 +29,4 @@ KEPT = Table(
     ),
 )
 
-TABLES = (KEPT, Table(_pushed, names_itself=True))
+TABLES = (KEPT, Table(_pushed, has_named_readings=True))

@@ -23,7 +23,7 @@ STANDARD: Final = "org_apache_kafka_"
 RESERVED: Final = frozenset({"instance", "job", "le", "quantile"})
 """Labels that Prometheus gives a meaning."""
 
-_UNSPELLABLE: Final = re.compile(r"[^a-z0-9_]")
+_INVALID_CHARS: Final = re.compile(r"[^a-z0-9_]")
 
 Labels = tuple[tuple[str, str], ...]
 
@@ -35,14 +35,14 @@ class MetricReading(NamedTuple):
     is_counter: bool
 
 
-class Silence(NamedTuple):
+class SeriesExpiry(NamedTuple):
     """A timer that fires when a client has stopped pushing."""
 
     readings: "Readings"
     client: Hashable
 
     def expire(self, now: Now, out: Out) -> None:
-        """Forget its series."""
+        """Remove the series of the client."""
         self.readings.series -= len(self.readings.by_client.pop(self.client))
 
 
@@ -58,7 +58,7 @@ class Readings:
         """The number of points that were dropped because they exceeded a bound."""
         self._timers = timers
 
-    def take(self, client: Hashable, own: dict[str, str], points: Iterable[Point], until: Instant) -> None:
+    def replace(self, client: Hashable, own: dict[str, str], points: Iterable[Point], until: Instant) -> None:
         """Replace the series of a client.  They get the client's labels `own`, and are shown until the time `until`."""
         old = self.by_client.pop(client, {})
         max_series = min(SERIES_PER_CLIENT_MAX, self._series_max - self.series + len(old))
@@ -71,16 +71,16 @@ class Readings:
             before = old[key].value if point.is_delta and key in old else 0
             new[key] = MetricReading(before + point.value, point.is_monotonic)
         self.series += len(new) - len(old)
-        self._timers.cancel(Silence(self, client))
+        self._timers.cancel(SeriesExpiry(self, client))
         if new:
             self.by_client[client] = new
-            self._timers.set(Silence(self, client), until)
+            self._timers.set(SeriesExpiry(self, client), until)
 
 
 def _series(point: Point, own: dict[str, str]) -> tuple[str, Labels] | None:
     if len(point.resource) + len(point.attributes) > LABELS_MAX:
         return None
-    name = _spelled(point.name)
+    name = _sanitized(point.name)
     given = (*point.resource.items(), *point.attributes.items())
     labels = {_label(key): value for key, value in given if value} | own
     if len(name) + sum(map(len, (*labels, *labels.values()))) > SERIES_CHARS_MAX:
@@ -89,9 +89,9 @@ def _series(point: Point, own: dict[str, str]) -> tuple[str, Labels] | None:
 
 
 def _label(key: str) -> str:
-    name = _spelled(key)
+    name = _sanitized(key)
     return name if name[:1].isalpha() and name not in RESERVED else f"client_{name}"
 
 
-def _spelled(text: str) -> str:
-    return _UNSPELLABLE.sub("_", text.lower())
+def _sanitized(text: str) -> str:
+    return _INVALID_CHARS.sub("_", text.lower())

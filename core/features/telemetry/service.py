@@ -40,7 +40,7 @@ SHOWN_MS_MIN: Final = 60_000
 class ClientInstance:
     """The telemetry state of one producer, consumer or admin client.  It is discarded when the subscriptions change."""
 
-    __slots__ = ("ask_from", "id", "interval_ms", "metrics", "push_from", "subscription_id", "terminated")
+    __slots__ = ("id", "interval_ms", "metrics", "push_from", "subscribe_from", "subscription_id", "terminated")
 
     def __init__(self, instance_id: bytes, metrics: tuple[str, ...], interval_ms: int) -> None:
         self.id = instance_id
@@ -48,7 +48,7 @@ class ClientInstance:
         """The prefixes of the metric names that the client is to push."""
         self.interval_ms = interval_ms
         self.subscription_id = zlib.crc32(repr((metrics, interval_ms)).encode() + instance_id) >> 1
-        self.ask_from: Instant = 0
+        self.subscribe_from: Instant = 0
         """The earliest time at which the client may send GetTelemetrySubscriptions again."""
         self.push_from: Instant = 0
         """The earliest time at which the client may push again."""
@@ -72,7 +72,7 @@ class Telemetry:
         Instances share these tuples."""
         self._applied = -1
 
-    def follow(self, image: Image, applied: int) -> None:
+    def apply_subscriptions(self, image: Image, applied: int) -> None:
         """Use the subscriptions of an image, which has the metadata up to the offset `applied`."""
         if applied == self._applied:
             return
@@ -88,9 +88,9 @@ class Telemetry:
         """Handle GetTelemetrySubscriptions.  Raises `Refused` if the client repeats the request within its push
         interval."""
         instance = self._instance(call, instance_id)
-        if call.received < instance.ask_from:
+        if call.received < instance.subscribe_from:
             raise Refused(ErrorCode.THROTTLING_QUOTA_EXCEEDED)
-        instance.ask_from, instance.push_from = call.received + instance.interval_ms * MS, 0
+        instance.subscribe_from, instance.push_from = call.received + instance.interval_ms * MS, 0
         return instance
 
     def push(self, call: Call, bytes_max: int) -> None:
@@ -104,10 +104,10 @@ class Telemetry:
         instance.terminated = body.terminating
         if now < instance.push_from and not body.terminating:
             raise Refused(ErrorCode.THROTTLING_QUOTA_EXCEEDED)
-        instance.ask_from = instance.push_from = now + instance.interval_ms * MS
+        instance.subscribe_from = instance.push_from = now + instance.interval_ms * MS
         is_known = body.subscription_id == instance.subscription_id
         if not is_known or body.compression_type not in (0, *CODECS):
-            instance.ask_from = 0
+            instance.subscribe_from = 0
             raise Refused(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE if is_known else ErrorCode.UNKNOWN_SUBSCRIPTION_ID)
         if len(body.metrics) > bytes_max:
             raise Refused(ErrorCode.TELEMETRY_TOO_LARGE)
@@ -117,7 +117,9 @@ class Telemetry:
         principal = call.session.principal
         own = {"client_id": _cut(call.client_id), "client_instance_id": _as_text(instance.id), "principal": principal}
         shown_ms = max(SHOWN_MS_MIN, 0 if body.terminating else 3 * instance.interval_ms)
-        self.readings.take((principal, instance.id), own, self._points(call, instance, bytes_max), now + shown_ms * MS)
+        self.readings.replace(
+            (principal, instance.id), own, self._points(call, instance, bytes_max), now + shown_ms * MS
+        )
 
     def _points(self, call: Call, instance: ClientInstance, bytes_max: int) -> list[Point]:
         points, prefixes = [], ("",) if instance.metrics == (ALL,) else instance.metrics

@@ -33,34 +33,35 @@ STRANDED: Final = "the bucket does not reach the local start: the partition neit
 
 
 class Adoption:
-    """One search for a newer manifest. Each visit of its leader continues it, also after a failure of the store."""
+    """One search for a manifest that is newer than the metadata. Each call of `LedTier.visit` continues it, also after
+    a failure of the store."""
 
     def __init__(self, led: LedTier, tier: Tier) -> None:
         self._led = led
         self.tier = tier
         self._folder = names.folder_of(led.tiering.broker.metadata.image.incarnation, led.partition, tier.generation)
         self._after: str | None = ""
-        """Where the listing goes on; None after its last page."""
-        self._asking = False
+        """The object name after which the listing continues; None after its last page."""
+        self._is_listing = False
         self._candidates: list[tuple[ObjectName, int]] = []
         """Newer manifests with their sizes, the newest last."""
         self._first: Offset | None = None
         """The base offset of the first segment that is still stored."""
         self._probes = Downloads(led.tiering.broker, led.tiering.calls, 1)
         self._stored: set[str] = set()
-        self.saw = False
+        self.saw_manifest = False
         """Whether the folder has a manifest."""
         self.found: Tier | None = None
         """The tier to propose, once a suitable manifest has been found."""
         self.is_over = False
 
-    def go_on(self, now: Now, out: Out) -> None:
+    def proceed(self, now: Now, out: Out) -> None:
         """List the next page, or check the next manifests."""
         if self._after is not None:
-            if not self._asking:
-                self._asking = True
+            if not self._is_listing:
+                self._is_listing = True
                 listing = ListObjects(self._folder.rstrip("/"), self._after, LISTED_MAX, None)
-                self._led.tiering.calls.ask(listing, self._listed, now, out)
+                self._led.tiering.calls.send_request(listing, self._listed, now, out)
             return
         while self._candidates and self.found is None:
             try:
@@ -76,7 +77,7 @@ class Adoption:
             out.note(ADOPTED, level="warning", log=self._led.log.name, known_end=self.tier.end, end=self.found.end)
 
     def _listed(self, event: Completion, now: Now, out: Out) -> None:
-        self._asking = False
+        self._is_listing = False
         if isinstance(event, ObjectFailed):
             return
         tier = self.tier
@@ -87,7 +88,7 @@ class Adoption:
             if name is not None and name.kind == names.INDEX and self._first is None:
                 self._first = name.offset
             if name is not None and name.kind == names.MANIFEST:
-                self.saw = True
+                self.saw_manifest = True
                 if name.number > tier.number and (name.offset, name.number) > newest:
                     self._candidates.append((name, size))
         self._candidates = sorted(self._candidates)[-CANDIDATES_MAX:]
@@ -95,7 +96,8 @@ class Adoption:
         self._led.visit(now, out)
 
     def _checked(self, name: ObjectName, size: int) -> Tier | None:
-        """The next tier with this manifest, if it fits.  Raises `Awaited`."""
+        """Return the tier that would result from adopting this manifest, or None if the leader's log does not continue
+        it. Raises `Awaited` until all objects of its upload are known to be stored."""
         tiering, log, old = self._led.tiering, self._led.log, self.tier
         if not size or name.offset < log.start or self._first is None:
             return None

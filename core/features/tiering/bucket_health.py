@@ -21,7 +21,8 @@ if TYPE_CHECKING:
 OPERATIONS: Final[dict[type, str]] = {PutObject: "put", GetObject: "get", DeleteObject: "delete", ListObjects: "list"}
 
 FAILING_MS: Final = 10_000
-"""An operation fails if no request for it has succeeded for so long, or if the store refuses it."""
+"""An operation counts as failing when none of its requests has succeeded for this long, or at once if the store denies
+it."""
 
 FORGET_MS: Final = 600_000
 """An operation that was not tried again for so long no longer counts as failing, once another succeeds."""
@@ -31,7 +32,7 @@ REMIND_MS: Final = 300_000
 VISIT_WORK: Final = 15
 
 YIELD_SPACE_FACTOR: Final = 10
-"""Uploads yield to clients only while the free space is so many times what waits for them."""
+"""Uploads yield to clients only while the free disk space exceeds the bytes that wait for upload by this factor."""
 
 FAILS: Final = "the bucket fails: records stay on the local disk, and those in the bucket may be unreadable"
 DAMAGED_UPLOAD: Final = "an upload arrived damaged in the bucket: it does not count, and is repeated"
@@ -50,7 +51,7 @@ class FailureStreak(NamedTuple):
     detail: str
 
     @property
-    def counts(self) -> bool:
+    def is_failing(self) -> bool:
         """Whether the operation counts as failing: the store denies it, or it has failed for `FAILING_MS`."""
         return self.why == DENIED or self.last - self.since >= FAILING_MS * MS
 
@@ -58,7 +59,7 @@ class FailureStreak(NamedTuple):
 class StoreCondition:
     """The health of the object store, as the completions of this broker's requests show it."""
 
-    __slots__ = ("_told_at", "requests", "spent_ns", "streaks")
+    __slots__ = ("_logged_at", "requests", "spent_ns", "streaks")
 
     def __init__(self) -> None:
         self.requests: dict[tuple[str, str], int] = {}
@@ -66,16 +67,17 @@ class StoreCondition:
         self.spent_ns: dict[str, int] = {}
         """The total duration of completed requests, by operation."""
         self.streaks: dict[str, FailureStreak] = {}
-        self._told_at: Instant | None = None
+        self._logged_at: Instant | None = None
         """When the current failure was last logged; None if there is none."""
 
     @property
     def failing(self) -> dict[str, FailureStreak]:
         """The operations that fail."""
-        return {operation: streak for operation, streak in self.streaks.items() if streak.counts}
+        return {operation: streak for operation, streak in self.streaks.items() if streak.is_failing}
 
     def completed(self, operation: str, began: Instant, event: ObjectDone | ObjectFailed, now: Now, out: Out) -> None:
-        """A request has ended."""
+        """Count a completed request, update the failure streak of its operation, and log a change of the store's
+        health."""
         result = event.why if isinstance(event, ObjectFailed) else "done"
         self.requests[operation, result] = self.requests.get((operation, result), 0) + 1
         self.spent_ns[operation] = self.spent_ns.get(operation, 0) + now.mono - began
@@ -89,32 +91,47 @@ class StoreCondition:
             self.streaks[operation] = FailureStreak(since, now.mono, event.why, event.detail)
         elif self.streaks:
             self._succeeded(operation, now)
-        self._tell(now, out)
+        self._log_condition(now, out)
 
     def _succeeded(self, operation: str, now: Now) -> None:
-        """A right may be missing for one operation alone; an outage ends for all."""
+        """End the failure streak of an operation that has succeeded, and those of other operations that have not failed
+        lately.
+
+        A denied operation is remembered longer, because a right may be missing for one operation alone, whereas an
+        outage ends for all.
+        """
         self.streaks = {
             other: streak
             for other, streak in self.streaks.items()
             if other != operation and now.mono - streak.last < (FORGET_MS if streak.why == DENIED else FAILING_MS) * MS
         }
 
-    def _tell(self, now: Now, out: Out) -> None:
+    def _log_condition(self, now: Now, out: Out) -> None:
         failing = self.failing
-        if failing and (self._told_at is None or now.mono - self._told_at >= REMIND_MS * MS):
-            self._told_at = now.mono
+        if failing and (self._logged_at is None or now.mono - self._logged_at >= REMIND_MS * MS):
+            self._logged_at = now.mono
             since, _, why, detail = min(failing.values())
             for_s = (now.mono - since) // MS // 1000
             out.note(FAILS, level="error", operations=",".join(failing), why=why, detail=detail, for_s=for_s)
-        elif not failing and self._told_at is not None:
-            self._told_at = None
+        elif not failing and self._logged_at is not None:
+            self._logged_at = None
             out.note(WORKS, level="warning")
 
 
 class UploadBacklog:
     """A periodic measurement of the records that the leaders on this broker have not uploaded yet."""
 
-    __slots__ = ("_goals", "_looked_at", "_seen", "_tiering", "_told_at", "_usable", "bytes", "due_bytes", "waited_ms")
+    __slots__ = (
+        "_goals",
+        "_logged_at",
+        "_measured_at",
+        "_seen",
+        "_tiering",
+        "_usable",
+        "bytes",
+        "due_bytes",
+        "waited_ms",
+    )
 
     def __init__(self, tiering: Tiering) -> None:
         self._tiering = tiering
@@ -124,32 +141,32 @@ class UploadBacklog:
         """The share of `bytes` in partitions that were also due at the measurement before."""
         self.waited_ms = 0
         """The longest time for which a partition has been uploading what was due at one moment."""
-        self._looked_at: Instant = 0
+        self._measured_at: Instant = 0
         self._usable = -1
         """The free space at the last measurement; -1 if it was not known."""
         self._goals: dict[TopicPartition, tuple[Instant, Offset]] = {}
         """For each partition with an upload due: since when, and the offset that its tier must reach."""
         self._seen: list[tuple[TopicPartition, int, tuple[Instant, Offset] | None]] = []
-        self._told_at: Instant | None = None
+        self._logged_at: Instant | None = None
 
     @property
     def is_behind(self) -> bool:
-        """Whether uploads take long, or what waits for them is more than the disk has left."""
+        """Whether an upload has been due for BEHIND_MS, or the bytes that are due exceed the free disk space."""
         return self.waited_ms >= BEHIND_MS or 0 <= self._tiering.broker.space.usable < self.due_bytes
 
     def may_yield(self, now: Now) -> bool:
-        """Whether uploads may be slow for the sake of clients: they are not late, and the disk has ample room.  The
-        space that was used up since the last look counts as waiting too."""
+        """Return whether uploads may be slowed down for the sake of clients: they are not late, and the disk has ample
+        space. The space that was used up since the last measurement counts as waiting for upload too."""
         broker = self._tiering.broker
-        usable, waited_ms = broker.space.usable, self.waited_ms + (now.mono - self._looked_at) // MS
-        has_room = self._usable >= 0 and YIELD_SPACE_FACTOR * (self.bytes + max(0, self._usable - usable)) < usable
-        return has_room and waited_ms < broker.config.remote_storage_upload_yield_ms
+        usable, waited_ms = broker.space.usable, self.waited_ms + (now.mono - self._measured_at) // MS
+        has_space = self._usable >= 0 and YIELD_SPACE_FACTOR * (self.bytes + max(0, self._usable - usable)) < usable
+        return has_space and waited_ms < broker.config.remote_storage_upload_yield_ms
 
-    def look(self, now: Now, out: Out) -> None:
-        """Visit all tiered partitions that this broker leads, in turns."""
-        turns = self._tiering.broker.turns
+    def measure(self, now: Now, out: Out) -> None:
+        """Begin a measurement of all tiered partitions that this broker leads, which may take several turns."""
+        turns = self._tiering.broker.scheduler
         if self not in turns.lanes:
-            turns.run(self, Sweep(turns, self._tiering.led, self._visit, self._looked), now, out)
+            turns.run(self, Sweep(turns, self._tiering.led, self._visit, self._measured), now, out)
 
     def _visit(self, partition: TopicPartition, now: Now, out: Out) -> int:
         led, goal = self._tiering.led.get(partition), self._goals.get(partition)
@@ -160,21 +177,25 @@ class UploadBacklog:
         if goal is None or goal[1] <= end:
             due = led.due(end, now)
             lags = led.config.remote_copy_lag_ms != 0
-            goal = None if due is None else (now.mono, due if lags else max(due, min(log.bases[-1], led.leader.high)))
+            goal = (
+                None
+                if due is None
+                else (now.mono, due if lags else max(due, min(log.bases[-1], led.leader.high_watermark)))
+            )
         self._seen.append((partition, untiered_bytes(log), goal))
         return VISIT_WORK
 
-    def _looked(self, now: Now, out: Out) -> None:
+    def _measured(self, now: Now, out: Out) -> None:
         seen, self._seen = self._seen, []
-        self._looked_at, self._usable = now.mono, self._tiering.broker.space.usable
+        self._measured_at, self._usable = now.mono, self._tiering.broker.space.usable
         self.bytes = sum(size for _, size, _ in seen)
         self.due_bytes = sum(size for partition, size, goal in seen if goal and goal == self._goals.get(partition))
         self._goals = {partition: goal for partition, _, goal in seen if goal is not None}
         self.waited_ms = (now.mono - min((since for since, _ in self._goals.values()), default=now.mono)) // MS
-        if self.is_behind and (self._told_at is None or now.mono - self._told_at >= REMIND_MS * MS):
-            self._told_at = now.mono
+        if self.is_behind and (self._logged_at is None or now.mono - self._logged_at >= REMIND_MS * MS):
+            self._logged_at = now.mono
             free = self._tiering.broker.space.usable
             out.note(BEHIND, level="warning", bytes=self.bytes, for_s=self.waited_ms // 1000, free_bytes=free)
-        elif not self.is_behind and self._told_at is not None:
-            self._told_at = None
+        elif not self.is_behind and self._logged_at is not None:
+            self._logged_at = None
             out.note(CAUGHT_UP, level="warning")

@@ -22,7 +22,7 @@ from odradek.core.base.work import Computation, Sliced
 from odradek.core.effects import Append, Remove
 from odradek.core.features.tiering.downloads import ChunkDownload, Downloads, Range
 from odradek.core.features.tiering.formats import check_chunk
-from odradek.core.features.tiering.pages import ChunkPlace
+from odradek.core.features.tiering.pages import ChunkLocation
 from odradek.core.features.tiering.store_requests import StoreCalls
 from odradek.core.log.tier import CACHE, Awaited
 from odradek.core.records.batch import LENGTH_OVERHEAD, header_fields
@@ -35,8 +35,8 @@ BATCHES_PER_SLICE: Final = 500
 WRITTEN_BYTES_PER_WORK: Final = 1000
 
 PASSED_CHUNKS_MAX: Final = 16
-"""Chunks that were read to their end take at most the space of so many whole ones.  Readers that are closer together
-share their downloads."""
+"""The space, counted in whole chunks, that chunks may keep in the cache after they were read to their end. Readers that
+are closer together than this share their downloads."""
 DROPPED_MAX: Final = 1024
 """How many chunks that were read to their end are remembered after their removal, to notice a second download."""
 
@@ -59,11 +59,11 @@ class CachedChunk:
 
     __slots__ = ("aborted", "ahead", "checked", "entry", "file", "key", "memory", "table")
 
-    def __init__(self, key: Range, file: FileName, place: ChunkPlace, table: BatchTable, ahead: int) -> None:
+    def __init__(self, key: Range, file: FileName, location: ChunkLocation, table: BatchTable, ahead: int) -> None:
         self.key = key
         self.file = file
-        self.entry = entry = place.chunk
-        self.aborted = [txn for txn in place.segment.aborted if txn.first < entry.next and txn.marker >= entry.base]
+        self.entry = entry = location.chunk
+        self.aborted = [txn for txn in location.segment.aborted if txn.first < entry.next and txn.marker >= entry.base]
         self.table = table
         self.ahead = ahead
         """How many chunks to download ahead of a reader of this chunk; 0 once that has been done."""
@@ -103,7 +103,7 @@ class ChunkCache:
         return most if usable < 0 else min(most, (usable + self.bytes) // 4)
 
     def clear(self, out: Out) -> None:
-        """The disk is full: give up all space."""
+        """Evict all chunks, because the disk is full."""
         for chunk in list(self._chunks.values()):
             self.drop(chunk, out)
 
@@ -116,24 +116,24 @@ class ChunkCache:
                 directory.files.drop(file)
                 self._remove(file, out)
 
-    def get(self, place: ChunkPlace, traffic: TierTraffic, ahead: int = 1) -> CachedChunk:
-        """A chunk.  Raises `Awaited` if it is not here yet."""
-        key = (place.part, place.chunk.at, place.chunk.size)
+    def get(self, location: ChunkLocation, traffic: TierTraffic, ahead: int = 1) -> CachedChunk:
+        """Return a cached chunk. If it is not cached, request its download and raise `Awaited`."""
+        key = (location.part, location.chunk.at, location.chunk.size)
         chunk = self._chunks.pop(key, None)
         if chunk is None:
-            raise Awaited(self.downloads.want(key, partial(self._take, place, traffic, ahead)))
+            raise Awaited(self.downloads.want(key, partial(self._take, location, traffic, ahead)))
         self._chunks[key] = chunk
         return chunk
 
     def passed(self, chunk: CachedChunk) -> None:
-        """A reader has reached the end of a chunk."""
+        """Record that a reader has reached the end of a chunk, so that the chunk may be evicted early."""
         if chunk not in self._passed and chunk.key not in self._dropped:
             self._passed[chunk] = None
             self._passed_bytes += chunk.entry.size
 
     def _take(
         self,
-        place: ChunkPlace,
+        location: ChunkLocation,
         traffic: TierTraffic,
         ahead: int,
         download: ChunkDownload,
@@ -141,16 +141,16 @@ class ChunkCache:
         now: Now,
         out: Out,
     ) -> None:
-        check_chunk(place.chunk, data)
+        check_chunk(location.chunk, data)
         traffic.fetches += 1
         traffic.fetched_bytes += len(data)
-        turns = self._broker.turns
-        write = partial(self._write, place, ahead, download, data)
+        turns = self._broker.scheduler
+        write = partial(self._write, location, ahead, download, data)
         turns.run(self, Computation(turns, partial(_walk, data), write), now, out)
 
     def _write(
         self,
-        place: ChunkPlace,
+        location: ChunkLocation,
         ahead: int,
         download: ChunkDownload,
         data: Buffer,
@@ -162,13 +162,13 @@ class ChunkCache:
             download.finish(now, out, "the node is stopping")
             return
         self._files += 1
-        chunk = CachedChunk(download.key, f"{CACHE}{self._run}-{self._files}", place, table, ahead)
-        self._make_room(chunk, out)
+        chunk = CachedChunk(download.key, f"{CACHE}{self._run}-{self._files}", location, table, ahead)
+        self._evict_for(chunk, out)
         token = self._broker.expect_write(self)
         self._writing[token.ticket] = (download, chunk)
         out.do(Append(chunk.file, (data,), token))
 
-    def _make_room(self, new: CachedChunk, out: Out) -> None:
+    def _evict_for(self, new: CachedChunk, out: Out) -> None:
         self.bytes += new.entry.size
         self._memory += new.memory
         while self._passed_bytes > PASSED_CHUNKS_MAX * self._broker.limits.tier_chunk_bytes:
@@ -215,7 +215,7 @@ class ChunkCache:
 
 
 def _walk(data: Buffer) -> Sliced[BatchTable]:
-    """The batches of a chunk that was checked."""
+    """Build the index of the batches of a chunk whose checksum was verified."""
     positions, ends, times, hollow = table = BatchTable(array("q", (0,)), array("q"), array("q"), array("q"))
     at = 0
     while at < len(data):

@@ -9,7 +9,7 @@ from, and the larger start offset wins.
 from odradek.core.config.tiering import ENABLE
 from odradek.core.log.tier import NO_GENERATION, Tier
 from odradek.core.quorum import level
-from odradek.core.quorum.brokers import known
+from odradek.core.quorum.brokers import registration_of
 from odradek.core.quorum.image import TOPIC_RESOURCE, Image, is_true
 from odradek.core.quorum.records import Metadata
 from odradek.core.quorum.tier_records import IncarnationRecord, tier_in, tier_record
@@ -24,7 +24,7 @@ def alter(offset: Offset, view: View, request: AlterTiersRequest) -> Decision[Al
     ignored.  Raises STALE_BROKER_EPOCH, UNSUPPORTED_VERSION."""
     image = view.image
     level.require(image, level.TIERED_STORAGE, "Tiered storage")
-    known(image, request.broker_id, request.broker_epoch)
+    registration_of(image, request.broker_id, request.broker_epoch)
 
     changed: dict[TopicPartition, Tier] = {}
     for proposal in request.tiers:

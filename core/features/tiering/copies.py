@@ -34,7 +34,7 @@ SLICES_MAX: Final = 100
 """The largest number of file slices in one piece."""
 
 Namer = Callable[[str, str], DescriptionName]
-"""Gives a new name for a subject and a kind."""
+"""A function that returns a new object name for a subject and a kind."""
 
 
 class StoredCopy(NamedTuple):
@@ -78,7 +78,7 @@ class Copies:
         self.by_partition = {key: copy for key, copy in self.by_partition.items() if copy.is_led}
         return {copy.subject: copy.stored for copy in self.by_partition.values() if copy.stored is not None}
 
-    def turn_over(self, copy: LogCopy, now: Now) -> None:
+    def release_slot(self, copy: LogCopy, now: Now) -> None:
         """Free the slot of a log, and queue the log again if its copy is not complete."""
         self.busy -= 1
         if copy.running:
@@ -88,15 +88,30 @@ class Copies:
     def _admit(self, now: Now) -> None:
         while self.waiting and self.busy < COPIES_AT_ONCE:
             self.busy += 1
-            self.waiting.popleft().take_turn(now)
+            self.waiting.popleft().upload_next(now)
 
 
 class LogCopy:
     """The copy of one log in one leader epoch.  After a failure it goes on in the next round."""
 
     __slots__ = (
-        "_asked", "_began", "_cleaned", "_config", "_copies", "_end", "_next", "_pieces", "_seen", "_since",
-        "_slices", "_start", "epoch", "leader", "running", "stored", "subject",
+        "_began",
+        "_cleaned",
+        "_config",
+        "_copies",
+        "_end",
+        "_last_read",
+        "_next",
+        "_pieces",
+        "_seen",
+        "_since",
+        "_slices",
+        "_start",
+        "epoch",
+        "leader",
+        "running",
+        "stored",
+        "subject",
     )  # fmt: skip
 
     def __init__(self, copies: Copies, leader: Leader) -> None:
@@ -118,15 +133,17 @@ class LogCopy:
         self._start: Offset = 0
         """The log start when `_end` was chosen."""
         self._slices: list[FileSlice] = []
-        """The next piece, up to the offset `_next`.  Its bytes were written or checked at `_since` or later."""
+        """The file slices of the next piece, up to the offset `_next`. Their bytes were written or checked at `_since`
+        or later."""
         self._next: Offset = 0
         self._since: Instant = 0
-        self._asked: Probe | Unchecked | None = None
+        self._last_read: Probe | Unchecked | None = None
         """The last read of the log's files that was requested."""
 
     @property
     def is_led(self) -> bool:
-        """Whether this broker leads by its metadata too: the order of names depends on that."""
+        """Whether this broker still serves the log as a compacted log, and leads it by the committed metadata too. The
+        order of object names depends on the metadata."""
         broker, leader = self._copies.broker, self.leader
         decided = broker.metadata.image.partition(leader.partition)
         if not broker.ready or decided is None or decided.leader_epoch != self.epoch or leader.failure is not None:
@@ -135,13 +152,18 @@ class LogCopy:
         return is_served and leader.log.config.compaction is not None
 
     def begin(self, now: Now) -> bool:
-        """Whether there is something to copy.  A new leader waits until it knows all that was committed."""
+        """Begin a copy if the log has changed since the last one, and return whether it began. A new leader first waits
+        until it knows all that was committed."""
         leader, log = self.leader, self.leader.log
-        if self.running or leader.high < max(1, leader.begun_at):
+        if self.running or leader.high_watermark < max(1, leader.epoch_start_offset):
             return False
         if self._config is not log.config:  # While it was not compacted, another broker may have deleted the pieces.
             self._config, self._pieces, self.stored = log.config, [], None
-        if self.stored is not None and self.stored.span == (log.start, leader.high) and self._cleaned is log.cleaned:
+        if (
+            self.stored is not None
+            and self.stored.span == (log.start, leader.high_watermark)
+            and self._cleaned is log.cleaned
+        ):
             return False
         self.running = True
         self._restart(now)
@@ -149,21 +171,22 @@ class LogCopy:
         return True
 
     def _restart(self, now: Now) -> None:
-        """After a pass of compaction all is copied again, so the copy is as small as the log."""
+        """Copy up to the current high watermark. If the log was compacted meanwhile, all pieces are copied again, so
+        that the copy is as small as the log."""
         log = self.leader.log
         if self._cleaned is not log.cleaned:
             self._pieces.clear()
         self._cleaned = self._seen = log.cleaned
-        self._began, self._start, self._end = now.mono, log.start, self.leader.high
+        self._began, self._start, self._end = now.mono, log.start, self.leader.high_watermark
 
-    def take_turn(self, now: Now) -> None:
-        """Upload one object."""
+    def upload_next(self, now: Now) -> None:
+        """Use a free slot: schedule the upload of the copy's next object."""
         self._slices = []
         self._since = now.mono - self._copies.broker.limits.fetch_trust_ms * MS
         self._copies.broker.timers.set(self, now.mono + 1)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Go on with this turn."""
+        """Continue with the current object: read the log, put the next piece, or put the list of pieces."""
         log = self.leader.log
         if not self.is_led:
             self._stop(now)
@@ -171,7 +194,7 @@ class LogCopy:
         if self._seen is not log.cleaned:
             self._compacted(now)
         if self._start != log.start:  # A coordinator deletes records when it has restated them, perhaps after `_end`.
-            self._start, self._end = log.start, self.leader.high
+            self._start, self._end = log.start, self.leader.high_watermark
         self._pieces = [piece for piece in self._pieces if piece.next > log.start]
         if not self._slices or self._next < log.start:
             self._slices, self._next = [], self._reached
@@ -189,11 +212,15 @@ class LogCopy:
         return self._pieces[-1].next if self._pieces else self.leader.log.start
 
     def _compacted(self, now: Now) -> None:
-        """The pass may have removed records in favour of ones after `_end`.  Like any consumer, a copy that takes
-        longer than `delete.retention.ms` may also have missed a tombstone."""
+        """Adapt the copy to a compaction pass that ended while it ran.
+
+        The pass may have removed records in favour of ones after `_end`, so `_end` moves to the high watermark. Like
+        any consumer, a copy that takes longer than `delete.retention.ms` may also have missed a tombstone, so it begins
+        again.
+        """
         log = self.leader.log
         assert log.config.compaction is not None
-        self._slices, self._seen, self._end = [], log.cleaned, self.leader.high
+        self._slices, self._seen, self._end = [], log.cleaned, self.leader.high_watermark
         if now.mono - self._began >= log.config.compaction.delete_retention_ms * MS:
             self._restart(now)
 
@@ -204,7 +231,7 @@ class LogCopy:
         while self._next < self._end and budget > 0 and len(self._slices) < SLICES_MAX:
             found = checked.read(log, self._next, budget, self._end, not self._slices, self._since, whole=False)
             if not isinstance(found, Slice):
-                self._asked = found
+                self._last_read = found
                 out.do(Read(found.file, found.at, found.size, broker.expect_read(self)))
                 return True
             if not found.size:
@@ -214,21 +241,21 @@ class LogCopy:
         return False
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
-        """The bytes were read (see `FileReader`).  Other work comes before the next read."""
-        if self._asked is not None and self.is_led:
-            self.leader.log.learn(self._asked, data, now, out)
+        """Pass the bytes that were read to the log, and continue after other work has run (see `FileReader`)."""
+        if self._last_read is not None and self.is_led:
+            self.leader.log.learn(self._last_read, data, now, out)
         self._copies.broker.timers.set(self, now.mono + 1)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """The bytes cannot be read (see `FileReader`)."""
-        if self._asked is not None and self.is_led:
-            self.leader.log.unreadable(self._asked, why, now, out)
+        """Report an unreadable range to the log, and stop until the next round (see `FileReader`)."""
+        if self._last_read is not None and self.is_led:
+            self.leader.log.unreadable(self._last_read, why, now, out)
         self._stop(now)
 
     def _put_piece(self, now: Now, out: Out) -> None:
         name = self._copies.namer(self.subject, PIECE)
         piece = CopiedPiece(name.stamp, self._reached, self._next, sum(part.size for part in self._slices))
-        self._copies.calls.ask(
+        self._copies.calls.send_request(
             PutObject(name.text, tuple(self._slices), None), partial(self._piece_put, piece), now, out
         )
 
@@ -237,13 +264,13 @@ class LogCopy:
             self._stop(now)
             return
         self._pieces.append(piece)
-        self._copies.turn_over(self, now)
+        self._copies.release_slot(self, now)
 
     def _put_list(self, now: Now, out: Out) -> None:
         name = self._copies.namer(self.subject, COPY)
         copy = CopiedLog(now.wall - (now.mono - self._began) // MS, self.leader.log.start, tuple(self._pieces))
         stored = StoredCopy(name.stamp, frozenset(piece.stamp for piece in copy.pieces), (copy.start, copy.end))
-        self._copies.calls.ask(
+        self._copies.calls.send_request(
             PutObject(name.text, (description.encode_copy(copy),), None), partial(self._list_put, stored), now, out
         )
 
@@ -255,12 +282,15 @@ class LogCopy:
     def _stop(self, now: Now) -> None:
         self.running = False
         self._slices = []
-        self._copies.turn_over(self, now)
+        self._copies.release_slot(self, now)
 
 
 def kept_pieces(pieces: list[CopiedPiece], bytes_max: int) -> int:
-    """How many pieces stay.  Small ones at the end are uploaded again as one, so that sizes halve towards the end: both
-    their number and the uploads of one byte grow with the logarithm of the rounds."""
+    """Return how many of the first pieces stay as they are.
+
+    Small pieces at the end are uploaded again as one, so that sizes halve towards the end. Both the number of pieces
+    and the number of uploads of one byte then grow with the logarithm of the rounds.
+    """
     at, tail = len(pieces) - 1, pieces[-1].size if pieces else 0
     while at > 0 and pieces[at - 1].size <= min(2 * tail, bytes_max // 2 - tail):
         at -= 1

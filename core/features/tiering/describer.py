@@ -36,14 +36,14 @@ if TYPE_CHECKING:
     from odradek.core.features.tiering.ports import TieringServices
 
 FIRST_MS_MAX: Final = 5_000
-"""The first round comes early: it also shows whether the bucket can be used."""
+"""The longest delay before the first round. It comes early, because it also shows whether the bucket can be used."""
 
 PAGE_NAMES: Final = 500
 DELETES_AT_ONCE: Final = 4
 VISIT_WORK: Final = 5
 
 Release = Callable[[Horizon, Now, Out], None]
-"""Receives the tiers of the oldest description that is kept."""
+"""A callback that receives the tiers of the oldest description that is kept, as the janitor's new horizon."""
 
 
 class StoredCluster(NamedTuple):
@@ -61,7 +61,7 @@ class Describer:
         "_calls",
         "_cluster",
         "_deleting",
-        "_doomed",
+        "_encoded_ends",
         "_ends",
         "_epoch",
         "_failed",
@@ -69,7 +69,7 @@ class Describer:
         "_names",
         "_release",
         "_replacing",
-        "_rows",
+        "_to_delete",
         "copies",
         "described_at",
         "rivals",
@@ -89,13 +89,13 @@ class Describer:
         self._ends: WriterStamp | None = None
         self._replacing: dict[str, StoredCopy] = {}
         """The copies that were stored before the last round ended."""
-        self._doomed: deque[str] = deque()
+        self._to_delete: deque[str] = deque()
         """The names of the replaced objects that wait for their deletion."""
         self._deleting = 0
         self._more_after = ""
-        """Where the listing goes on; empty after its last page."""
+        """The object name after which the listing continues; empty after its last page."""
         self._failed = False
-        self._rows: list[bytes] = []
+        self._encoded_ends: list[bytes] = []
         """The encoded offsets of the partitions that this round has visited."""
         broker.timers.set(self, now.mono + min(FIRST_MS_MAX, self._interval_ms) * MS)
 
@@ -129,7 +129,7 @@ class Describer:
 
     def _list(self, after: str, now: Now, out: Out) -> None:
         folder = description.folder_of(self._broker.metadata.image.incarnation)
-        self._calls.ask(ListObjects(folder, after, PAGE_NAMES, None), self._listed, now, out)
+        self._calls.send_request(ListObjects(folder, after, PAGE_NAMES, None), self._listed, now, out)
 
     def _listed(self, event: Completion, now: Now, out: Out) -> None:
         names = [name for name, _ in event.value] if isinstance(event, ObjectDone) else []
@@ -139,12 +139,12 @@ class Describer:
         if not self._failed:
             self.rivals.listed(mark, names, not self._more_after, now, out)
         if not self.rivals.evidence:
-            self._doomed.extend(name for name in names if self._is_replaced(description.parse_name(name)))
+            self._to_delete.extend(name for name in names if self._is_replaced(description.parse_name(name)))
             self._delete(now, out)
         elif self._failed or self.rivals.evidence == mark:
             self._describe_cluster(now, out)
         else:
-            self._calls.ask(PutObject(mark, (MARK_TEXT,), None), self._marked, now, out)
+            self._calls.send_request(PutObject(mark, (MARK_TEXT,), None), self._marked, now, out)
 
     def _marked(self, event: Completion, now: Now, out: Out) -> None:
         self._describe_cluster(now, out)
@@ -172,15 +172,15 @@ class Describer:
         return was_compacted or "compact" in topic.config.cleanup_policy
 
     def _delete(self, now: Now, out: Out) -> None:
-        while self._doomed and self._deleting < DELETES_AT_ONCE:
+        while self._to_delete and self._deleting < DELETES_AT_ONCE:
             self._deleting += 1
-            self._calls.ask(DeleteObject(self._doomed.popleft(), None), self._deleted, now, out)
+            self._calls.send_request(DeleteObject(self._to_delete.popleft(), None), self._deleted, now, out)
         if self._deleting:
             return
         if self._more_after and not self._failed:
             self._list(self._more_after, now, out)
             return
-        if self._cluster is not None and self._is_first and self.rivals.has_looked:
+        if self._cluster is not None and self._is_first and self.rivals.has_full_listing:
             # Objects that cannot be deleted must not stop this: a restore takes the newest description.
             self._release(Horizon(self._cluster.stamp.applied, self._cluster.image.tiers), now, out)
         self._describe_cluster(now, out)
@@ -189,7 +189,7 @@ class Describer:
         self._deleting -= 1
         if isinstance(event, ObjectFailed):
             self._failed = True
-            self._doomed.clear()
+            self._to_delete.clear()
         self._delete(now, out)
 
     # Storing -----------------------------------------------------------------------------------------------------
@@ -205,13 +205,13 @@ class Describer:
             }
             cluster = DescribedCluster(now.wall, broker.metadata.image.copy(), defaults)
             encoded = partial(self._encoded, self._name(CLUSTER, CLUSTER), cluster.image)
-            task = Computation(broker.turns, partial(description.encoding_cluster, cluster), encoded)
-            broker.turns.run(self, task, now, out)
+            task = Computation(broker.scheduler, partial(description.encoding_cluster, cluster), encoded)
+            broker.scheduler.run(self, task, now, out)
             return
         self._describe_logs(now, out)
 
     def _encoded(self, name: DescriptionName, image: Image, data: bytes, now: Now, out: Out) -> None:
-        self._calls.ask(
+        self._calls.send_request(
             PutObject(name.text, (data,), None), partial(self._cluster_put, StoredCluster(name.stamp, image)), now, out
         )
 
@@ -225,20 +225,20 @@ class Describer:
         broker = self._broker
         self._replacing = self.copies.stored()
         put = partial(self._put_ends, now.wall, broker.metadata.applied)
-        broker.turns.run(self, Sweep(broker.turns, broker.replicas.by_partition, self._visit, put), now, out)
+        broker.scheduler.run(self, Sweep(broker.scheduler, broker.replicas.by_partition, self._visit, put), now, out)
 
     def _visit(self, partition: TopicPartition, now: Now, out: Out) -> int:
         leader = self._broker.replicas.by_partition.get(partition)
         if isinstance(leader, Leader) and leader.failure is None:
-            self._rows.append(description.encode_end(partition, leader.log.earliest, leader.high))
+            self._encoded_ends.append(description.encode_end(partition, leader.log.earliest, leader.high_watermark))
             self.copies.visit(leader, now)
         return VISIT_WORK
 
     def _put_ends(self, at: WallMs, applied: Offset, now: Now, out: Out) -> None:
         name = self._name(description.subject_of_node(self._broker.config.node_id), ENDS)
         self.rivals.storing(name.stamp)
-        data, self._rows = description.encode_ends(at, applied, self._rows), []
-        self._calls.ask(PutObject(name.text, (data,), None), partial(self._ends_put, name.stamp, at), now, out)
+        data, self._encoded_ends = description.encode_ends(at, applied, self._encoded_ends), []
+        self._calls.send_request(PutObject(name.text, (data,), None), partial(self._ends_put, name.stamp, at), now, out)
 
     def _ends_put(self, stamp: WriterStamp, at: WallMs, event: Completion, now: Now, out: Out) -> None:
         if isinstance(event, ObjectDone):

@@ -20,7 +20,7 @@ from typing import Any, Final, NamedTuple
 
 from odradek.core.base.work import Sliced
 from odradek.core.config.broker import BROKER
-from odradek.core.features.tiering.formats import DamagedObject, opened, sealed
+from odradek.core.features.tiering.formats import DamagedObject, checked_body, with_crc
 from odradek.core.quorum import records
 from odradek.core.quorum.image import BROKER_RESOURCE, Image
 from odradek.core.quorum.records import ConfigRecord, Metadata
@@ -34,7 +34,7 @@ COPY: Final = "copy"
 PIECE: Final = "log"
 
 DEFAULTS: Final = ("log.cleanup.policy", "log.local.retention.", "log.message.timestamp.type", "log.retention.")
-"""The beginnings of the settings in a broker's file that decide which records a topic keeps."""
+"""The name prefixes of the broker settings that decide which records a topic keeps."""
 
 RECORD_WORK: Final = 4
 
@@ -75,22 +75,23 @@ class DescriptionName(NamedTuple):
 
 
 def folder_of(incarnation: bytes) -> str:
-    """The folder with all of a description."""
+    """Return the folder that holds all objects of a cluster's description."""
     return f"{incarnation.hex()}/description"
 
 
 def mark_of(incarnation: bytes) -> str:
-    """The object that stops all deletions.  It is the first of its folder."""
+    """Return the name of the object that marks a dispute, and stops all deletions (see `rivals`). It sorts first in its
+    folder."""
     return f"{folder_of(incarnation)}/0-disputed"
 
 
 def subject_of(partition: TopicPartition) -> str:
-    """The subject of the copies of a log."""
+    """Return the subfolder that holds the copies of a compacted log."""
     return f"{partition.topic_id.hex()}-{partition.partition}"
 
 
 def subject_of_node(node: int) -> str:
-    """The subject of a broker's offsets."""
+    """Return the subfolder that holds the offsets of the partitions that a broker leads."""
     return f"node-{node}"
 
 
@@ -117,14 +118,15 @@ class DescribedCluster(NamedTuple):
 
 
 def encoding_cluster(cluster: DescribedCluster) -> Sliced[bytes]:
-    """A line of JSON, then the records of the metadata, each with its length.  The image must not change meanwhile."""
+    """Encode the metadata in slices: a line of JSON, then each metadata record with its length. The image must not
+    change meanwhile."""
     head = {"at": cluster.at, "cluster_id": cluster.image.cluster_id, "defaults": dict(cluster.defaults)}
     body = bytearray(json.dumps(head).encode() + b"\n")
     for record in _without_secrets(cluster.image):
         data = records.encode(record)
         body += len(data).to_bytes(4, "big") + data
         yield RECORD_WORK
-    return sealed(_CLUSTER_MAGIC, bytes(body))
+    return with_crc(_CLUSTER_MAGIC, bytes(body))
 
 
 def _without_secrets(image: Image) -> Iterator[Metadata]:
@@ -138,7 +140,7 @@ def _without_secrets(image: Image) -> Iterator[Metadata]:
 
 def decode_cluster(data: Buffer) -> DescribedCluster:
     """Decode an object of the kind `CLUSTER`. Raises `DamagedObject`, as the other decoders do."""
-    line, _, body = bytes(opened(_CLUSTER_MAGIC, data)).partition(b"\n")
+    line, _, body = bytes(checked_body(_CLUSTER_MAGIC, data)).partition(b"\n")
     try:
         head, at = json.loads(line), 0
         cluster = DescribedCluster(int(head["at"]), Image(str(head["cluster_id"])), dict(head["defaults"]))
@@ -166,21 +168,23 @@ class LeaderEnds(NamedTuple):
     """The log start offset and the high watermark of each partition."""
 
 
-def encode_end(partition: TopicPartition, start: Offset, high: Offset) -> bytes:
+def encode_end(partition: TopicPartition, start: Offset, high_watermark: Offset) -> bytes:
     """Encode the log start offset and the high watermark of one partition, for `encode_ends`."""
-    return _END.pack(*partition, start, high)
+    return _END.pack(*partition, start, high_watermark)
 
 
-def encode_ends(at: WallMs, applied: Offset, rows: Iterable[bytes]) -> bytes:
+def encode_ends(at: WallMs, applied: Offset, entries: Iterable[bytes]) -> bytes:
     """The content of an object of the kind `ENDS`."""
-    return sealed(_ENDS_MAGIC, _HEAD.pack(at, applied), *rows)
+    return with_crc(_ENDS_MAGIC, _HEAD.pack(at, applied), *entries)
 
 
 def decode_ends(data: Buffer) -> LeaderEnds:
-    """The offsets of a broker."""
-    (at, applied), rows = _table(opened(_ENDS_MAGIC, data), _HEAD, _END)
+    """Decode an object of the kind `ENDS`, with the offsets of the partitions that a broker led."""
+    (at, applied), entries = _table(checked_body(_ENDS_MAGIC, data), _HEAD, _END)
     return LeaderEnds(
-        at, applied, {TopicPartition(topic, number): (start, high) for topic, number, start, high in rows}
+        at,
+        applied,
+        {TopicPartition(topic, number): (start, high_watermark) for topic, number, start, high_watermark in entries},
     )
 
 
@@ -211,17 +215,17 @@ class CopiedLog(NamedTuple):
 
 def encode_copy(copy: CopiedLog) -> bytes:
     """The content of an object of the kind `COPY`."""
-    rows = ((*piece.stamp, *piece[1:]) for piece in copy.pieces)
-    return sealed(_COPY_MAGIC, _HEAD.pack(copy.at, copy.start), *starmap(_PIECE.pack, rows))
+    entries = ((*piece.stamp, *piece[1:]) for piece in copy.pieces)
+    return with_crc(_COPY_MAGIC, _HEAD.pack(copy.at, copy.start), *starmap(_PIECE.pack, entries))
 
 
 def decode_copy(data: Buffer) -> CopiedLog:
-    """The list of pieces of a log."""
-    (at, start), rows = _table(opened(_COPY_MAGIC, data), _HEAD, _PIECE)
-    return CopiedLog(at, start, tuple(CopiedPiece(WriterStamp(*row[:3]), *row[3:]) for row in rows))
+    """Decode an object of the kind `COPY`, with the list of pieces of a log."""
+    (at, start), entries = _table(checked_body(_COPY_MAGIC, data), _HEAD, _PIECE)
+    return CopiedLog(at, start, tuple(CopiedPiece(WriterStamp(*entry[:3]), *entry[3:]) for entry in entries))
 
 
-def _table(body: memoryview, head: struct.Struct, row: struct.Struct) -> tuple[Any, Iterator[Any]]:
-    if len(body) < head.size or (len(body) - head.size) % row.size:
+def _table(body: memoryview, head: struct.Struct, entry: struct.Struct) -> tuple[Any, Iterator[Any]]:
+    if len(body) < head.size or (len(body) - head.size) % entry.size:
         raise DamagedObject(f"{len(body)} bytes are not whole rows")
-    return head.unpack_from(body), row.iter_unpack(body[head.size :])
+    return head.unpack_from(body), entry.iter_unpack(body[head.size :])

@@ -29,7 +29,7 @@ RETRY_MS: Final = 500
 WARN_MS: Final = 60_000
 
 Range = tuple[str, int, int]
-"""The name of an object, a position in it and a size."""
+"""A byte range of an object: the object's name, the position of the first byte, and the size."""
 
 
 class ChunkDownload:
@@ -41,7 +41,7 @@ class ChunkDownload:
         self.owner = owner
         self.key = key
         self.take = take
-        """Receives the bytes. It must call `finish`, or raise `DamagedObject`."""
+        """The callback that receives the bytes. It must call `finish`, or raise `DamagedObject`."""
         self.failure = ""
         """Why the last attempt has failed; empty while one is in progress."""
         self.broken = ""
@@ -88,7 +88,8 @@ class RejectedWaiters:
             self._broker.timers.set(self, 0)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Begin the pause, or end it."""
+        """Begin the pause of RETRY_MS at the first wake-up after a rejection; at the end of that pause, wake the
+        waiters."""
         if self._retry_at is None:
             self._retry_at = now.mono + RETRY_MS * MS
             self._broker.timers.set(self, self._retry_at)
@@ -125,12 +126,13 @@ class Downloads:
         self.throttle = Throttle()
 
     @property
-    def has_room(self) -> bool:
+    def has_free_slot(self) -> bool:
         """Whether another download could begin without delaying any other."""
         return self.running + len(self._queue) < self._most
 
     def want(self, key: Range, take: Callable[[ChunkDownload, Buffer, Now, Out], None]) -> ChunkDownload:
-        """The download of a range.  A new one begins at the node's next wake-up, which is due at once."""
+        """Return the download of a range, and queue it if it is new. It begins at the node's next wake-up, which is due
+        at once."""
         download = self.known.get(key)
         if download is None:
             download = ChunkDownload(self, key, take)
@@ -153,7 +155,7 @@ class Downloads:
             del self._queue[download]
             self.running += 1
             self.throttle.record(download.key[2], now.mono)
-            self._calls.ask(GetObject(*download.key, None), partial(self._got, download), now, out)
+            self._calls.send_request(GetObject(*download.key, None), partial(self._got, download), now, out)
         self._schedule()
 
     def _got(self, download: ChunkDownload, event: Completion, now: Now, out: Out) -> None:

@@ -44,10 +44,10 @@ RUNNING_MAX: Final[dict[type[Inspection], int]] = {Investigation: 2, Recheck: 2,
 """How many inspections of each kind may run at a time. Each kind has its own queue, so that none starves another."""
 
 AUDITS_PER_CHECK: Final = 10
-"""So many audits, each with one listing, begin in one periodic check.  Clouds charge for listings."""
+"""The most audits that begin in one periodic check. Each makes one listing, and clouds charge for listings."""
 
 AUDIT_PAUSE_CHECKS: Final = 20
-"""A tier that was audited to its end is left alone for so many periodic checks."""
+"""The number of periodic checks for which a tier is not audited after a complete audit."""
 
 EVIDENCE_MS: Final = 600_000
 """A confirmation that has not advanced for so long is too old to rely on, and begins again."""
@@ -57,7 +57,8 @@ FOUND: Final = "no records of a tiered partition are missing from the bucket any
 
 
 class UnreadableRange(NamedTuple):
-    """Offsets that the metadata places in the bucket, and that this broker cannot read there: a row for health."""
+    """A range of offsets that the metadata places in the bucket, and that this broker cannot read there. It is an entry
+    of the node's health report."""
 
     topic: str
     partition: int
@@ -85,9 +86,9 @@ class ReplicaEvidence:
         self.generation = generation
         self.losses = Losses()
         self.wanted: Offset = 0
-        """The replica wants to delete its local records before this offset."""
+        """The offset before which the replica wants to delete its local records."""
         self.confirmed: Offset = 0
-        """The local records before this offset were read from the bucket."""
+        """The offset before which the local records were read back from the bucket."""
         self._confirmed_at: Instant = 0
         self._failure = ""
         """Why the last confirmation has failed; empty if it has not."""
@@ -112,7 +113,7 @@ class ReplicaEvidence:
 
     @property
     def tier(self) -> Tier:
-        """The tier in the committed metadata.  Only for evidence that is current."""
+        """The tier in the committed metadata. Use it only while `is_current` is true."""
         assert self.log.tier is not None
         return self.log.tier
 
@@ -147,7 +148,7 @@ class ReplicaEvidence:
         return min(wanted, self._unconfirmed_from, *lost_from)
 
     def confirm(self, offset: Offset, now: Now) -> None:
-        """The local records before this offset were read from the bucket."""
+        """Record that the local records before `offset` were read back from the bucket."""
         self.confirmed = offset
         self._confirmed_at = now.mono
         self._failure = ""
@@ -163,7 +164,7 @@ class ReplicaEvidence:
                 broker.replicas.recopy_if_ready(replica, now, out)
             start = replica.log.start
             if replica.failure is None:
-                replica.log.retain(now, replica.high, out)
+                replica.log.retain(now, replica.high_watermark, out)
             if replica.log.start != start:
                 replica.poke(out)
 
@@ -214,7 +215,8 @@ class ReplicaEvidence:
         return None if suspect is None else Investigation(self, tier, *suspect)
 
     def record_loss(self, lost: LostRange, out: Out) -> None:
-        """An inspection has found that the bucket lacks these offsets."""
+        """Record and log a range that an inspection could not read, and queue the audit or the recheck that follows
+        from it."""
         known = self.losses.covering(lost.first)
         if known is not None and known.is_listing and known.name != lost.name:
             self.losses.remove(known.first, known.end)  # That manifest or page was read, or is replaced.
@@ -230,7 +232,8 @@ class ReplicaEvidence:
             out.note(LOST, level="warning", **self.log_fields, **offsets, why=lost.why, name=lost.name)
 
     def inspection_ended(self, inspection: Inspection, now: Now, out: Out) -> None:
-        """An inspection is over, with or without a result."""
+        """Free the slot of an inspection that has ended, with or without a result, and schedule what follows from
+        it."""
         self.running.remove(type(inspection))
         self.checks.free_slot(type(inspection))
         if not self.is_current:
@@ -255,16 +258,18 @@ class ReplicaEvidence:
 
     def unreadable(self) -> Iterator[UnreadableRange]:
         """The losses, and the records that stay on the disk because requests for them have kept failing."""
-        row = (self.topic, self.partition.partition)
+        topic_partition = (self.topic, self.partition.partition)
         local_start, local_end = local_range(self.log)
         for lost in self.losses.ranges:
             first = max(lost.first, self.tier.start)
             cuts = sorted({first, lost.end, *(at for at in (local_start, local_end) if first < at < lost.end)})
             for begin, end in pairwise(cuts) if first < lost.end else []:
-                yield UnreadableRange(*row, begin, end, lost.why, lost.name, local_start <= begin < local_end)
+                yield UnreadableRange(
+                    *topic_partition, begin, end, lost.why, lost.name, local_start <= begin < local_end
+                )
         is_lasting = self._failure and self._failed_at - self._failing_since >= FAILING_MS * MS
         if is_lasting and not self.losses.ranges and self._unconfirmed_from < self.wanted:
-            yield UnreadableRange(*row, self._unconfirmed_from, self.wanted, self._failure, "", True)
+            yield UnreadableRange(*topic_partition, self._unconfirmed_from, self.wanted, self._failure, "", True)
 
 
 class BucketChecks:
@@ -322,7 +327,7 @@ class BucketChecks:
         self.broker.timers.set(self, 0)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Begin the inspections whose turn has come."""
+        """Begin queued inspections, as far as their kinds have free slots."""
         for kind, queue in self._queues.items():
             while queue and self._running[kind] < RUNNING_MAX[kind] and (kind is not Audit or self._audits_left):
                 partition = next(iter(queue))
@@ -333,7 +338,7 @@ class BucketChecks:
                     self._running[kind] += 1
                     self._audits_left -= kind is Audit
                     inspection.evidence.running.add(kind)
-                    inspection.go_on(now, out)
+                    inspection.proceed(now, out)
 
     def unreadable(self) -> Iterator[UnreadableRange]:
         """What all replicas here cannot read from the bucket."""

@@ -89,7 +89,9 @@ class ForgottenTierGuard:
         """List the next page of this partition's objects."""
         if self.holds():
             all_tiers = self._prefix.rpartition("/")[0]
-            self._tiering.calls.ask(ListObjects(all_tiers, self._after, LISTED_MAX, None), self._listed, now, out)
+            self._tiering.calls.send_request(
+                ListObjects(all_tiers, self._after, LISTED_MAX, None), self._listed, now, out
+            )
 
     def _listed(self, event: Completion, now: Now, out: Out) -> None:
         if not self.holds():

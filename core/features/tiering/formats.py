@@ -41,7 +41,7 @@ class ManifestEntry(NamedTuple):
     base: Offset
     next: Offset
     position: int
-    """Bytes of the batches that were uploaded to this tier before it."""
+    """The total bytes of the batches that were uploaded to this tier before this entry."""
     size: int
     """Bytes of its batches."""
     segments: int
@@ -96,21 +96,21 @@ class SegmentIndex(NamedTuple):
 
 
 def encode_manifest(entries: Iterable[ManifestEntry]) -> bytes:
-    """A manifest or a page."""
-    return sealed(_MANIFEST_MAGIC, *starmap(_ENTRY.pack, entries))
+    """Encode the entries of a manifest or a page."""
+    return with_crc(_MANIFEST_MAGIC, *starmap(_ENTRY.pack, entries))
 
 
 def decode_manifest(data: Buffer) -> tuple[ManifestEntry, ...]:
     """The entries of a manifest or a page, by offset."""
-    body = opened(_MANIFEST_MAGIC, data)
+    body = checked_body(_MANIFEST_MAGIC, data)
     if len(body) % _ENTRY.size:
         raise DamagedObject(f"{len(body)} bytes are not whole entries")
     return tuple(map(ManifestEntry._make, _ENTRY.iter_unpack(body)))
 
 
 def encode_index(index: SegmentIndex) -> bytes:
-    """The index of a segment."""
-    return sealed(
+    """Encode the index of a segment."""
+    return with_crc(
         _INDEX_MAGIC,
         _INDEX_HEAD.pack(index.producers, len(index.chunks), len(index.epochs), len(index.aborted)),
         *starmap(_CHUNK.pack, index.chunks),
@@ -120,8 +120,8 @@ def encode_index(index: SegmentIndex) -> bytes:
 
 
 def decode_index(data: Buffer) -> SegmentIndex:
-    """The index of a segment."""
-    body = opened(_INDEX_MAGIC, data)
+    """Decode the index of a segment. Raises `DamagedObject`."""
+    body = checked_body(_INDEX_MAGIC, data)
     if len(body) < _INDEX_HEAD.size:
         raise DamagedObject(f"{len(body)} bytes are too few for an index")
     producers, chunks, epochs, aborted = _INDEX_HEAD.unpack_from(body)
@@ -145,13 +145,13 @@ def check_chunk(chunk: ChunkEntry, data: Buffer) -> None:
         raise DamagedObject(f"the checksum of the chunk at offset {chunk.base} is wrong")
 
 
-def sealed(*parts: bytes) -> bytes:
+def with_crc(*parts: bytes) -> bytes:
     """Join the parts, of which the first is a magic number, and append a CRC."""
     body = b"".join(parts)
     return body + _CRC.pack(crc32c(body))
 
 
-def opened(magic: bytes, data: Buffer) -> memoryview:
+def checked_body(magic: bytes, data: Buffer) -> memoryview:
     """Check the magic number and the CRC, and return the bytes between them. Raises `DamagedObject`."""
     view = memoryview(data)
     end = len(view) - _CRC.size

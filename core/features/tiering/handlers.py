@@ -33,7 +33,7 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
     listed = ListedResponse(
         "topics", names.copy, partial(_topic, broker, call), lambda topics: DescribeTiersResponse(topics=topics)
     )
-    broker.turns.begin(now)
+    broker.scheduler.begin(now)
     reply_listed(broker, call, listed, ENTRY_WORK * (image.partition_count if names else 0), out)
 
 

@@ -1,9 +1,10 @@
-"""The ways in which a replica looks at the objects of its tier.  `evidence.py` decides when each of them runs.
+"""This module has the inspections, with which a replica checks the objects of its tier. `evidence.py` decides when each
+of them runs.
 
-An inspection trusts no cache: it downloads the manifest, the pages and the indexes that it needs, because the question
-is what the bucket has now.  It writes nothing to the disk, so it also works when the disk is full.
+An inspection trusts no cache: it downloads the manifest, the pages and the indexes that it needs, because it must find
+out what the bucket has now. It writes nothing to the disk, so it also works when the disk is full.
 
-Each inspection is written as if its objects were at hand.  If one is not, `Awaited` is raised, and the same step runs
+Each inspection is written as if its objects were at hand. If one is not, `Awaited` is raised, and the same step runs
 again when the download has ended.
 """
 
@@ -31,17 +32,17 @@ if TYPE_CHECKING:
     from odradek.core.features.tiering.evidence import ReplicaEvidence
 
 CHUNKS_AT_ONCE: Final = 3
-"""An inspection has at most so many chunks in flight, and so in memory."""
+"""The most chunks that an inspection has in flight, and so in memory."""
 
-TURN_CHUNKS: Final = 64
-"""After reading so many chunks, an inspection lets those of other partitions run."""
+CHUNKS_PER_INSPECTION: Final = 64
+"""After reading this many chunks an inspection ends, so that those of other partitions can run."""
 
 LISTED_MAX: Final = 250
-"""The names in one listing of an audit.  They are compared in one step."""
+"""The most object names in one listing of an audit. They are compared in one step."""
 
 
 class Inspection(ABC):
-    """One look at a tier, as the metadata had it when the look began."""
+    """The base class of one check of a tier's objects. It uses the tier as the metadata had it when the check began."""
 
     def __init__(self, evidence: ReplicaEvidence, tier: Tier, offset: Offset) -> None:
         checks = evidence.checks
@@ -57,21 +58,21 @@ class Inspection(ABC):
         self._intact: set[ChunkEntry] = set()
         """The chunks that were read with the right checksum, and that `offset` has not passed."""
         self._chunks_read = 0
-        self._at_stake = (tier.start, tier.end)
+        self._dependent_offsets = (tier.start, tier.end)
         """The offsets that depend on the object which the current step needs."""
         self._is_paused = False
-        """It waits for a listing or for a repair, whose end calls `go_on`."""
+        """Whether the inspection waits for a listing or for a repair, whose end calls `proceed`."""
 
     @property
     def is_unfinished(self) -> bool:
-        """Whether it has used up its turn."""
-        return self._chunks_read >= TURN_CHUNKS
+        """Whether the inspection has read CHUNKS_PER_INSPECTION chunks, and must leave the rest to a later one."""
+        return self._chunks_read >= CHUNKS_PER_INSPECTION
 
     def _new_downloads(self) -> Downloads:
         checks = self.evidence.checks
         return Downloads(checks.broker, checks.calls, CHUNKS_AT_ONCE, for_inspection=True)
 
-    def go_on(self, now: Now, out: Out) -> None:
+    def proceed(self, now: Now, out: Out) -> None:
         """Take steps until one must wait, or the inspection is over."""
         has_more = True
         while has_more and not self.failure and self.evidence.is_current and not self._is_paused:
@@ -87,14 +88,14 @@ class Inspection(ABC):
         if not self._is_paused:
             self.evidence.inspection_ended(self, now, out)
 
-    arrived = go_on
+    arrived = proceed
 
     @abstractmethod
     def _step(self, now: Now, out: Out) -> bool:
-        """Returns whether there is more to do.  Raises `Awaited`."""
+        """Do the next piece of the inspection, and return whether there is more to do. Raises `Awaited`."""
 
     def _after_loss(self, lost: LostRange, now: Now, out: Out) -> bool:
-        """A loss was recorded.  Returns whether there is more to do."""
+        """React to a loss that was just recorded, and return whether the inspection continues."""
         return False
 
     def _failed(self, download: ChunkDownload, now: Now, out: Out) -> bool:
@@ -104,7 +105,7 @@ class Inspection(ABC):
         if not download.broken:
             self.failure = download.failure
             return False
-        first, end = max(self._at_stake[0], current.start), self._at_stake[1]
+        first, end = max(self._dependent_offsets[0], current.start), self._dependent_offsets[1]
         if first >= end or (name == self.tier.manifest and name != current.manifest):
             return False
         is_listing = name == self.tier.manifest or name.endswith(names.PAGE)
@@ -114,9 +115,9 @@ class Inspection(ABC):
 
     def _segment(self) -> ManifestEntry:
         """The segment that holds `offset`.  Raises `Awaited`."""
-        self._at_stake = (self.tier.start, self.tier.end)
+        self._dependent_offsets = (self.tier.start, self.tier.end)
         for entries, at in self._pages.path(self.tier, self.offset):
-            self._at_stake = (entries[at].base, entries[at].next)
+            self._dependent_offsets = (entries[at].base, entries[at].next)
         return self._pages.segment_at(self.tier, self.offset)
 
     def _index(self) -> tuple[ManifestEntry, SegmentIndex, int]:
@@ -130,7 +131,7 @@ class Inspection(ABC):
         requested with it.  Raises `Awaited`."""
         segment, index, position = self._index()
         chunk = index.chunks[position]
-        self._at_stake = (chunk.base, chunk.next)
+        self._dependent_offsets = (chunk.base, chunk.next)
         if chunk not in self._intact:
             download = self._request(segment, chunk)
             for later in index.chunks[position + 1 : position + CHUNKS_AT_ONCE]:
@@ -203,7 +204,7 @@ class Recheck(Inspection):
     def _repair_ended(self, now: Now, out: Out) -> None:
         self._downloads = self._new_downloads()  # The old one remembers the failure.
         self._is_paused = False
-        self.go_on(now, out)
+        self.proceed(now, out)
 
 
 class Investigation(Inspection):
@@ -226,9 +227,10 @@ class Investigation(Inspection):
 
 
 class Audit(Inspection):
-    """Compares one page of the folder's listing with the manifest, to find lost objects that nobody reads.
+    """An inspection that compares one page of the folder's listing with the manifest, to find lost objects that no
+    client reads.
 
-    A listing has names and sizes, so the audit finds objects that are missing or cut, and no changed bytes.  A listing
+    A listing has names and sizes, so the audit finds objects that are missing or cut, and no changed bytes. A listing
     may also lack objects that exist, so only a failed download counts as a loss.
     """
 
@@ -251,7 +253,7 @@ class Audit(Inspection):
         if self._sizes is None:
             self._is_paused = True
             listing = ListObjects(self._folder.rstrip("/"), f"{self._folder}{segment.base:020}", LISTED_MAX, None)
-            self.evidence.checks.calls.ask(listing, self._listed, now, out)
+            self.evidence.checks.calls.send_request(listing, self._listed, now, out)
             return True
         has_index = self._sizes.get(segment.name(self._folder)) == segment.stored
         if has_index and self._segment_bytes.get((segment.base, segment.salt)) == segment.size:
@@ -285,4 +287,4 @@ class Audit(Inspection):
             if len(event.value) >= LISTED_MAX:
                 # A segment with more objects than a listing holds is read instead, a part in each audit.
                 self._listed_until = max(last_offset, self.offset + 1)
-        self.go_on(now, out)
+        self.proceed(now, out)

@@ -38,7 +38,7 @@ UNKNOWN: Final = "a folder of the bucket is kept: it may hold a tier that only t
 
 
 class Horizon(NamedTuple):
-    """The tiers in the image of all metadata before the offset `applied`."""
+    """A snapshot of all tiers, as the metadata log gave them before the offset `applied`."""
 
     applied: Offset
     tiers: Mapping[TopicPartition, Tier]
@@ -83,7 +83,7 @@ class Janitor:
     def release(self, horizon: Horizon, now: Now, out: Out) -> None:
         """Give the janitor a new horizon. The caller guarantees that nothing needs older metadata any more."""
         self._next = horizon
-        self.go_on(now, out)
+        self.proceed(now, out)
 
     def _plan(self, horizon: Horizon, now: Now) -> None:
         broker = self._tiering.broker
@@ -110,7 +110,7 @@ class Janitor:
             if tier.number > old.number:
                 self._ranges.append(NameRange(folder, f"{folder}{old.end:020}"))
 
-    def go_on(self, now: Now, out: Out) -> None:
+    def proceed(self, now: Now, out: Out) -> None:
         """Delete what was listed and is garbage; then list more."""
         calls = self._tiering.calls
         if self._tiering.is_disputed:
@@ -124,7 +124,7 @@ class Janitor:
                     if name.kind == names.INDEX:
                         self._removed.setdefault(name.folder, []).append(name.offset)
                     self._busy += 1
-                    calls.ask(DeleteObject(name.text, None), self._deleted, now, out)
+                    calls.send_request(DeleteObject(name.text, None), self._deleted, now, out)
             except Awaited as awaited:
                 if not awaited.download.failure:
                     awaited.wait(self)
@@ -144,9 +144,9 @@ class Janitor:
         if self._ranges:
             self._busy += 1
             folder, after, _ = self._ranges[0]
-            calls.ask(ListObjects(folder.rstrip("/"), after, LISTED_MAX, None), self._got_list, now, out)
+            calls.send_request(ListObjects(folder.rstrip("/"), after, LISTED_MAX, None), self._got_list, now, out)
 
-    arrived = go_on
+    arrived = proceed
 
     def is_garbage(self, name: ObjectName) -> bool:
         """Whether neither the horizon nor any later metadata names this object.  Raises `Awaited`."""
@@ -180,30 +180,32 @@ class Janitor:
             self._ranges.appendleft(scanned._replace(after=self._listed[-1]))
         if self._applied >= OFFSET_JUMP:
             self._spare_unknown(scanned, out)
-        self.go_on(now, out)
+        self.proceed(now, out)
 
-    def _spare_unknown(self, asked: NameRange, out: Out) -> None:
-        """A tier from before a recovery of the quorum is removed only if this janitor has seen it end."""
+    def _spare_unknown(self, scanned: NameRange, out: Out) -> None:
+        """Keep the listed objects of unknown tiers from before a recovery of the quorum. Such a tier is removed only if
+        this janitor has seen it end."""
         unknown = {
             name.folder: None
             for name in map(names.parse_name, self._listed)
-            if name is not None and name.folder != asked.folder and name.folder not in self._tiers
+            if name is not None and name.folder != scanned.folder and name.folder not in self._tiers
             if name.generation // OFFSET_JUMP < self._applied // OFFSET_JUMP
         }
         self._listed = deque(text for text in self._listed if text[: text.rfind("/") + 1] not in unknown)
         for folder in unknown:
-            if not asked.after.startswith(folder):
+            if not scanned.after.startswith(folder):
                 out.note(UNKNOWN, level="warning", folder=folder)
 
     def _deleted(self, event: Completion, now: Now, out: Out) -> None:
-        """One failure does not stop the others: a store that throttles still lets some pass (inkless#715)."""
+        """Count a completed deletion, and continue. One failure does not stop the others, because a store that
+        throttles still lets some pass (inkless#715)."""
         self._busy -= 1
         if isinstance(event, ObjectFailed):
             self.errors += 1
             self._scan_at = now.mono
         else:
             self.deleted += 1
-        self.go_on(now, out)
+        self.proceed(now, out)
 
     def _give_up(self, now: Now) -> None:
         """Abandon this pass because the store fails. The next horizon begins a full scan."""

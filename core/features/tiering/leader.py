@@ -49,7 +49,8 @@ class LedTier:
         self._waits_since: Instant | None = None
         """Since when records wait for their upload."""
         self._first: tuple[int, ManifestEntry] | None = None
-        """A generation, and its first segment that retention has kept.  While that stays, no object is needed."""
+        """The tier's generation, and the first segment that retention has kept in it. While that segment stays,
+        retention needs to download no object."""
         self._sized: Offset = 0
         """A log start for which the size of the tier is known to be right."""
         self._adoption: Adoption | None = None
@@ -73,7 +74,7 @@ class LedTier:
         adoption, tier = self._adoption, self.log.tier
         if adoption is None or tier is None or not self.is_current or adoption.found is not None:
             return False
-        return adoption.is_over and adoption.saw and max(tier.end, self.start) < self.log.start
+        return adoption.is_over and adoption.saw_manifest and max(tier.end, self.start) < self.log.start
 
     @property
     def _is_held(self) -> bool:
@@ -110,7 +111,8 @@ class LedTier:
         if tier is not None and self.log.start <= tier.end:
             try:
                 retained = self._retained_from(tier, now)
-                if retained <= self.leader.high:  # A new leader's high watermark may lie before the tiered end.
+                # A new leader's high watermark may lie before the tiered end.
+                if retained <= self.leader.high_watermark:
                     self.start = max(self.start, retained)
                 else:
                     out.note("tiered retention waits for the high watermark", level="debug", log=self.log.name)
@@ -122,18 +124,19 @@ class LedTier:
         if self.proposal is not None:
             self.tiering.proposals.want(self, now)
         elif tier is not None and self.upload is None and (resize or self.due(tier.end, now) is not None):
-            self.tiering.line_up(self, now, out)
+            self.tiering.queue_upload(self, now, out)
 
     arrived = expire = visit
 
     def _adopt(self, adoption: Adoption, now: Now, out: Out) -> bool:
-        """Go on with the search.  Returns whether the tier is as the bucket has it."""
+        """Continue the search for forgotten uploads. Returns whether it has ended with nothing to adopt, so that
+        uploads and retention may go on."""
         tier = self.log.tier
         if tier is None or tier[:2] != adoption.tier[:2]:
             self._adoption = None
             return True
         if not adoption.is_over:
-            adoption.go_on(now, out)
+            adoption.proceed(now, out)
         if self.is_stranded and self not in self.tiering.stranded:
             self.tiering.stranded[self] = None
             out.note(STRANDED, level="error", log=self.log.name, tiered_end=tier.end, local_start=self.log.start)
@@ -154,7 +157,7 @@ class LedTier:
         if self.upload is not upload:
             return
         self.upload = None
-        self.tiering.turn_ended(now, out)
+        self.tiering.release_upload_slot(now, out)
         if succeeded:
             self.proposed = upload.new
             self._waits_since = None if upload.uploaded else self._waits_since
@@ -166,7 +169,7 @@ class LedTier:
     def due(self, offset: Offset, now: Now) -> Offset | None:
         """The end of the next segment to upload, if those before `offset` are uploaded; None if none is due."""
         log = self.log
-        segment, stable = log.segment_of(offset), log.stable(self.leader.high)
+        segment, stable = log.segment_of(offset), log.last_stable_offset(self.leader.high_watermark)
         if segment is None or stable <= offset or log.cleaning or self.config.remote_log_copy_disable:
             return None
         if self._waits_since is None:
@@ -186,7 +189,8 @@ class LedTier:
         return is_locally_older(self.log, bisect_left(self.log.bases, segment.base), ms, now.wall)
 
     def _has_lagged(self, segment: Segment, now: Now) -> bool:
-        """Whether the delay of KIP-1241 is over."""
+        """Return whether a segment has waited for `remote.copy.lag.ms` or `remote.copy.lag.bytes`, and may be uploaded
+        (KIP-1241)."""
         log, config = self.log, self.config
         ms = log.config.local_retention_ms if config.remote_copy_lag_ms < 0 else config.remote_copy_lag_ms
         size = log.config.local_retention_bytes if config.remote_copy_lag_bytes < 0 else config.remote_copy_lag_bytes
@@ -218,7 +222,7 @@ class LedTier:
             if kept is not None:
                 self._first = (tier.generation, kept)
                 return max(tier.start, kept.base)
-        start, stable = tier.end, log.stable(self.leader.high)
+        start, stable = tier.end, log.last_stable_offset(self.leader.high_watermark)
         excess = -needed
         for segment in log.segments:
             if segment.next <= tier.end:

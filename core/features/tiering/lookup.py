@@ -34,7 +34,7 @@ class TieredLookup:
         self._target = target
         self._upto = upto
         self._at: Offset = 0
-        """The uploaded records before this offset were searched."""
+        """The offset before which the uploaded records were searched."""
         self._candidate: CandidateBatch | None = None
         self._found: FoundRecord | None = None
         """The best uploaded record so far."""
@@ -42,7 +42,8 @@ class TieredLookup:
         self._local_start: Offset = 0
 
     def next(self) -> Probe | CandidateBatch | FoundRecord | None:
-        """What to read or to search, or the result."""
+        """Return the next step: a `Probe` to read, a `CandidateBatch` to search, or the result, which is None if no
+        record matches. Raises `Awaited`."""
         log = self._log
         if self._candidate is not None:
             return self._candidate

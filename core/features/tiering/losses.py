@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 from odradek.core.types import Offset
 
 LOSSES_MAX: Final = 32
-"""So many ranges are kept apart for one partition.  Further ones are joined with their neighbours."""
+"""The most separate lost ranges of one partition. Further ones are joined with their neighbours."""
 
 
 class LostRange(NamedTuple):
@@ -18,7 +18,7 @@ class LostRange(NamedTuple):
     name: str
     """The object that is needed for the offset `first`."""
     is_listing: bool
-    """The object is a manifest or a page.  The segments that it lists may all be intact."""
+    """Whether the lost object is a manifest or a page. The segments that it lists may then all be intact."""
 
 
 class Losses:

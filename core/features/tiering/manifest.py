@@ -13,7 +13,7 @@ from odradek.core.features.tiering.formats import ManifestEntry, encode_manifest
 
 Entries = Sequence[ManifestEntry]
 OpenPage = Callable[[ManifestEntry], Entries]
-"""Gives the entries of a page.  It may raise if it does not have them."""
+"""A function that returns the entries of a page. It may raise if the page is not downloaded yet."""
 
 
 def grown(

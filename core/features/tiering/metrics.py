@@ -13,7 +13,7 @@ from odradek.core.base.traffic import TierTraffic
 from odradek.core.features.tiering.feature import TIERING
 from odradek.core.log.log import Log
 from odradek.core.log.tier import untiered_bytes
-from odradek.core.metrics.metric import Figure, Kind, Source, Table
+from odradek.core.metrics.metric import Kind, Metric, Source, Table
 from odradek.core.types import TopicId
 
 if TYPE_CHECKING:
@@ -30,36 +30,36 @@ def _tiering(source: Source) -> tuple[Tiering, ...]:
 CONDITION = Table(
     _tiering,
     each=(
-        Figure(
+        Metric(
             f"{OWN}_failing",
             "1 while the bucket refuses this broker, or a kind of request has failed for 10 s.",
             lambda tiering: int(bool(tiering.calls.condition.failing)),
         ),
-        Figure(f"{OWN}_behind", "1 while uploads do not keep up.", lambda tiering: int(tiering.backlog.is_behind)),
-        Figure(
+        Metric(f"{OWN}_behind", "1 while uploads do not keep up.", lambda tiering: int(tiering.backlog.is_behind)),
+        Metric(
             f"{OWN}_lost_offsets",
             "Offsets of replicas here that are not on the disk, and whose objects are missing, damaged or archived.",
             lambda tiering: sum(span.end - span.first for span in tiering.checks.unreadable() if not span.is_local),
         ),
-        Figure(
+        Metric(
             f"{OWN}_unconfirmed_offsets",
             "Uploaded offsets that stay on this disk because this broker cannot read them from the bucket.",
             lambda tiering: sum(span.end - span.first for span in tiering.checks.unreadable() if span.is_local),
         ),
-        Figure(
+        Metric(
             f"{OWN}_repairs_total",
             "Lost or damaged objects that were uploaded again from this disk.",
             attrgetter("checks.repairs"),
             Kind.COUNTER,
         ),
-        Figure(f"{OWN}_pending_bytes", "Bytes of led partitions that are not uploaded.", attrgetter("backlog.bytes")),
-        Figure(
+        Metric(f"{OWN}_pending_bytes", "Bytes of led partitions that are not uploaded.", attrgetter("backlog.bytes")),
+        Metric(
             f"{OWN}_upload_delay_seconds",
             "The longest time for which due records have waited for their upload.",
             lambda tiering: tiering.backlog.waited_ms / 1000,
         ),
-        Figure(f"{OWN}_cache_bytes", "Bytes of the cache of records from the bucket.", attrgetter("cache.bytes")),
-        Figure(
+        Metric(f"{OWN}_cache_bytes", "Bytes of the cache of records from the bucket.", attrgetter("cache.bytes")),
+        Metric(
             f"{OWN}_described_timestamp_seconds",
             "When this broker last stored its part of the description; 0 for never.",
             lambda tiering: None if tiering.describer is None else tiering.describer.described_at // 1000,
@@ -71,7 +71,7 @@ REQUESTS = Table(
     lambda source: [pair for tiering in _tiering(source) for pair in tiering.calls.condition.requests.items()],
     ("operation", "result"),
     itemgetter(0),
-    each=(Figure(f"{OWN}_requests_total", "Requests to the bucket that have ended.", itemgetter(1), Kind.COUNTER),),
+    each=(Metric(f"{OWN}_requests_total", "Requests to the bucket that have ended.", itemgetter(1), Kind.COUNTER),),
 )
 
 TIMES = Table(
@@ -79,7 +79,7 @@ TIMES = Table(
     ("operation",),
     lambda pair: (pair[0],),
     each=(
-        Figure(
+        Metric(
             f"{OWN}_request_seconds_total",
             "Time that requests to the bucket have taken.",
             lambda pair: pair[1] / 1e9,
@@ -110,8 +110,8 @@ def tiered_topics(source: Source) -> Iterator[TieredTopic | None]:
             yield None if topic is None else TieredTopic(topic.name, traffic, led.get(topic_id, []))
 
 
-def _moved(name: str, help: str, field: str) -> Figure:
-    return Figure(f"{KAFKA}{name}_total", help, attrgetter(f"traffic.{field}"), Kind.COUNTER, f"{KAFKA}{name}persec")
+def _moved(name: str, help: str, field: str) -> Metric:
+    return Metric(f"{KAFKA}{name}_total", help, attrgetter(f"traffic.{field}"), Kind.COUNTER, f"{KAFKA}{name}persec")
 
 
 TOPICS = Table(
@@ -125,12 +125,12 @@ TOPICS = Table(
         _moved("fetchbytes", "Bytes downloaded from the bucket.", "fetched_bytes"),
         _moved("fetchrequests", "Chunks downloaded from the bucket.", "fetches"),
         _moved("fetcherrors", "Reads that found a download failed.", "fetch_errors"),
-        Figure(
+        Metric(
             f"{KAFKA}copylagbytes",
             "Bytes of led partitions that are not uploaded, with those of open segments.",
             lambda topic: sum(map(untiered_bytes, topic.led)),
         ),
-        Figure(
+        Metric(
             f"{KAFKA}logsizebytes",
             "Bytes of led partitions in the bucket.",
             lambda topic: sum(log.tier.size for log in topic.led if log.tier is not None),

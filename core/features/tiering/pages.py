@@ -35,7 +35,7 @@ DECODED_FACTOR, DECODED_EXTRA = 6, 512
 """An estimate of the memory of an object, from its size."""
 
 
-class ChunkPlace(NamedTuple):
+class ChunkLocation(NamedTuple):
     """The location of a chunk in the store: the name of its part, its entry, and the index of its segment."""
 
     part: str
@@ -130,12 +130,12 @@ class TierPages:
             raise self._unusable(tier, f"the manifest does not list offset {offset}")
         return segment
 
-    def chunk_at(self, tier: Tier, offset: Offset) -> ChunkPlace:
+    def chunk_at(self, tier: Tier, offset: Offset) -> ChunkLocation:
         """The chunk that holds an offset of the tier."""
         segment = self.segment_at(tier, offset)
         index = self.index(tier, segment)
         chunk = index.chunks[index.chunk_position(offset)]
-        return ChunkPlace(segment.name(folder_in(tier), names.part_kind(chunk.part)), chunk, index)
+        return ChunkLocation(segment.name(folder_in(tier), names.part_kind(chunk.part)), chunk, index)
 
     def producers(self, tier: Tier) -> ProducerTable:
         """The producers at the tiered end.  The caller may change the table."""

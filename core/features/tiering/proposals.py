@@ -19,14 +19,14 @@ if TYPE_CHECKING:
     from odradek.core.features.tiering.leader import LedTier
     from odradek.core.features.tiering.ports import TieringServices
 
-ANSWER_MS: Final = 10_000
+REQUEST_TIMEOUT_MS: Final = 10_000
 REPEAT_MS: Final = 300
 PROPOSALS_MAX: Final = 200
 """The largest number of proposals in one request, which the controller handles in a single step."""
 
 
 class Repetition(NamedTuple):
-    """A timer for the proposals that were sent."""
+    """A timer that repeats the proposals that were sent and are not decided yet."""
 
     proposals: TierProposals
 
@@ -38,31 +38,31 @@ class Repetition(NamedTuple):
 class TierProposals:
     """The queue of the leaders on this node that have a proposal for the controller."""
 
-    __slots__ = ("_asking", "_broker", "_sent", "_waiting", "wants_incarnation")
+    __slots__ = ("_broker", "_in_flight", "_sent", "_waiting", "wants_incarnation")
 
     def __init__(self, broker: TieringServices) -> None:
         self._broker = broker
         self._waiting: dict[LedTier, None] = {}
         self._sent: dict[LedTier, None] = {}
-        self._asking = False
+        self._in_flight = False
         """Whether a request is in flight."""
         self.wants_incarnation = False
         """Whether to send even an empty request while the metadata has no incarnation."""
 
     def want(self, led: LedTier, now: Now) -> None:
-        """A leader has a proposal."""
+        """Queue a leader that has a proposal, and schedule a request."""
         self._waiting[led] = None
-        self.go_on(now)
+        self.schedule(now)
 
     def repeat(self, now: Now) -> None:
-        """Queue the proposals that were sent once more."""
+        """Queue again the leaders whose proposals were sent."""
         self._waiting |= self._sent
         self._sent = {}
-        self.go_on(now)
+        self.schedule(now)
 
-    def go_on(self, now: Now) -> None:
+    def schedule(self, now: Now) -> None:
         """Schedule a request, so that it also carries the other proposals of this step."""
-        if not self._asking:
+        if not self._in_flight:
             self._broker.timers.set(self, now.mono)
 
     def expire(self, now: Now, out: Out) -> None:
@@ -78,20 +78,19 @@ class TierProposals:
                     TierProposal(topic_id=topic_id, partition_index=index, leader_epoch=epoch, **tier._asdict())
                 )
         if broker.ready and (tiers or (self.wants_incarnation and not broker.metadata.image.incarnation)):
-            self._asking = True
+            self._in_flight = True
             request = AlterTiersRequest(broker_id=broker.config.node_id, broker_epoch=broker.epoch, tiers=tuple(tiers))
-            broker.controllers.ask(request, ANSWER_MS, self, now, out)
+            broker.controllers.send_request(request, REQUEST_TIMEOUT_MS, self, now, out)
         elif self._waiting:
-            self.go_on(now)
+            self.schedule(now)
 
-    def answered(self, body: Any, now: Now, out: Out) -> None:
-        """Handle the response, or the failure of the request (see `Asker`). Only the metadata shows what was
-        decided."""
-        self._asking = False
+    def on_response(self, body: Any, now: Now, out: Out) -> None:
+        """Handle the response, or the failure of the request. Only the metadata shows what was decided."""
+        self._in_flight = False
         timers = self._broker.timers
         if Repetition(self) not in timers:
             timers.set(Repetition(self), now.mono + REPEAT_MS * MS)
         if self._waiting:
-            self.go_on(now)
+            self.schedule(now)
 
-    unanswered = answered
+    damage_unconfirmed = on_response

@@ -41,7 +41,7 @@ class WaitingReaders(NamedTuple):
     log: str
 
     def arrived(self, now: Now, out: Out) -> None:
-        """Let them read again."""
+        """Wake the fetches that wait for this log, because a download has ended."""
         replica = self.tiering.broker.replicas.by_log.get(self.log)
         if replica is not None:
             replica.poke(out)
@@ -83,7 +83,9 @@ class RemoteReader:
             return None
         return chunk, at
 
-    def read(self, log: Log, offset: Offset, most: int, upto: Offset, must: bool, since: Instant) -> Slice | Unchecked:
+    def read(
+        self, log: Log, offset: Offset, max_bytes: int, upto: Offset, at_least_one: bool, since: Instant
+    ) -> Slice | Unchecked:
         """Return batches from `offset`, or an `Unchecked` if the cached file must be checked first (see
         `RemoteRecords`)."""
         found = self._first_batch(log, offset)
@@ -93,15 +95,18 @@ class RemoteReader:
         last, hollow = bisect_right(chunk.table.ends, upto), chunk.table.hollow
         if (after := bisect_right(hollow, first)) < len(hollow):
             last = min(last, hollow[after])
-        piece = self._slice(log, chunk, first, last, offset, most, must)
+        piece = self._slice(log, chunk, first, last, offset, max_bytes, at_least_one)
         if piece.size and chunk.checked < since:
             return Unchecked(chunk.file, 0, chunk.entry.size, -1, offset, chunk.entry.next, piece.size, since)
         return piece
 
-    def _slice(self, log: Log, chunk: CachedChunk, at: int, stop: int, offset: Offset, most: int, must: bool) -> Slice:
-        """The batches from index `at` to `stop` that fit into `most` bytes; with `must`, at least one of them."""
+    def _slice(
+        self, log: Log, chunk: CachedChunk, at: int, stop: int, offset: Offset, max_bytes: int, at_least_one: bool
+    ) -> Slice:
+        """Return the batches from index `at` to `stop` that fit into `max_bytes`; with `at_least_one`, the first of
+        them even if it is larger."""
         positions = chunk.table.positions
-        stop = min(stop, max(at + must, bisect_right(positions, positions[at] + most) - 1))
+        stop = min(stop, max(at + at_least_one, bisect_right(positions, positions[at] + max_bytes) - 1))
         if stop <= at:
             return Slice((), 0, offset, offset)
         if chunk.ahead:
@@ -127,7 +132,7 @@ class RemoteReader:
             offset, size = location.chunk.next, size + location.chunk.size
             if 2 * size > cache.capacity:
                 break
-            if not cache.downloads.has_room:
+            if not cache.downloads.has_free_slot:
                 return
             try:
                 cache.get(location, tiering.traffic_of(log), further)
@@ -142,25 +147,28 @@ class RemoteReader:
         except Refused:
             return False
 
-    def covering(self, log: Log, first: Offset, after: Offset, most: int, must: bool) -> Slice:
-        """See `RemoteRecords`."""
+    def covering(self, log: Log, first: Offset, after: Offset, max_bytes: int, at_least_one: bool) -> Slice:
+        """Return the batches of one chunk that cover the offsets from `first` to before `after`, as far as they fit
+        into `max_bytes`. Raises `Awaited` (see `RemoteRecords`)."""
         chunk = self.chunk_at(log, first)
         ends = chunk.table.ends
-        return self._slice(log, chunk, bisect_right(ends, first), bisect_left(ends, after) + 1, first, most, must)
+        return self._slice(
+            log, chunk, bisect_right(ends, first), bisect_left(ends, after) + 1, first, max_bytes, at_least_one
+        )
 
     def holds(self, file: FileName) -> bool:
         """Whether a file is still in the chunk cache."""
         return file in self._tiering.cache.by_file
 
-    def learn(self, asked: Probe | Unchecked, data: bytes, now: Now, out: Out) -> None:
+    def learn(self, read: Probe | Unchecked, data: bytes, now: Now, out: Out) -> None:
         """Check bytes that were read from a cached chunk, and drop the chunk if they are damaged."""
-        chunk = self._tiering.cache.by_file.get(asked.file)
+        chunk = self._tiering.cache.by_file.get(read.file)
         if chunk is None:
             return
-        if asked.size == chunk.entry.size and crc32c(data) == chunk.entry.crc:
+        if read.size == chunk.entry.size and crc32c(data) == chunk.entry.crc:
             chunk.checked = now.mono
-        elif asked.size == chunk.entry.size or len(data) != asked.size or not _is_intact(data):
-            out.note("a cached copy of uploaded records is damaged, it is downloaded again", file=asked.file)
+        elif read.size == chunk.entry.size or len(data) != read.size or not _is_intact(data):
+            out.note("a cached copy of uploaded records is damaged, it is downloaded again", file=read.file)
             self._tiering.cache.drop(chunk, out)
 
     def aborted(self, file: FileName, first: Offset, upto: Offset) -> list[Aborted]:
@@ -168,7 +176,8 @@ class RemoteReader:
         return [txn for txn in self._tiering.cache.by_file[file].aborted if txn.first < upto and txn.marker >= first]
 
     def confirmed_until(self, log: Log, wanted: Offset, now: Now) -> Offset:
-        """See `RemoteRecords`."""
+        """Return the offset, at most `wanted`, before which the local records were read back from the bucket and may be
+        deleted (see `RemoteRecords`)."""
         return self._tiering.checks.of(log).deletable_until(wanted, now)
 
     def want_producers(self, log: Log) -> None:

@@ -27,7 +27,8 @@ REPAIRED: Final = "a lost or damaged object of the bucket was uploaded again fro
 
 
 class PartRepair:
-    """One attempt for the object `name`, which consists of `chunks`.  It calls `ended` once, whatever the result."""
+    """One attempt to upload the object `name` again, which consists of `chunks`. It calls `ended` once, whatever the
+    result."""
 
     def __init__(
         self, evidence: ReplicaEvidence, name: str, chunks: list[ChunkEntry], ended: Callable[[Now, Out], None]
@@ -45,7 +46,7 @@ class PartRepair:
         self._chunk_bytes = 0
         self._chunk_crc = 0
         self._probe: Probe | None = None
-        """Set while the read in flight only serves the log to find a position."""
+        """The read in flight, if the log needs it only to find the position of a batch; otherwise None."""
 
     def begin(self, now: Now) -> None:
         """Start at the node's next wake-up."""
@@ -58,7 +59,7 @@ class PartRepair:
             self._ended(now, out)
             return
         if self._complete == len(self._chunks):
-            checks.calls.ask(PutObject(self._name, tuple(self._pieces), None), self._put_ended, now, out)
+            checks.calls.send_request(PutObject(self._name, tuple(self._pieces), None), self._put_ended, now, out)
             return
         try:
             found = log.read(self._offset, checks.broker.limits.recovery_read_bytes, self._chunks[self._complete].next)
@@ -75,7 +76,8 @@ class PartRepair:
             self._ended(now, out)
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
-        """Bytes of the log have arrived (see `FileReader`)."""
+        """Add the bytes that were read to the object, or pass those of a probe to the log, and continue (see
+        `FileReader`)."""
         probe, self._probe = self._probe, None
         if probe is None and not self._take(data):
             self._ended(now, out)
@@ -85,7 +87,7 @@ class PartRepair:
         self.begin(now)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """The log cannot be read (see `FileReader`)."""
+        """End the attempt, because the log cannot be read (see `FileReader`)."""
         self._ended(now, out)
 
     def _take(self, data: bytes) -> bool:

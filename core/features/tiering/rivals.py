@@ -30,39 +30,41 @@ UNDISPUTED: Final = "the folder in the bucket shows no other cluster any more: o
 class Rivals:
     """A detector that searches the listings of the description for objects from a copy of this cluster."""
 
-    __slots__ = ("_own", "_seen", "_since", "_subject", "_told_at", "evidence", "has_looked")
+    __slots__ = ("_logged_at", "_own", "_seen", "_since", "_subject", "evidence", "has_full_listing")
 
     def __init__(self, node: int) -> None:
         self._subject = description.subject_of_node(node)
         self._since: Offset | None = None
         self._own: deque[WriterStamp] = deque(maxlen=OWN_MAX)
         self._seen = ""
-        self._told_at: Instant | None = None
+        self._logged_at: Instant | None = None
         self.evidence = ""
         """The name of an object that shows another writer; empty if the last complete listing had none."""
-        self.has_looked = False
+        self.has_full_listing = False
         """Whether a listing has reached its last page since this process started."""
 
     def begin(self, broker_epoch: int) -> None:
-        """A listing of the description begins."""
+        """Prepare for a new listing of the description. The first call also records the broker epoch of this
+        process."""
         self._since = broker_epoch if self._since is None else self._since
         self._seen = ""
 
     def storing(self, stamp: WriterStamp) -> None:
-        """This process is about to store its offsets."""
+        """Remember the stamp of an object that this process is about to store, so that it is not taken for another
+        cluster's."""
         self._own.append(stamp)
 
     def listed(self, mark: str, texts: Iterable[str], is_last: bool, now: Now, out: Out) -> None:
         """Check the names in one page of the listing, and log when a dispute begins, lasts or ends."""
         self._seen = self._seen or next((text for text in texts if text == mark or self._is_foreign(text)), "")
-        self.has_looked |= is_last
+        self.has_full_listing |= is_last
         if self._seen or is_last:
             self.evidence = self._seen
-        if self.evidence and (self._told_at is None or now.mono - self._told_at >= REMIND_MS * MS):
-            self._told_at = now.mono
+        if self.evidence and (self._logged_at is None or now.mono - self._logged_at >= REMIND_MS * MS):
+            self._logged_at = now.mono
             out.note(DISPUTED, level="error", name=self.evidence)
-        elif not self.evidence and self._told_at is not None:
-            self._told_at = None
+        elif not self.evidence and self._logged_at is not None:
+            self._logged_at = None
             out.note(UNDISPUTED, level="warning")
 
     def _is_foreign(self, text: str) -> bool:

@@ -57,7 +57,7 @@ class Seeder:
         """Add the producers of the tier to those of the log.  After a failure it must be called again."""
         broker, tier = self._tiering.broker, log.tier
         replica = broker.replicas.by_log.get(log.name)
-        if replica is None or replica.log is not log or log in broker.turns.lanes or not self._is_open(log):
+        if replica is None or replica.log is not log or log in broker.scheduler.lanes or not self._is_open(log):
             return
         table = ProducerTable()
         if tier is not None and log.earliest < log.start:
@@ -72,7 +72,7 @@ class Seeder:
                     return
                 out.note("uploaded producers are lost, their retries are not recognised", level="error", log=log.name)
         visit, then = partial(self._adopt, log, log.generation, table), partial(self._seeded, log, log.generation)
-        broker.turns.run(log, Sweep(broker.turns, table, visit, then), now, out)
+        broker.scheduler.run(log, Sweep(broker.scheduler, table, visit, then), now, out)
 
     def _is_open(self, log: Log) -> bool:
         return log.producers.partial and log.rebuild is None and not log.quarantined and not log.closed
@@ -87,5 +87,5 @@ class Seeder:
     def _seeded(self, log: Log, generation: int, now: Now, out: Out) -> None:
         if log.generation == generation and self._is_open(log) and self._tiering.broker.store.logs.get(log.name) is log:
             log.producers.partial = False
-            log.ledger.recorder.restate(log, now)
+            log.directory.recorder.describe_again(log, now)
             out.note("producers completed from the bucket", level="debug", log=log.name)

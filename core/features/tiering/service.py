@@ -45,7 +45,7 @@ VISIT_WORK: Final = 30
 WARN_MS: Final = 300_000
 
 Retry = Callable[[Now, Out], None]
-"""Gives a replica its role again."""
+"""A callback that tries again to give a replica its role."""
 
 WAITS_TO_LEAD: Final = "an elected replica leads only when it has read its records from the bucket"
 START_MOVED: Final = "retention or DeleteRecords has deleted uploaded records"
@@ -81,10 +81,10 @@ class Tiering:
         self.traffic: dict[TopicId, TierTraffic] = {}
         self.uploads = 0
         """The number of uploads in progress."""
-        self._line: dict[LedTier, None] = {}
+        self._upload_queue: dict[LedTier, None] = {}
         """The partitions that wait for an upload slot, in order of arrival."""
         self._horizon: Horizon | None = None
-        self._begun = False
+        self._started = False
         self._quiet_until = 0
         broker.timers.set(self, 0)
 
@@ -102,11 +102,13 @@ class Tiering:
     # The metadata ------------------------------------------------------------------------------------------------
 
     def prepare(self, partition: TopicPartition, log: Log, leads: bool, retry: Retry, now: Now, out: Out) -> bool:
-        """A replica is about to get a new role.  A new follower begins at the tiered end.  So does a leader whose log
-        does not continue the tier: otherwise it would acknowledge new records at offsets that are uploaded.
+        """Align a replica's log with its tier before the replica gets a new role.
+
+        A new follower begins at the tiered end. So does a leader whose log does not continue the tier: otherwise it
+        would acknowledge new records at offsets that are uploaded.
 
         Returns False if the replica must not lead yet, because it would discard records that it has not read from its
-        bucket.  `retry` is then called whenever that may have changed.
+        bucket. `retry` is then called whenever that may have changed.
         """
         tier = self._give_tier(partition, log)
         was_waiting = partition in self.waiting_to_lead
@@ -144,7 +146,7 @@ class Tiering:
         return log.tier
 
     def changed(self, partition: TopicPartition, now: Now, out: Out) -> None:
-        """The tier of a partition may have changed, or its settings, or the role of its replica here."""
+        """Update the local replica of a partition whose tier, settings or role may have changed."""
         broker = self.broker
         replica, led = broker.replicas.by_partition.get(partition), self.led.get(partition)
         if replica is None:
@@ -172,7 +174,7 @@ class Tiering:
             _log_deletion(replica, before, out)
         if tier is not None and before is not None and tier.end > before.end:
             self.pages.forget(before.manifest)
-            log.retain(now, replica.high, out)
+            log.retain(now, replica.high_watermark, out)
         replica.poke(out)
         if isinstance(replica, Leader):
             replica.deleted(out)
@@ -233,20 +235,20 @@ class Tiering:
 
     # Uploads -----------------------------------------------------------------------------------------------------
 
-    def line_up(self, led: LedTier, now: Now, out: Out) -> None:
+    def queue_upload(self, led: LedTier, now: Now, out: Out) -> None:
         """Queue a partition for an upload slot."""
-        self._line[led] = None
-        self._give_turns(now, out)
+        self._upload_queue[led] = None
+        self._fill_upload_slots(now, out)
 
-    def turn_ended(self, now: Now, out: Out) -> None:
+    def release_upload_slot(self, now: Now, out: Out) -> None:
         """Free the slot of an upload that has ended, and give it to the next partition in the queue."""
         self.uploads -= 1
-        self._give_turns(now, out)
+        self._fill_upload_slots(now, out)
 
-    def _give_turns(self, now: Now, out: Out) -> None:
-        while self._line and self.uploads < self.broker.limits.tier_uploads:
-            led = next(iter(self._line))
-            del self._line[led]
+    def _fill_upload_slots(self, now: Now, out: Out) -> None:
+        while self._upload_queue and self.uploads < self.broker.limits.tier_uploads:
+            led = next(iter(self._upload_queue))
+            del self._upload_queue[led]
             self.uploads += led.begin_upload(now, out)
 
     # Time --------------------------------------------------------------------------------------------------------
@@ -258,8 +260,8 @@ class Tiering:
         if not broker.ready:
             self._checked(now, out)
             return
-        if not self._begun:
-            self._begun = True
+        if not self._started:
+            self._started = True
             self.cache.remove_leftovers(out)
             if config.remote_storage_url and config.remote_storage_description_interval_ms:
                 self.describer = Describer(broker, self.calls, self.janitor.release, now)
@@ -268,19 +270,19 @@ class Tiering:
         self.traffic = {
             topic_id: counts for topic_id, counts in self.traffic.items() if topic_id in broker.topics_by_id
         }
-        self._line = {led: None for led in self._line if led.is_current}
+        self._upload_queue = {led: None for led in self._upload_queue if led.is_current}
         self.stranded = {led: None for led in self.stranded if led.is_stranded}
         if not config.remote_storage_url and self.tiered and now.mono >= self._quiet_until:
             self._quiet_until = now.mono + WARN_MS * MS
             out.note("tiered topics need remote.storage.url: this node neither uploads nor reads them", level="error")
         if config.remote_storage_url and not image.incarnation and level.reached(image, level.TIERED_STORAGE):
             self.proposals.wants_incarnation = True
-            self.proposals.go_on(now)
+            self.proposals.schedule(now)
         if self.describer is None:
             self._release(now, out)
-        self.backlog.look(now, out)
+        self.backlog.measure(now, out)
         self.checks.begin_check()
-        broker.turns.run(self, Sweep(broker.turns, self.tiered, self._visit, self._checked), now, out)
+        broker.scheduler.run(self, Sweep(broker.scheduler, self.tiered, self._visit, self._checked), now, out)
 
     def _visit(self, partition: TopicPartition, now: Now, out: Out) -> int:
         self.lead_if_waiting(partition, now, out)
@@ -303,7 +305,8 @@ class Tiering:
         self.broker.timers.set(self, now.mono + self.broker.config.remote_log_manager_task_interval_ms * MS)
 
     def _release(self, now: Now, out: Out) -> None:
-        """On one broker, let the janitor work with the tiers of the last check: readers have newer ones by now."""
+        """Give the janitor the tiers of the previous check as its horizon, if this is the live broker with the lowest
+        id. Readers have newer tiers by now."""
         broker, horizon = self.broker, self._horizon
         image, self._horizon = broker.metadata.image, None
         if broker.config.remote_storage_url and image.live_brokers()[:1] == [broker.config.node_id]:

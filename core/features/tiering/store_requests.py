@@ -2,7 +2,7 @@
 
 It neither retries requests nor limits their number: the callers do both.
 
-Invariant: every request ends exactly once, and never inside `ask`.
+Invariant: every request ends exactly once, and never inside `send_request`.
 """
 
 from __future__ import annotations
@@ -52,8 +52,9 @@ class StoreCalls:
         """The callback, the operation and the start time of each request."""
         self.condition = StoreCondition()
 
-    def ask(self, effect: ObjectEffect, then: Continuation, now: Now, out: Out) -> None:
-        """Emit the effect with a token of its own.  `then` gets the completion."""
+    def send_request(self, effect: ObjectEffect, then: Continuation, now: Now, out: Out) -> None:
+        """Send a request to the object store, by emitting `effect` with a new token. The callback `then` gets the
+        completion."""
         self._tickets += 1
         token = ObjectTicket(self._tickets)
         self.waiting[token] = then, OPERATIONS[type(effect)], now.mono
@@ -63,7 +64,7 @@ class StoreCalls:
             self._broker.timers.set(NoStore(self, token), now.mono)
 
     def completed(self, event: Completion, now: Now, out: Out) -> None:
-        """A request has ended."""
+        """Record the outcome of a request, and pass its completion to its callback."""
         then, operation, began = self.waiting.pop(event.then)
         self.condition.completed(operation, began, event, now, out)
         then(event, now, out)

@@ -63,7 +63,7 @@ class RepeatedPut:
             led = self.upload.led
             led.traffic.copies += 1
             behind = self.effect.behind and led.tiering.backlog.may_yield(now)
-            led.tiering.calls.ask(self.effect._replace(behind=behind), self._ended, now, out)
+            led.tiering.calls.send_request(self.effect._replace(behind=behind), self._ended, now, out)
         else:
             self.upload.put_ended(self, now, out)
 
@@ -120,8 +120,20 @@ class TierUpload:
     """
 
     __slots__ = (
-        "_asked", "_draft", "_folder", "_over", "_producers", "_puts", "_root", "_unwalked", "_walked", "led", "new",
-        "partial", "tier", "uploaded",
+        "_draft",
+        "_folder",
+        "_in_flight",
+        "_over",
+        "_producers",
+        "_puts",
+        "_root",
+        "_unwalked",
+        "_walked",
+        "led",
+        "new",
+        "partial",
+        "tier",
+        "uploaded",
     )  # fmt: skip
 
     def __init__(self, led: LedTier, tier: Tier) -> None:
@@ -137,7 +149,7 @@ class TierUpload:
         self._root: list[ManifestEntry] | None = None
         self._producers: Producers | None = None
         self._draft: SegmentDraft | None = None
-        self._asked: Probe | Unchecked | None = None
+        self._in_flight: Probe | Unchecked | None = None
         """The read of the log that is in flight."""
         self._unwalked = b""
         """The batches that were read last, until `_walk` has processed them all."""
@@ -148,24 +160,25 @@ class TierUpload:
 
     @property
     def is_current(self) -> bool:
-        """Whether its manifest can still be decided."""
+        """Whether the upload is still useful: it is not over, this node still leads, and the tier on which it builds is
+        still the decided one."""
         tier = self.led.log.tier
         return not self._over and self.led.is_current and tier is not None and tier[:2] == self.tier[:2]
 
-    def go_on(self, now: Now, out: Out) -> None:
-        """Continue, now or in the next turn."""
-        turns = self.led.tiering.broker.turns
+    def schedule(self, now: Now, out: Out) -> None:
+        """Run this task, now or in the next turn."""
+        turns = self.led.tiering.broker.scheduler
         if self not in turns.lanes:
             turns.run(self, self, now, out)
 
-    arrived = expire = go_on
+    arrived = expire = schedule
 
     def advance(self, now: Now, out: Out) -> bool:
         """Work until the upload must wait or is over. Returns False if the turn's budget runs out first (see
         `Task`)."""
-        turns = self.led.tiering.broker.turns
+        turns = self.led.tiering.broker.scheduler
         try:
-            while self.is_current and self._asked is None:
+            while self.is_current and self._in_flight is None:
                 if turns.left <= 0:
                     return False
                 if not self._step(now, out):
@@ -234,20 +247,20 @@ class TierUpload:
         most = min(limits.recovery_read_bytes, limits.tier_chunk_bytes - draft.chunk.size)
         found = log.read(draft.next, most, draft.upto)
         if isinstance(found, Probe):
-            self._asked = found
+            self._in_flight = found
         elif found.size:
-            self._asked = Unchecked(*found.slices[0], log.generation, found.first, found.next, found.size, now.mono)
+            self._in_flight = Unchecked(*found.slices[0], log.generation, found.first, found.next, found.size, now.mono)
             self.led.tiering.throttle.record(found.size, now.mono)
         else:
             draft.upto = draft.next
             self._over = draft.next == draft.base
             return
-        broker.turns.left -= self._asked.size // READ_BYTES_PER_WORK
-        out.do(Read(self._asked.file, self._asked.at, self._asked.size, broker.expect_read(self)))
+        broker.scheduler.left -= self._in_flight.size // READ_BYTES_PER_WORK
+        out.do(Read(self._in_flight.file, self._in_flight.at, self._in_flight.size, broker.expect_read(self)))
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
-        """A part of the log was read.  The log checks it."""
-        read, self._asked, log = self._asked, None, self.led.log
+        """Have the log check the bytes that were read, add intact batches to the segment, and continue."""
+        read, self._in_flight, log = self._in_flight, None, self.led.log
         assert read is not None
         assert self._draft is not None
         if self.is_current:
@@ -255,19 +268,19 @@ class TierUpload:
             if isinstance(read, Unchecked) and not log.quarantined and not checked.is_stale(log, read):
                 self._draft.add(data, read.next)
                 self._unwalked, self._walked = data, 0
-        self.go_on(now, out)
+        self.schedule(now, out)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """A part of the log cannot be read."""
-        read, self._asked = self._asked, None
+        """Report an unreadable range to the log, and continue."""
+        read, self._in_flight = self._in_flight, None
         assert read is not None
         if self.is_current:
             self.led.log.unreadable(read, why, now, out)
-        self.go_on(now, out)
+        self.schedule(now, out)
 
     def _walk(self, draft: SegmentDraft) -> None:
         """Take the times and the producers of the batches that were read last, while the turn lasts."""
-        turns, producers = self.led.tiering.broker.turns, self._producers
+        turns, producers = self.led.tiering.broker.scheduler, self._producers
         assert producers is not None
         data, at, time, left = self._unwalked, self._walked, draft.chunk.max_time, turns.left
         while at < len(data) and left > 0:
@@ -342,6 +355,6 @@ class TierUpload:
         put.expire(now, out)
 
     def put_ended(self, put: RepeatedPut, now: Now, out: Out) -> None:
-        """An object is stored, or the upload was given up."""
+        """Continue the upload, because an object is stored or its put was given up."""
         del self._puts[put]
-        self.go_on(now, out)
+        self.schedule(now, out)

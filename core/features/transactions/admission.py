@@ -22,7 +22,7 @@ from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.transactions.batching import Batcher
 from odradek.core.features.transactions.feature import TRANSACTIONS
-from odradek.core.features.transactions.rules import AddAsk, TxnAnswer
+from odradek.core.features.transactions.rules import TxnAddRequest, TxnResponse
 from odradek.core.features.transactions.schema import TxnPartition, by_topic
 from odradek.core.log.producer_txns import TxnMarker
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC
@@ -55,7 +55,7 @@ FINAL: Final[dict[int, tuple[ErrorCode, str]]] = {
 class Admission:
     """The verification of one request that writes in a transaction."""
 
-    __slots__ = ("adds", "asked", "broker", "call", "codes", "epoch", "producer_id", "queued", "then", "txn_id")
+    __slots__ = ("adds", "broker", "call", "codes", "epoch", "pending", "producer_id", "queued", "then", "txn_id")
 
     def __init__(
         self,
@@ -75,7 +75,7 @@ class Admission:
         """The callback that serves the request when the verification has ended."""
         self.codes: dict[Leader, int] = {}
         """The result for each partition, by its leader."""
-        self.asked: dict[TxnPartition, Leader] = {}
+        self.pending: dict[TxnPartition, Leader] = {}
         """The partitions for which the coordinator has not responded yet."""
         self.queued = False
         """Whether the request had to wait in the queue of its connection."""
@@ -97,15 +97,15 @@ class Admission:
         unknown = client_code is ErrorCode.TRANSACTION_ABORTABLE and not abortable
         raise Refused(ErrorCode.INVALID_TXN_STATE if unknown else client_code, why)
 
-    def told(self, body: TxnAnswer, out: Out) -> None:
+    def on_shard_response(self, body: TxnResponse, out: Out) -> None:
         """Take the response of a coordinator on this node."""
-        self.settle({partition: body.code_of(partition) for partition in self.asked}, out)
+        self.settle({partition: body.code_of(partition) for partition in self.pending}, out)
 
     def settle(self, codes: dict[TxnPartition, int], out: Out) -> None:
         """Take the coordinator's results. A partition that is missing from them gets a retriable error."""
-        for partition, leader in self.asked.items():
+        for partition, leader in self.pending.items():
             self.codes[leader] = self.codes[leader] or codes.get(partition, ErrorCode.COORDINATOR_NOT_AVAILABLE)
-        self.asked.clear()
+        self.pending.clear()
         if self.queued:
             TRANSACTIONS.of(self.broker).admissions.settled(self.call.session.conn, out)
 
@@ -113,7 +113,7 @@ class Admission:
 class Admissions:
     """The admissions in progress on one node. They are bounded by the limits on requests in flight."""
 
-    __slots__ = ("_batcher", "_broker", "_by_conn", "_by_producer", "_settled", "turned_away")
+    __slots__ = ("_batcher", "_broker", "_by_conn", "_by_producer", "_settled", "rejected_sequences")
 
     def __init__(self, broker: TransactionServices) -> None:
         self._broker = broker
@@ -124,8 +124,8 @@ class Admissions:
         """The admissions that a marker would invalidate, by producer id."""
         self._settled: dict[ConnId, None] = {}
         """The connections on which an admission has got its result, and that are to be served next."""
-        self.turned_away: OrderedDict[tuple[str, int, int], int] = OrderedDict()
-        """By log, producer id and epoch: the sequence of a first batch that was not admitted."""
+        self.rejected_sequences: OrderedDict[tuple[str, int, int], int] = OrderedDict()
+        """The sequence number of each producer's first batch that was not admitted, by log, producer id and epoch."""
 
     def begin(self, admission: Admission, leaders: list[Leader], now: Now, out: Out) -> None:
         """Verify the partitions in which the transaction is not open yet, and then serve the request."""
@@ -133,11 +133,11 @@ class Admissions:
             known = leader.log.producers.get(admission.producer_id)
             admission.codes[leader] = ErrorCode.NONE
             if known is None or known.txn_first == NO_OFFSET or known.epoch != admission.epoch:
-                admission.asked[leader.name, leader.partition.partition] = leader
-        if admission.asked:
-            self._ask(admission, now, out)
+                admission.pending[leader.name, leader.partition.partition] = leader
+        if admission.pending:
+            self._send_request(admission, now, out)
         conn = admission.call.session.conn
-        if admission.asked or conn in self._by_conn:
+        if admission.pending or conn in self._by_conn:
             admission.queued = True
             self._by_conn.setdefault(conn, deque()).append(admission)
             self.watch(admission)
@@ -156,18 +156,20 @@ class Admissions:
             if not others:
                 del self._by_producer[admission.producer_id]
 
-    def _ask(self, admission: Admission, now: Now, out: Out) -> None:
+    def _send_request(self, admission: Admission, now: Now, out: Out) -> None:
         broker = self._broker
         topic = broker.metadata.image.topics.get(TRANSACTIONS_TOPIC)
         if topic is None:
             # Only in a cluster can a coordinator exist that this node has not heard of.
-            unknown = admission.asked if broker.config.alone else ()
+            unknown = admission.pending if broker.config.alone else ()
             admission.settle(dict.fromkeys(unknown, ErrorCode.INVALID_PRODUCER_ID_MAPPING), out)
             return
         node = topic.partitions[txn_shard_of(admission.txn_id, len(topic.partitions))].leader
         if node == broker.config.node_id:
-            request = AddAsk(admission.producer_id, admission.epoch, tuple(admission.asked), not admission.adds)
-            TRANSACTIONS.of(broker).ask(admission.txn_id, request, admission, now, out)
+            request = TxnAddRequest(
+                admission.producer_id, admission.epoch, tuple(admission.pending), not admission.adds
+            )
+            TRANSACTIONS.of(broker).submit(admission.txn_id, request, admission, now, out)
         else:
             self._batcher.add(node, admission)
             self._batcher.flush(now, out)
@@ -187,7 +189,7 @@ class Admissions:
     def settled(self, conn: ConnId, out: Out) -> None:
         """Schedule the queue of a connection to be served, because one of its admissions has its result."""
         if not self._settled:
-            out.tell(Soon(self._serve_settled))
+            out.emit(Soon(self._serve_settled))
         self._settled[conn] = None
 
     def _serve_settled(self, now: Now, out: Out) -> None:
@@ -195,7 +197,7 @@ class Admissions:
         settled, self._settled = self._settled, {}
         for conn in settled:
             queue = self._by_conn.get(conn)
-            while queue and not queue[0].asked:
+            while queue and not queue[0].pending:
                 admission = queue.popleft()
                 self.unwatch(admission)
                 self._serve(admission, now, out)
@@ -231,6 +233,6 @@ def _transaction(admission: Admission) -> AddPartitionsToTxnTransaction:
         producer_epoch=admission.epoch,
         verify_only=not admission.adds,
         topics=tuple(
-            [AddPartitionsToTxnTopic(name=name, partitions=indexes) for name, indexes in by_topic(admission.asked)]
+            [AddPartitionsToTxnTopic(name=name, partitions=indexes) for name, indexes in by_topic(admission.pending)]
         ),
     )

@@ -48,8 +48,9 @@ _BY_BROKERS: Final = Exempt(
 _MARKERS: Final = Exempt("brokers send it to one another", only_brokers=True)
 
 _LEVEL: Final = Level(level.TRANSACTIONS, "A transactional producer", ErrorCode.COORDINATOR_NOT_AVAILABLE)
-"""The sender may have learned of the level before this node, so it gets an error that it retries.  A producer of a
-cluster that lacks the level never gets this far: FindCoordinator and InitProducerId reject it for good."""
+"""The feature level that the APIs of transactions need, with a retriable error: the sender may have learned of the
+level before this node. A producer of a cluster that lacks the level never gets this far, because FindCoordinator and
+InitProducerId reject it for good."""
 
 
 def _add_partitions_to_txn() -> Handler:

@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.types import NodeId, Now
 
@@ -24,7 +24,7 @@ IN_FLIGHT_MAX: Final = 4
 """The most requests in flight to one broker."""
 ITEMS_MAX: Final = 500
 """The most items in one request."""
-ANSWER_MS: Final = 8_000
+REQUEST_TIMEOUT_MS: Final = 8_000
 """The timeout of a request."""
 
 
@@ -65,7 +65,7 @@ class Batcher(Generic[T]):
                 del queue[:ITEMS_MAX]
                 self._in_flight[node] += 1
                 request = self._owner.request_for(sent.items)
-                Neighbour(self._broker, node, self._lane).ask(request, ANSWER_MS, sent, now, out)
+                Neighbour(self._broker, node, self._lane).send_request(request, REQUEST_TIMEOUT_MS, sent, now, out)
 
     def ended(self, sent: SentBatch[T], response: Any | None, now: Now, out: Out) -> None:
         """Complete a request. If it failed, the items queued behind it fail too: their broker may have changed."""
@@ -76,7 +76,7 @@ class Batcher(Generic[T]):
 
 
 class SentBatch(Generic[T]):
-    """One request in flight (see `links.Asker`)."""
+    """One request in flight, which passes its response to the batcher."""
 
     __slots__ = ("batcher", "items", "node")
 
@@ -85,8 +85,8 @@ class SentBatch(Generic[T]):
         self.node = node
         self.items = items
 
-    def answered(self, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, body: Any, now: Now, out: Out) -> None:
         self.batcher.ended(self, body, now, out)
 
-    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
+    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
         self.batcher.ended(self, None, now, out)

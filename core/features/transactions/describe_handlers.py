@@ -9,14 +9,14 @@ from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
-from odradek.core.coordinator.host import ShardAsker, ShardHost
+from odradek.core.coordinator.host import ShardHost, ShardRequester
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.handlers import GatheredCall
 from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.listing import LOADING, TxnListing
 from odradek.core.features.transactions.marker_waits import MarkerWait
-from odradek.core.features.transactions.rules import TxnAnswer
+from odradek.core.features.transactions.rules import TxnResponse
 from odradek.core.features.transactions.schema import STATE_NAMES, TxnEntry, by_topic
 from odradek.core.features.transactions.shard import TxnShard
 from odradek.core.kernel.broker import Broker
@@ -43,33 +43,35 @@ def _describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
         try:
             host = TRANSACTIONS.of(broker).host_of(txn_id)
         except Refused as refused:
-            gathering.put(index, TxnAnswer(refused.code), out)
+            gathering.put(index, TxnResponse(refused.code), out)
         else:
             _show(host, txn_id, gathering.part(index), now, out)
     if not ids:
-        gathering.nothing_to_ask(out)
+        gathering.respond_empty(out)
 
 
-def _show(host: ShardHost[TxnShard], txn_id: str, ticket: ShardAsker, now: Now, out: Out) -> None:
+def _show(host: ShardHost[TxnShard], txn_id: str, ticket: ShardRequester, now: Now, out: Out) -> None:
     shard = host.shard
     if not shard.serving:
-        ticket.told(TxnAnswer(LOADING), out)
+        ticket.on_shard_response(TxnResponse(LOADING), out)
         return
     step = ShardOut()
     step.show(ticket, _state_of(shard, txn_id, False), partial(_state_of, shard, txn_id, True))
     host.perform(step, now, out)
 
 
-def _state_of(shard: TxnShard, txn_id: str, committed: bool) -> TxnEntry | TxnAnswer:
-    return shard.shown(txn_id, committed) or TxnAnswer(ErrorCode.TRANSACTIONAL_ID_NOT_FOUND)
+def _state_of(shard: TxnShard, txn_id: str, committed: bool) -> TxnEntry | TxnResponse:
+    return shard.shown(txn_id, committed) or TxnResponse(ErrorCode.TRANSACTIONAL_ID_NOT_FOUND)
 
 
-def _all_described(ids: list[str], call: Call, parts: list[TxnEntry | TxnAnswer]) -> wire.DescribeTransactionsResponse:
+def _all_described(
+    ids: list[str], call: Call, parts: list[TxnEntry | TxnResponse]
+) -> wire.DescribeTransactionsResponse:
     return wire.DescribeTransactionsResponse(transaction_states=tuple(map(_described, ids, parts)))
 
 
-def _described(txn_id: str, entry: TxnEntry | TxnAnswer) -> Described:
-    if isinstance(entry, TxnAnswer):
+def _described(txn_id: str, entry: TxnEntry | TxnResponse) -> Described:
+    if isinstance(entry, TxnResponse):
         return Described(transactional_id=txn_id, error_code=entry.code)
     return Described(
         transactional_id=txn_id,
@@ -99,7 +101,7 @@ def _listed(broker: Broker, listing: TxnListing, now: Now, out: Out) -> None:
         return
     unknown = [name for name in dict.fromkeys(call.body.state_filters) if name not in KNOWN_STATES]
     response = wire.ListTransactionsResponse(unknown_state_filters=tuple(unknown))
-    for amend in call.amends:
+    for amend in call.response_hooks:
         amend(call, response, out)
     frame = encode_response(call.api_key, call.version, call.correlation_id, response)
     call.session.finish(call, with_rows(frame, listing.chunks, listing.count), out)

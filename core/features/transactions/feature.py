@@ -57,8 +57,8 @@ class TransactionsFeature(Feature["Transactions"]):
     def totals(self, broker: Broker) -> Iterable[Total]:
         transactions = self.if_loaded(broker)
         if transactions is not None:
-            yield total_of("limits.transactional.ids.bytes", transactions.context.room.used, broker.limits)
-            yield total_of("limits.open.transactions.bytes", transactions.context.open_room.used, broker.limits)
+            yield total_of("limits.transactional.ids.bytes", transactions.context.idle_budget.used, broker.limits)
+            yield total_of("limits.open.transactions.bytes", transactions.context.open_budget.used, broker.limits)
 
 
 TRANSACTIONS: Final = TransactionsFeature()

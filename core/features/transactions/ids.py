@@ -14,7 +14,7 @@ from itertools import chain, islice
 from struct import Struct
 from typing import Final
 
-from odradek.core.features.groups.memory_budget import Room, family_of
+from odradek.core.features.groups.memory_budget import CoordinatorMemory, family_of
 from odradek.core.features.transactions.schema import TxnEntry, TxnState
 from odradek.core.types import NO_PRODUCER, WallMs
 
@@ -57,11 +57,11 @@ class IdFamily:
 class TxnIds(Mapping[str, TxnEntry]):
     """A mapping from each transactional id of a shard to its state."""
 
-    __slots__ = ("_idle_room", "_open_room", "active", "families")
+    __slots__ = ("_idle_budget", "_open_budget", "active", "families")
 
-    def __init__(self, idle_room: Room, open_room: Room) -> None:
-        self._idle_room = idle_room
-        self._open_room = open_room
+    def __init__(self, idle_budget: CoordinatorMemory, open_budget: CoordinatorMemory) -> None:
+        self._idle_budget = idle_budget
+        self._open_budget = open_budget
         self.active: dict[str, TxnEntry] = {}
         """The ids that have an open or a prepared transaction."""
         self.families: dict[int, IdFamily] = {}
@@ -84,7 +84,7 @@ class TxnIds(Mapping[str, TxnEntry]):
         """Give the id this state, or remove it."""
         before = self.active.pop(txn_id, None)
         if before is not None:
-            self._open_room.take(-open_weight(txn_id, before))
+            self._open_budget.take(-open_weight(txn_id, before))
         else:
             self._remove_idle(txn_id)
         if entry is None:
@@ -93,7 +93,7 @@ class TxnIds(Mapping[str, TxnEntry]):
             self._add_idle(txn_id, entry)
         else:
             self.active[txn_id] = entry
-            self._open_room.take(open_weight(txn_id, entry))
+            self._open_budget.take(open_weight(txn_id, entry))
 
     def _add_idle(self, txn_id: str, entry: TxnEntry) -> None:
         number, weight = family_of(txn_id), idle_weight(txn_id)
@@ -102,7 +102,7 @@ class TxnIds(Mapping[str, TxnEntry]):
             family = self.families[number] = IdFamily()
         family.packed[txn_id] = _packed(entry)
         family.bytes += weight
-        self._idle_room.take(weight)
+        self._idle_budget.take(weight)
 
     def _remove_idle(self, txn_id: str) -> None:
         number = family_of(txn_id)
@@ -111,14 +111,14 @@ class TxnIds(Mapping[str, TxnEntry]):
             return
         weight = idle_weight(txn_id)
         family.bytes -= weight
-        self._idle_room.take(-weight)
+        self._idle_budget.take(-weight)
         if not family.packed:
             del self.families[number]
 
     def clear(self) -> None:
         """Remove all ids."""
-        self._open_room.take(-sum([open_weight(txn_id, entry) for txn_id, entry in self.active.items()]))
-        self._idle_room.take(-sum([family.bytes for family in self.families.values()]))
+        self._open_budget.take(-sum([open_weight(txn_id, entry) for txn_id, entry in self.active.items()]))
+        self._idle_budget.take(-sum([family.bytes for family in self.families.values()]))
         self.active, self.families = {}, {}
 
 

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 LOADING: Final = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
 """The only error after which clients retry at the same broker."""
 
-_row = maker(ListTransactionsResponseTransactionState)
+_listed_transaction = maker(ListTransactionsResponseTransactionState)
 
 MATCH_STEPS_MAX: Final = 400_000
 """The most matching steps for the ids of one step. Only a large pattern together with very long ids needs more, and its
@@ -73,10 +73,11 @@ class TxnListing:
         """The number of entries in `chunks`."""
         self.code = ErrorCode.NONE
 
-    def go_on(self, now: Now) -> None:
-        """Read the ids of one step: one slice, after as many small shards as have less than a slice together."""
+    def read_next(self, now: Now) -> None:
+        """Read as many ids as one step may: small shards until they add up to SLICE_IDS, or one slice of a large
+        shard."""
         read, self._matcher.steps = 0, MATCH_STEPS_MAX
-        while not self.over and read < SLICE_IDS:
+        while not self.is_done and read < SLICE_IDS:
             read += self._read_slice(now)
             if self._left:
                 return
@@ -90,7 +91,7 @@ class TxnListing:
         try:
             if not shard.serving:
                 raise Refused(LOADING)
-            entries = [row for txn_id in names if (row := self._row_of(shard, txn_id, now)) is not None]
+            entries = [row for txn_id in names if (row := self._entry_of(shard, txn_id, now)) is not None]
         except Refused as refused:
             self.code = refused.code
             return len(names)
@@ -103,11 +104,11 @@ class TxnListing:
         return len(names)
 
     @property
-    def over(self) -> bool:
+    def is_done(self) -> bool:
         """Whether nothing is left to read."""
         return bool(self.code) or (not self._left and self._next == len(self.shards))
 
-    def _row_of(self, shard: TxnShard, txn_id: str, now: Now) -> ListTransactionsResponseTransactionState | None:
+    def _entry_of(self, shard: TxnShard, txn_id: str, now: Now) -> ListTransactionsResponseTransactionState | None:
         entry, call = shard.shown(txn_id, committed=True), self.call
         if entry is None:
             return None
@@ -119,7 +120,11 @@ class TxnListing:
             and (self._pattern is None or self._matcher.matches(self._pattern, txn_id))
             and self.broker.authorizer.allows(call.session, Operation.DESCRIBE, ResourceType.TRANSACTIONAL_ID, txn_id)
         )
-        return _row(transactional_id=txn_id, producer_id=entry.producer_id, transaction_state=state) if wanted else None
+        return (
+            _listed_transaction(transactional_id=txn_id, producer_id=entry.producer_id, transaction_state=state)
+            if wanted
+            else None
+        )
 
 
 class TxnListings:
@@ -138,12 +143,12 @@ class TxnListings:
             self.expire(now, out)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Let the first listing go on."""
+        """Continue the listing at the head of the queue, and schedule the next step."""
         listing = self._queue[0]
         closed = listing.call.session.closing
         if not closed:
-            listing.go_on(now)
-        if closed or listing.over:
+            listing.read_next(now)
+        if closed or listing.is_done:
             self._queue.popleft()
             if not closed:
                 listing.then(listing, now, out)

@@ -67,24 +67,26 @@ class MarkersCall:
         named = {(topic.name, index): None for topic in requested.topics for index in topic.partition_indexes}
         topics = []
         for name, indexes in by_topic(named):
-            results = [self._write_one((name, index), marker, now, out) for index in indexes]
+            results = [self._write_to_partition((name, index), marker, now, out) for index in indexes]
             topics.append(WritableTxnMarkerTopicResult(name=name, partitions=tuple(results)))
         return WritableTxnMarkerResult(producer_id=requested.producer_id, topics=tuple(topics))
 
-    def _write_one(self, to: TxnPartition, marker: TxnMarker, now: Now, out: Out) -> WritableTxnMarkerPartitionResult:
+    def _write_to_partition(
+        self, to: TxnPartition, marker: TxnMarker, now: Now, out: Out
+    ) -> WritableTxnMarkerPartitionResult:
         result = WritableTxnMarkerPartitionResult(partition_index=to[1], error_code=ErrorCode.REQUEST_TIMED_OUT)
         if marker.producer_id < 0 or marker.epoch < 0:
             result.error_code = ErrorCode.INVALID_REQUEST
-        elif (leader := self.broker.led(*to)) and leader.log.mirrored and not self.by_broker:
+        elif (leader := self.broker.local_leader(*to)) and leader.log.mirrored and not self.by_broker:
             result.error_code = leader.log.mirrored[0]  # Only the source, or the promotion, ends a copied transaction.
-        elif len(self.awaited) < MARKERS_MAX and not self.broker.crowded:
+        elif len(self.awaited) < MARKERS_MAX and not self.broker.parked_limit_reached:
             self.count += 1
             self.awaited[self.count] = result
             write_marker(self.broker, to, marker, self, self.count, now, out)
         return result
 
     def reached(self, index: int, out: Out) -> None:
-        """One marker is committed."""
+        """Record that one marker is committed, and respond if it was the last."""
         self.lost(index, ErrorCode.NONE, out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
@@ -92,17 +94,18 @@ class MarkersCall:
         if index in self.awaited:
             self.awaited.pop(index).error_code = code
             if self.response is not None and not self.awaited:
-                self.answer(out)
+                self.respond(out)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Some markers were not committed in time.  They may still be."""
-        self.answer(out)
+        """Respond although some markers are not committed yet. They get REQUEST_TIMED_OUT, and may still be
+        committed."""
+        self.respond(out)
 
     def abandon(self, out: Out) -> None:
-        """The connection closed."""
+        """Stop waiting, because the connection has closed."""
         self.awaited.clear()
 
-    def answer(self, out: Out) -> None:
+    def respond(self, out: Out) -> None:
         """Send the response."""
         self.awaited.clear()
         self.broker.unpark(self.call)
@@ -110,11 +113,14 @@ class MarkersCall:
 
 
 def _is_current(broker: Broker, call: Call, out: Out) -> bool:
-    """Whether the coordinator cannot have sent these markers again; if not, the connection is closed.  It may have
-    sent them on a newer connection, or to a node that led a partition between two epochs of this one."""
+    """Return whether to serve a broker's request, and close its connection if the request may be a delayed copy.
+
+    The coordinator may have sent the markers again: on a newer connection, or to a node that led a partition between
+    two leader epochs of this node.
+    """
     topics = [topic for marker in call.body.markers if marker.transaction_version < BUMPING for topic in marker.topics]
-    for leader in [broker.led(topic.name, index) for topic in topics for index in topic.partition_indexes]:
-        if leader is not None and leader.epoch >= 2 and leader.since > call.session.opened:
+    for leader in [broker.local_leader(topic.name, index) for topic in topics for index in topic.partition_indexes]:
+        if leader is not None and leader.epoch >= 2 and leader.leading_since > call.session.opened:
             drop_delayed(call, out)
             return False
     return TRANSACTIONS.of(broker).newest.admits(call, call.client_id, out)
@@ -131,4 +137,4 @@ def write(broker: Broker, call: Call, now: Now, out: Out) -> None:
     results = [writing.write(marker, now, out) for marker in call.body.markers]
     writing.response = WriteTxnMarkersResponse(markers=tuple(results))
     if not writing.awaited or not broker.park(call, writing, now.mono + COMMIT_MS * MS):
-        writing.answer(out)
+        writing.respond(out)

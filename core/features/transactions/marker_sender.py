@@ -55,7 +55,7 @@ class MarkerDelivery:
         """If this node is the leader, the number of partitions that have no result yet."""
 
     def reached(self, index: int, out: Out) -> None:
-        """A partition of this node has the marker (see `Waiter`)."""
+        """Record that a partition of this node has committed the marker (see `Waiter`)."""
         self.lost(index, ErrorCode.NONE, out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
@@ -64,7 +64,7 @@ class MarkerDelivery:
             del self.marking.left[self.partitions[index]]
         self.awaited -= 1
         if not self.awaited:
-            self.sender.over(self, out)
+            self.sender.attempt_ended(self, out)
 
     @property
     def failed(self) -> list[TxnPartition]:
@@ -79,23 +79,23 @@ class MarkerDelivery:
 class MarkerSender:
     """The sender of the markers of all shards of a node."""
 
-    __slots__ = ("_broker", "_over", "batcher")
+    __slots__ = ("_broker", "_ended_attempts", "batcher")
 
     def __init__(self, broker: TransactionServices) -> None:
         self._broker = broker
-        self._over: list[MarkerDelivery] = []
-        """The attempts that have all their results, and that `answered` has not handled yet."""
+        self._ended_attempts: list[MarkerDelivery] = []
+        """The attempts that have all their results, and are not yet retried or finished."""
         self.batcher = Batcher(broker, LANE, self)
 
-    def answered(self, begun: list[Marking], now: Now, out: Out) -> None:
+    def on_response(self, markings: list[Marking], now: Now, out: Out) -> None:
         """Send the markers of these transactions, and retry or finish the attempts that have ended.
 
         This is called through `facts.Returned`.
         """
-        for marking in begun:
+        for marking in markings:
             self.send(marking, list(marking.left), RETRY_MS_FIRST, now, out)
         self.batcher.flush(now, out)
-        over, self._over = self._over, []
+        over, self._ended_attempts = self._ended_attempts, []
         for delivery in over:
             if delivery.marking.left and delivery.failed:
                 self._broker.timers.set(delivery, now.mono + delivery.pause_ms * MS)
@@ -123,11 +123,11 @@ class MarkerSender:
             else:
                 self.batcher.add(node, delivery)
 
-    def over(self, delivery: MarkerDelivery, out: Out) -> None:
+    def attempt_ended(self, delivery: MarkerDelivery, out: Out) -> None:
         """Schedule the handling of an attempt in which every partition has its result."""
-        if not self._over:
-            out.tell(Returned(self, []))
-        self._over.append(delivery)
+        if not self._ended_attempts:
+            out.emit(Returned(self, []))
+        self._ended_attempts.append(delivery)
 
     def _finish(self, marking: Marking, now: Now, out: Out) -> None:
         shard = marking.shard
@@ -149,7 +149,7 @@ class MarkerSender:
                         if partition.error_code in DONE:
                             delivery.marking.left.pop((topic.name, partition.partition_index), None)
         for delivery in items:
-            self.over(delivery, out)
+            self.attempt_ended(delivery, out)
 
 
 def _writable(delivery: MarkerDelivery) -> WritableTxnMarker:

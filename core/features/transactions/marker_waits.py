@@ -11,9 +11,9 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.neighbours import Neighbour
-from odradek.core.connections.session import Call, ItsTurn
+from odradek.core.connections.session import Call, CallUnblocked
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode
 from odradek.core.features.transactions.feature import TRANSACTIONS
@@ -31,17 +31,22 @@ LANE: Final = "transaction states"
 PAUSE_MS_MAX: Final = 100
 ENDING: Final = tuple([STATE_NAMES[state] for state in PREPARED])
 
-Offering = tuple["Shard", int]
+PendingProducer = tuple["Shard", int]
 """A group shard, and a producer that has pending offsets there."""
 
 
 class MarkerWait:
     """This is a parked call that waits until none of its transactions is ending. It polls, with pauses that double."""
 
-    __slots__ = ("_asking", "_pause_ms", "_until", "broker", "call", "offerings", "then", "txn_ids")
+    __slots__ = ("_in_flight", "_pause_ms", "_until", "broker", "call", "pending_producers", "then", "txn_ids")
 
     def __init__(
-        self, broker: Broker, call: Call, then: Handler, txn_ids: Iterable[str] = (), offerings: Iterable[Offering] = ()
+        self,
+        broker: Broker,
+        call: Call,
+        then: Handler,
+        txn_ids: Iterable[str] = (),
+        pending_producers: Iterable[PendingProducer] = (),
     ) -> None:
         self.broker = broker
         self.call = call
@@ -49,10 +54,10 @@ class MarkerWait:
         """The handler that serves the call after the wait."""
         self.txn_ids = list(txn_ids)
         """The transactional ids that are awaited at their coordinator on this node."""
-        self.offerings = list(offerings)
+        self.pending_producers = list(pending_producers)
         """The producers with pending offsets. Each is awaited until its marker is in the group's shard, or until its
         coordinator reports that no marker is on its way."""
-        self._asking = 0
+        self._in_flight = 0
         self._pause_ms = 1
         self._until = 0
 
@@ -69,22 +74,23 @@ class MarkerWait:
         if self._is_over() or now.mono >= self._until:
             self._serve(out)
             return
-        if not self._asking:
-            self._ask(now, out)
+        if not self._in_flight:
+            self._query_coordinators(now, out)
         self.broker.park(self.call, self, min(self._until, now.mono + self._pause_ms * MS))
         self._pause_ms = min(2 * self._pause_ms, PAUSE_MS_MAX)
 
     def abandon(self, out: Out) -> None:
-        """The connection closed.  The answers of coordinators are ignored, because the call is no longer parked."""
+        """Do nothing when the connection closes: later responses of coordinators are ignored, because the call is no
+        longer parked."""
 
     def _serve(self, out: Out) -> None:
         self.broker.unpark(self.call)
-        out.tell(ItsTurn(self.call, self.then))
+        out.emit(CallUnblocked(self.call, self.then))
 
     def _is_over(self) -> bool:
         self.txn_ids = [txn_id for txn_id in self.txn_ids if self._is_ending(txn_id)]
-        self.offerings = [offering for offering in self.offerings if self._may_end(*offering)]
-        return not self.txn_ids and not self.offerings
+        self.pending_producers = [producer for producer in self.pending_producers if self._may_end(*producer)]
+        return not self.txn_ids and not self.pending_producers
 
     def _is_ending(self, txn_id: str) -> bool | None:
         """Whether the transaction is ending, or None if this node does not serve its coordinator shard."""
@@ -110,32 +116,34 @@ class MarkerWait:
             for entry in txn_shard.entries.active.values()
         )
 
-    def _ask(self, now: Now, out: Out) -> None:
+    def _query_coordinators(self, now: Now, out: Out) -> None:
         topic = self.broker.metadata.image.topics.get(TRANSACTIONS_TOPIC)
         by_node: dict[NodeId, dict[str, None]] = {}
-        for shard, producer_id in self.offerings:
+        for shard, producer_id in self.pending_producers:
             if topic is not None and (txn_id := shard.txn_ids.get(producer_id)) is not None:
                 node = topic.partitions[txn_shard_of(txn_id, len(topic.partitions))].leader
                 by_node.setdefault(node, {})[txn_id] = None
         for node, txn_ids in by_node.items():
             if node != self.broker.config.node_id:
-                self._asking += 1
+                self._in_flight += 1
                 request = DescribeTransactionsRequest(transactional_ids=tuple(txn_ids))
-                Neighbour(self.broker, node, LANE).ask(request, 2 * COMMIT_WAIT_MS, self, now, out)
+                Neighbour(self.broker, node, LANE).send_request(request, 2 * COMMIT_WAIT_MS, self, now, out)
 
-    def answered(self, body: DescribeTransactionsResponse, now: Now, out: Out) -> None:
-        """Stop waiting for the transactions that a remote coordinator reports as not ending (see `links.Asker`)."""
-        self._asking -= 1
+    def on_response(self, body: DescribeTransactionsResponse, now: Now, out: Out) -> None:
+        """Stop waiting for the transactions that a remote coordinator reports as not ending."""
+        self._in_flight -= 1
         not_ending = {
             state.transactional_id
             for state in body.transaction_states
             if state.error_code in (ErrorCode.NONE, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND)
             and state.transaction_state not in ENDING
         }
-        self.offerings = [(shard, pid) for shard, pid in self.offerings if shard.txn_ids.get(pid) not in not_ending]
+        self.pending_producers = [
+            (shard, pid) for shard, pid in self.pending_producers if shard.txn_ids.get(pid) not in not_ending
+        ]
         if self.broker.parked.get(self.call) is self and self._is_over():
             self._serve(out)
 
-    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
+    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
         """A remote coordinator did not respond. The request is sent again after the pause."""
-        self._asking -= 1
+        self._in_flight -= 1

@@ -46,7 +46,7 @@ def write_marker(
         if leader.log.mirrored:  # It has refused the transaction's records; those that it has are the source's.
             waiter.reached(number, out)
             return
-        if leader.short:
+        if leader.under_min_isr:
             raise Refused(ErrorCode.NOT_ENOUGH_REPLICAS)
         check_marker(marker, leader.log.producers.get(marker.producer_id))
         batch = marker_batch(marker, now.wall)
@@ -80,7 +80,7 @@ class MarkerCommit(NamedTuple):
         if log.durable >= self.then.upto or len(self.leader.isr) > 1:
             self.then.waiter.reached(index, out)
         else:
-            self.leader.for_durable.append(self.then)
+            self.leader.sync_waits.append(self.then)
             self.broker.store.committer.dirty[log.name] = log
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from odradek.core.config.node import BROKER_ROLE
 from odradek.core.features.transactions.feature import TRANSACTIONS
-from odradek.core.metrics.metric import Figure, Kind, Source, Table
+from odradek.core.metrics.metric import Kind, Metric, Source, Table
 from odradek.core.metrics.replicas import KEY, PARTITION, leaders
 from odradek.core.replica.leader import Leader
 
@@ -53,19 +53,19 @@ def transacted(source: Source) -> Iterator[Leader | None]:
 OUTCOMES = Table(
     coordinator,
     sums=(
-        Figure(
+        Metric(
             "odradek_transactions_committed_total",
             "Transactions that this node committed as their coordinator.",
             lambda transactions: transactions.context.outcomes[True],
             Kind.COUNTER,
         ),
-        Figure(
+        Metric(
             "odradek_transactions_aborted_total",
             "Transactions that this node aborted as their coordinator.",
             lambda transactions: transactions.context.outcomes[False],
             Kind.COUNTER,
         ),
-        Figure(
+        Metric(
             "odradek_transactional_ids_forgotten_total",
             "Idle transactional ids that were forgotten before they expired, to make room for others.",
             lambda transactions: transactions.forgotten,
@@ -78,8 +78,8 @@ OUTCOMES = Table(
 IDS = Table(
     tables,
     sums=(
-        Figure("odradek_transactional_ids", "Transactional ids that this node coordinates.", len),
-        Figure("odradek_open_transactions", "Open transactions of this coordinator.", lambda ids: len(ids.active)),
+        Metric("odradek_transactional_ids", "Transactional ids that this node coordinates.", len),
+        Metric("odradek_open_transactions", "Open transactions of this coordinator.", lambda ids: len(ids.active)),
     ),
     role=BROKER_ROLE,
 )
@@ -87,7 +87,7 @@ IDS = Table(
 MARKERS = Table(
     markings,
     sums=(
-        Figure(
+        Metric(
             "odradek_unwritten_markers", "Markers that are not acknowledged yet.", lambda marking: len(marking.left)
         ),
     ),
@@ -99,10 +99,10 @@ STABLE = Table(
     ("topic", "partition"),
     KEY,
     each=(
-        Figure(
+        Metric(
             f"{PARTITION}_laststableoffsetlag",
             "Committed records that read_committed consumers cannot read yet.",
-            lambda leader: leader.high - leader.log.stable(leader.high),
+            lambda leader: leader.high_watermark - leader.log.last_stable_offset(leader.high_watermark),
         ),
     ),
     role=BROKER_ROLE,

@@ -50,7 +50,7 @@ def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
         host = GROUPS.of(broker).host_of(body.group_id)
     except Refused as refused:
         ticket, request = _as_offset_commit(broker, call)
-        ticket.told(commit_refused(request, refused.code), out)
+        ticket.on_shard_response(commit_refused(request, refused.code), out)
         return
     producer = (body.producer_id, body.producer_epoch)
     admission = Admission(broker, call, producer, call.version >= ADDS_SINCE, partial(_admitted, broker))
@@ -69,7 +69,7 @@ def _admitted(broker: Broker, admission: Admission, now: Now, out: Out) -> None:
             raise Refused(retriable_error)
         admission.check(host.leader, retriable_error, version >= ABORTABLE_SINCE)
     except Refused as refused:
-        ticket.told(commit_refused(request, refused.code), out)
+        ticket.on_shard_response(commit_refused(request, refused.code), out)
         return
     step = ShardOut()
     commit_version = (

@@ -23,8 +23,9 @@ from odradek.core.wire.produce import ProduceRequest
 
 ABORTABLE_SINCE, ADDS_SINCE = 11, 12
 
-AGAIN: Final = ErrorCode.NOT_ENOUGH_REPLICAS
-"""Every client retries this error of Produce; not all retry the errors of coordinators."""
+RETRIABLE_ERROR: Final = ErrorCode.NOT_ENOUGH_REPLICAS
+"""The error for a batch whose transaction cannot be verified now. Every client retries this error of Produce; not all
+retry the errors of coordinators."""
 
 
 def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -37,7 +38,7 @@ def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
         if topic is None or topic.internal:
             continue
         for part in data.partition_data:
-            leader, batch = broker.led(topic.name, part.index), part.records
+            leader, batch = broker.local_leader(topic.name, part.index), part.records
             if leader is None or batch is None or isinstance(batch, tuple) or len(batch) < HEADER_BYTES:
                 continue
             header = parse(batch)
@@ -76,16 +77,19 @@ def _guard(admission: Admission, leader: Leader, header: Header) -> None:
         raise Refused(ErrorCode.INVALID_PRODUCER_ID_MAPPING, "the batches of one request have different producers")
     abortable = admission.call.version >= ABORTABLE_SINCE
     if header.producer_id in leader.log.producers.table:
-        admission.check(leader, AGAIN, abortable)
+        admission.check(leader, RETRIABLE_ERROR, abortable)
         return
 
     # The log would take any sequence from a producer that it does not know.
-    turned_away, key = TRANSACTIONS.of(admission.broker).admissions.turned_away, (leader.log.name, *producer)
-    first = 0 if admission.adds else min(header.base_sequence, turned_away.get(key, header.base_sequence))
-    turned_away[key] = first
-    if len(turned_away) > admission.broker.limits.txn_senders_max:
-        turned_away.popitem(last=False)
-    admission.check(leader, AGAIN, abortable)
+    rejected_sequences, key = (
+        TRANSACTIONS.of(admission.broker).admissions.rejected_sequences,
+        (leader.log.name, *producer),
+    )
+    first = 0 if admission.adds else min(header.base_sequence, rejected_sequences.get(key, header.base_sequence))
+    rejected_sequences[key] = first
+    if len(rejected_sequences) > admission.broker.limits.txn_senders_max:
+        rejected_sequences.popitem(last=False)
+    admission.check(leader, RETRIABLE_ERROR, abortable)
     if header.base_sequence != first:
         raise Refused(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, f"sequence {header.base_sequence}, expected {first}")
-    del turned_away[key]
+    del rejected_sequences[key]

@@ -20,17 +20,17 @@ ONGOING: Final = TxnState.ONGOING
 COMMITTING: Final = (TxnState.PREPARE_COMMIT, TxnState.COMPLETE_COMMIT)
 
 
-class InitAsk(NamedTuple):
+class TxnInitRequest(NamedTuple):
     """An InitProducerId request. A new instance of the application has no producer id yet."""
 
     producer_id: int
     epoch: int
     timeout_ms: int
     fresh_id: int = NO_PRODUCER
-    """An unused producer id, supplied after a response with `TxnAnswer.needs_id`."""
+    """An unused producer id, supplied after a response with `TxnResponse.needs_id`."""
 
 
-class AddAsk(NamedTuple):
+class TxnAddRequest(NamedTuple):
     """A request to add partitions to the transaction or, with `verify_only`, to report which are not in it."""
 
     producer_id: int
@@ -39,7 +39,7 @@ class AddAsk(NamedTuple):
     verify_only: bool = False
 
 
-class EndAsk(NamedTuple):
+class TxnEndRequest(NamedTuple):
     """An EndTxn request."""
 
     producer_id: int
@@ -48,13 +48,13 @@ class EndAsk(NamedTuple):
     bumps: bool
     """Whether the client takes a new epoch from the response (version 2 of the transaction protocol)."""
     fresh_id: int = NO_PRODUCER
-    """An unused producer id, supplied after a response with `TxnAnswer.needs_id`."""
+    """An unused producer id, supplied after a response with `TxnResponse.needs_id`."""
 
 
-TxnAsk = InitAsk | AddAsk | EndAsk
+TxnRequest = TxnInitRequest | TxnAddRequest | TxnEndRequest
 
 
-class TxnAnswer(NamedTuple):
+class TxnResponse(NamedTuple):
     """The coordinator's response to any of the three requests."""
 
     code: ErrorCode = ErrorCode.NONE
@@ -66,34 +66,38 @@ class TxnAnswer(NamedTuple):
     """If set, nothing was decided: repeat the request with an unused producer id as `fresh_id`."""
 
     def code_of(self, partition: TxnPartition) -> ErrorCode:
-        """Return the result of an `AddAsk` for one of its partitions."""
+        """Return the result of a `TxnAddRequest` for one of its partitions."""
         return ErrorCode.TRANSACTION_ABORTABLE if partition in self.missing else self.code
 
 
-class Ruling(NamedTuple):
+class TxnDecision(NamedTuple):
     """The decision about one request."""
 
     entry: TxnEntry | None
     """The state to write; None if it does not change."""
-    answer: TxnAnswer | None
+    response: TxnResponse | None
     """The response. With None, the request waits until the transaction is complete, and is decided again."""
 
 
-OK: Final = TxnAnswer()
-WAIT: Final = Ruling(None, None)
-NEEDS_ID: Final = Ruling(None, TxnAnswer(needs_id=True))
+OK: Final = TxnResponse()
+WAIT: Final = TxnDecision(None, None)
+NEEDS_ID: Final = TxnDecision(None, TxnResponse(needs_id=True))
 
 
-def decide(entry: TxnEntry | None, request: TxnAsk, wall: WallMs, epoch_max: int) -> Ruling:
+def decide(entry: TxnEntry | None, request: TxnRequest, wall: WallMs, epoch_max: int) -> TxnDecision:
     """Decide one request.  Raises `Refused`."""
-    if isinstance(request, InitAsk):
+    if isinstance(request, TxnInitRequest):
         return init(entry, request, wall, epoch_max)
     if entry is None:
         raise Refused(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
-    return add(entry, request, wall, epoch_max) if isinstance(request, AddAsk) else end(entry, request, wall, epoch_max)
+    return (
+        add(entry, request, wall, epoch_max)
+        if isinstance(request, TxnAddRequest)
+        else end(entry, request, wall, epoch_max)
+    )
 
 
-def init(entry: TxnEntry | None, request: InitAsk, wall: WallMs, epoch_max: int) -> Ruling:
+def init(entry: TxnEntry | None, request: TxnInitRequest, wall: WallMs, epoch_max: int) -> TxnDecision:
     """Give the producer a new epoch, which fences all others.  An open transaction is aborted first."""
     if entry is None:
         first = TxnEntry(request.fresh_id, 0, request.timeout_ms, updated=wall)
@@ -104,7 +108,7 @@ def init(entry: TxnEntry | None, request: InitAsk, wall: WallMs, epoch_max: int)
     if not is_repeated and request.producer_id != NO_PRODUCER and request[:2] != entry[:2]:
         raise Refused(ErrorCode.PRODUCER_FENCED)
     if entry.state is ONGOING:
-        return Ruling(fenced(entry, request.epoch, wall), None)
+        return TxnDecision(fenced(entry, request.epoch, wall), None)
     empty = entry._replace(
         epoch=entry.epoch if is_repeated else entry.epoch + 1,
         timeout_ms=request.timeout_ms,
@@ -116,7 +120,7 @@ def init(entry: TxnEntry | None, request: InitAsk, wall: WallMs, epoch_max: int)
     return _granted(empty) if empty.epoch <= epoch_max else _rotate(empty, request.fresh_id)
 
 
-def add(entry: TxnEntry, request: AddAsk, wall: WallMs, epoch_max: int) -> Ruling:
+def add(entry: TxnEntry, request: TxnAddRequest, wall: WallMs, epoch_max: int) -> TxnDecision:
     """Add partitions to the transaction, or verify them. The first partitions begin a transaction."""
     prepared = entry.state in PREPARED
     if prepared and not request.verify_only:
@@ -126,15 +130,15 @@ def add(entry: TxnEntry, request: AddAsk, wall: WallMs, epoch_max: int) -> Rulin
         raise Refused(ErrorCode.CONCURRENT_TRANSACTIONS)
     missing = frozenset(request.partitions).difference(entry.partitions)
     if not missing:
-        return Ruling(None, OK)
+        return TxnDecision(None, OK)
     if request.verify_only:
-        return Ruling(None, TxnAnswer(missing=missing))
+        return TxnDecision(None, TxnResponse(missing=missing))
     partitions = tuple(sorted([*entry.partitions, *sorted(missing)]))
     started = entry.started if entry.state is ONGOING else wall
-    return Ruling(TxnEntry(*entry[:3], ONGOING, partitions, wall, started, entry.previous_id), OK)
+    return TxnDecision(TxnEntry(*entry[:3], ONGOING, partitions, wall, started, entry.previous_id), OK)
 
 
-def end(entry: TxnEntry, request: EndAsk, wall: WallMs, epoch_max: int) -> Ruling:
+def end(entry: TxnEntry, request: TxnEndRequest, wall: WallMs, epoch_max: int) -> TxnDecision:
     """Decide the outcome of the transaction, or repeat the response for an outcome that is decided."""
     state = entry.state
     same_outcome = state is not TxnState.EMPTY and request.commit == (state in COMMITTING)
@@ -142,7 +146,7 @@ def end(entry: TxnEntry, request: EndAsk, wall: WallMs, epoch_max: int) -> Rulin
         if not same_outcome:
             raise Refused(ErrorCode.PRODUCER_FENCED if state is TxnState.EMPTY else ErrorCode.INVALID_TXN_STATE)
         if entry.epoch <= epoch_max or entry.next_id != NO_PRODUCER:
-            return Ruling(None, _next_epoch(entry))
+            return TxnDecision(None, _next_epoch(entry))
         # It timed out in its last epoch.
         return WAIT if state in PREPARED else _rotate(entry._replace(updated=wall), request.fresh_id)
     if request.bumps and state in PREPARED:
@@ -152,13 +156,13 @@ def end(entry: TxnEntry, request: EndAsk, wall: WallMs, epoch_max: int) -> Rulin
     if state is not ONGOING and (request.commit or not request.bumps):
         if request.bumps or not same_outcome:
             raise Refused(ErrorCode.INVALID_TXN_STATE)
-        return Ruling(None, OK)
+        return TxnDecision(None, OK)
 
     outcome = TxnState.PREPARE_COMMIT if request.commit else TxnState.PREPARE_ABORT
     started = entry.started if state is ONGOING else wall
     prepared = TxnEntry(*entry[:3], outcome, entry.partitions, wall, started, entry.previous_id)
     if not request.bumps:
-        return Ruling(prepared, OK)
+        return TxnDecision(prepared, OK)
     if entry.epoch == epoch_max:
         if request.fresh_id == NO_PRODUCER:
             return NEEDS_ID
@@ -186,13 +190,13 @@ def completed(entry: TxnEntry, wall: WallMs) -> TxnEntry:
     return done if entry.next_id == NO_PRODUCER else _with_id(done, entry.next_id)
 
 
-def is_retry(entry: TxnEntry, request: TxnAsk) -> bool:
+def is_retry(entry: TxnEntry, request: TxnRequest) -> bool:
     """Whether the request comes from the current producer, which has not learned its new epoch."""
     before = entry.previous_id if entry.epoch == 0 else entry.producer_id
     return entry.last_epoch != NO_EPOCH and (request.producer_id, request.epoch) == (before, entry.last_epoch)
 
 
-def check_current(entry: TxnEntry, request: TxnAsk, epoch_max: int) -> None:
+def check_current(entry: TxnEntry, request: TxnRequest, epoch_max: int) -> None:
     """Raise `Refused` for a producer that does not have the current id and epoch."""
     if request.producer_id != entry.producer_id:
         replaced = request.producer_id == entry.previous_id != NO_PRODUCER
@@ -201,7 +205,7 @@ def check_current(entry: TxnEntry, request: TxnAsk, epoch_max: int) -> None:
         raise Refused(ErrorCode.PRODUCER_FENCED)
 
 
-def _rotate(entry: TxnEntry, fresh_id: int) -> Ruling:
+def _rotate(entry: TxnEntry, fresh_id: int) -> TxnDecision:
     return NEEDS_ID if fresh_id == NO_PRODUCER else _granted(_with_id(entry, fresh_id))
 
 
@@ -209,11 +213,11 @@ def _with_id(entry: TxnEntry, fresh_id: int) -> TxnEntry:
     return entry._replace(producer_id=fresh_id, epoch=0, previous_id=entry.producer_id, next_id=NO_PRODUCER)
 
 
-def _granted(entry: TxnEntry) -> Ruling:
-    return Ruling(entry, _next_epoch(entry))
+def _granted(entry: TxnEntry) -> TxnDecision:
+    return TxnDecision(entry, _next_epoch(entry))
 
 
-def _next_epoch(entry: TxnEntry) -> TxnAnswer:
+def _next_epoch(entry: TxnEntry) -> TxnResponse:
     if entry.next_id != NO_PRODUCER:
-        return TxnAnswer(producer_id=entry.next_id, epoch=0)
-    return TxnAnswer(producer_id=entry.producer_id, epoch=entry.epoch)
+        return TxnResponse(producer_id=entry.next_id, epoch=0)
+    return TxnResponse(producer_id=entry.producer_id, epoch=entry.epoch)

@@ -9,17 +9,17 @@ from typing import TYPE_CHECKING, Final
 from odradek.core.base.machine import Out
 from odradek.core.config.totals import NEARLY_FULL, TXN_IDS
 from odradek.core.connections.newest import NewestConnections
-from odradek.core.coordinator.host import ShardAsker, ShardHost, ShardKind
+from odradek.core.coordinator.host import ShardHost, ShardKind, ShardRequester
 from odradek.core.coordinator.hosts import ShardHosts
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.coordinator.routing import txn_shard_of
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.memory_budget import Room
+from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.features.transactions.admission import Admissions
 from odradek.core.features.transactions.ids import IdFamily
 from odradek.core.features.transactions.listing import TxnListings
 from odradek.core.features.transactions.marker_sender import MarkerSender
-from odradek.core.features.transactions.rules import TxnAnswer, TxnAsk
+from odradek.core.features.transactions.rules import TxnRequest, TxnResponse
 from odradek.core.features.transactions.schema import entry_record
 from odradek.core.features.transactions.shard import TxnContext, TxnShard, next_slice
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC
@@ -29,7 +29,7 @@ from odradek.core.types import MS, Instant, Now
 if TYPE_CHECKING:
     from odradek.core.features.transactions.ports import TransactionServices
 
-PATIENCE_MS: Final = 3_000
+MARKER_WAIT_MS: Final = 3_000
 """How long a request waits for the markers of the last transaction.  After CONCURRENT_TRANSACTIONS clients pause for
 20 ms to 1 s, and kafkajs gives up (KAFKA-5477)."""
 
@@ -46,8 +46,11 @@ class Transactions:
 
     def __init__(self, broker: TransactionServices) -> None:
         limits, expiration_ms = broker.limits, broker.config.transactional_id_expiration_ms
-        room, open_room = Room(limits.txn_bytes_total), Room(limits.txn_open_bytes_total)
-        self.context = TxnContext(limits, expiration_ms, room, open_room, MarkerSender(broker), Counter())
+        idle_budget, open_budget = (
+            CoordinatorMemory(limits.txn_bytes_total),
+            CoordinatorMemory(limits.txn_open_bytes_total),
+        )
+        self.context = TxnContext(limits, expiration_ms, idle_budget, open_budget, MarkerSender(broker), Counter())
         kind = ShardKind(TRANSACTIONS_TOPIC, txn_shard_of, self._shard, entry_record("", None)[0])
         self.shards = ShardHosts(broker, kind, Random(0))
         """The transaction coordinators on this node."""
@@ -72,38 +75,45 @@ class Transactions:
         return self.shards.host_of(txn_id)
 
     def returned_since(self, txn_id: str, then: Instant) -> bool:
-        """Whether the id has come back to this node since then, in a transaction that another node may have begun."""
+        """Return whether this node has become the id's coordinator again after the time `then`, with an open
+        transaction that another coordinator may have begun."""
         try:
             host = self.host_of(txn_id)
         except Refused:
             return False
         was_away = host.leader.epoch >= self._first_epochs[host.shard.partition] + 2
-        return was_away and host.leader.since > then and txn_id in host.shard.inherited
+        return was_away and host.leader.leading_since > then and txn_id in host.shard.inherited
 
-    def ask(
-        self, txn_id: str, request: TxnAsk, ticket: ShardAsker, now: Now, out: Out, patience_ms: int = PATIENCE_MS
+    def submit(
+        self,
+        txn_id: str,
+        request: TxnRequest,
+        ticket: ShardRequester,
+        now: Now,
+        out: Out,
+        patience_ms: int = MARKER_WAIT_MS,
     ) -> None:
-        """Pass a request to its shard. The ticket gets one `TxnAnswer`, at once or later."""
+        """Pass a request to its shard. The ticket gets one `TxnResponse`, at once or later."""
         try:
             host = self.host_of(txn_id)
         except Refused as refused:
-            ticket.told(TxnAnswer(refused.code), out)
+            ticket.on_shard_response(TxnResponse(refused.code), out)
             return
         step = ShardOut()
-        host.shard.ask(txn_id, request, ticket, now.mono + patience_ms * MS, now, step)
+        host.shard.handle_request(txn_id, request, ticket, now.mono + patience_ms * MS, now, step)
         host.perform(step, now, out)
-        budget = self.context.room
+        budget = self.context.idle_budget
         if budget.became_nearly_full():
             out.note(NEARLY_FULL, level="warning", setting=TXN_IDS, used=budget.used, bound=budget.bytes_max)
         if budget.used > budget.bytes_max:
-            self._make_room(now, out)
+            self._evict_idle_ids(now, out)
 
-    def _make_room(self, now: Now, out: Out) -> None:
+    def _evict_idle_ids(self, now: Now, out: Out) -> None:
         """Free memory by evicting the oldest idle ids of the largest family of any shard."""
         families: list[tuple[IdFamily, ShardHost[TxnShard]]] = [
             (family, host)
             for host in self.shards.hosts.values()
-            if host.shard.serving and host.shard.rests_until <= now.mono + MS
+            if host.shard.serving and host.shard.paused_until <= now.mono + MS
             for family in host.shard.entries.families.values()
         ]
         if not families:

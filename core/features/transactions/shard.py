@@ -17,11 +17,11 @@ from odradek.core.base.notes import TRANSACTION_TIMED_OUT, TRANSACTIONAL_ID_EXPI
 from odradek.core.base.timers import Timers
 from odradek.core.coordinator.out import Budget, Record, Reply, ShardAppend, ShardOut, Ticket
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.memory_budget import Room, family_of
+from odradek.core.features.groups.memory_budget import CoordinatorMemory, family_of
 from odradek.core.features.groups.responses import coordinator_error
 from odradek.core.features.transactions import rules
 from odradek.core.features.transactions.ids import IdFamily, TxnIds, is_idle, open_weight
-from odradek.core.features.transactions.rules import TxnAnswer, TxnAsk
+from odradek.core.features.transactions.rules import TxnRequest, TxnResponse
 from odradek.core.features.transactions.schema import (
     BUMPING,
     PREPARED,
@@ -81,9 +81,9 @@ class TxnContext(NamedTuple):
 
     limits: Limits
     expiration_ms: int
-    room: Room
+    idle_budget: CoordinatorMemory
     """The memory budget of idle ids."""
-    open_room: Room
+    open_budget: CoordinatorMemory
     """The memory budget of open and prepared transactions."""
     sender: Any
     """The `MarkerSender`, which gets each list of new `Marking`s."""
@@ -92,7 +92,8 @@ class TxnContext(NamedTuple):
 
 
 class TxnWritten(NamedTuple):
-    """A state of a transactional id whose record was appended. It returns in `committed` with that record's commit."""
+    """A state of a transactional id whose record was appended. It is passed to `TxnShard.committed` when that record is
+    committed."""
 
     txn_id: str
     entry: TxnEntry | None
@@ -116,7 +117,7 @@ class Deferred(NamedTuple):
     """A request that waits for the end of a transaction.  It is also the key of its timer."""
 
     txn_id: str
-    ask: TxnAsk
+    request: TxnRequest
     ticket: Ticket
     until: Instant
 
@@ -131,12 +132,12 @@ class TxnShard:
         "inherited",
         "marking",
         "partition",
-        "rests_until",
+        "paused_until",
         "serving",
         "sweeps",
         "timers",
+        "to_restate",
         "uncommitted",
-        "unstated",
         "waiting",
     )
 
@@ -146,7 +147,7 @@ class TxnShard:
         """The coordinator epoch, which is the leader epoch of the partition."""
         self.context = context
         self.serving = False
-        self.entries = TxnIds(context.room, context.open_room)
+        self.entries = TxnIds(context.idle_budget, context.open_budget)
         self.uncommitted: dict[str, list[TxnWritten]] = {}
         """For each id with records that are not committed yet: its committed state, and then those records."""
         self.inherited: set[str] = set()
@@ -163,30 +164,32 @@ class TxnShard:
         """
         self.sweeps: dict[int, IdSweep] = {}
         """The checks for expiry that are in progress, by the number of their family."""
-        self.unstated: list[str] = []
+        self.to_restate: list[str] = []
         """The ids that the current checkpoint has still to write, the next one last."""
-        self.rests_until: Instant = 0
+        self.paused_until: Instant = 0
         """No timer is processed before this time."""
 
     # Requests ----------------------------------------------------------------------------------------------------
 
-    def ask(self, txn_id: str, request: TxnAsk, ticket: Ticket, until: Instant, now: Now, out: ShardOut) -> None:
-        """Handle a request, and respond with a `TxnAnswer`.
+    def handle_request(
+        self, txn_id: str, request: TxnRequest, ticket: Ticket, until: Instant, now: Now, out: ShardOut
+    ) -> None:
+        """Handle a request, and respond with a `TxnResponse`.
 
         While the previous transaction is ending, the request waits. At `until` it fails with CONCURRENT_TRANSACTIONS.
         """
         if not self.serving:
-            out.reply(ticket, TxnAnswer(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS))
+            out.reply(ticket, TxnResponse(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS))
             return
         self._complete(txn_id, now, out)
         before = self.entries.get(txn_id)
         try:
             entry, response = rules.decide(before, request, now.wall, self.context.limits.producer_epoch_max)
         except Refused as refused:
-            entry, response = None, TxnAnswer(refused.code)
-        if entry is not None and not self._has_room(txn_id, before, entry):
+            entry, response = None, TxnResponse(refused.code)
+        if entry is not None and not self._fits_budget(txn_id, before, entry):
             out.note("no memory for more open transactions", level="warning", id=txn_id[:300])
-            entry, response = None, TxnAnswer(ErrorCode.CONCURRENT_TRANSACTIONS)
+            entry, response = None, TxnResponse(ErrorCode.CONCURRENT_TRANSACTIONS)
 
         if entry is not None:
             self._write(txn_id, entry, now, out)
@@ -196,13 +199,13 @@ class TxnShard:
             # A coordinator that was replaced must neither fence a producer nor let it write.
             out.acts.append(Reply(ticket, response, txn_id in self.uncommitted, not response.needs_id, True))
 
-    def _has_room(self, txn_id: str, before: TxnEntry | None, entry: TxnEntry) -> bool:
+    def _fits_budget(self, txn_id: str, before: TxnEntry | None, entry: TxnEntry) -> bool:
         """Return whether the memory budget of open transactions allows this change.
 
         While that budget is used up, new ids and large transactions must retry until some transactions have ended or
         timed out. Small transactions of known ids have a reserve of the same size for themselves.
         """
-        budget = self.context.open_room
+        budget = self.context.open_budget
         if before is None:
             return budget.used <= budget.bytes_max
         added_bytes = open_weight(txn_id, entry) - open_weight(txn_id, before)
@@ -212,7 +215,7 @@ class TxnShard:
     def _defer(self, deferred: Deferred, out: ShardOut) -> None:
         queue = self.waiting.setdefault(deferred.txn_id, [])
         if len(queue) >= WAITING_MAX:
-            out.reply(deferred.ticket, TxnAnswer(ErrorCode.CONCURRENT_TRANSACTIONS))
+            out.reply(deferred.ticket, TxnResponse(ErrorCode.CONCURRENT_TRANSACTIONS))
             return
         queue.append(deferred)
         self.timers.set(deferred, deferred.until)
@@ -232,9 +235,9 @@ class TxnShard:
         return entry._replace(partitions=tuple(marking.left)) if marking.left else rules.completed(entry, entry.updated)
 
     @staticmethod
-    def failed(body: Any, code: ErrorCode) -> TxnAnswer:
+    def failed(body: Any, code: ErrorCode) -> TxnResponse:
         """Return the error that replaces any response whose records were not committed."""
-        return TxnAnswer(coordinator_error(code))
+        return TxnResponse(coordinator_error(code))
 
     # The end of a transaction ------------------------------------------------------------------------------------
 
@@ -248,9 +251,9 @@ class TxnShard:
                 prepared.append(step.txn_id)
                 self.context.outcomes[step.entry.state is TxnState.PREPARE_COMMIT] += 1
         if prepared:
-            begun = {txn_id: Marking(self, txn_id, self.entries[txn_id]) for txn_id in prepared}
-            self.marking |= begun
-            out.facts.append(Returned(self.context.sender, list(begun.values())))
+            markings = {txn_id: Marking(self, txn_id, self.entries[txn_id]) for txn_id in prepared}
+            self.marking |= markings
+            out.facts.append(Returned(self.context.sender, list(markings.values())))
 
     def _settle(self, step: TxnWritten) -> bool:
         """Note that a record is committed, and return whether it is the last record of its id.
@@ -272,7 +275,7 @@ class TxnShard:
             self.timers.set(txn_id, now.mono + COMPLETE_MS * MS)
         for deferred in self.waiting.pop(txn_id, ()):
             self.timers.cancel(deferred)
-            self.ask(*deferred, now, out)
+            self.handle_request(*deferred, now, out)
 
     def _complete(self, txn_id: str, now: Now, out: ShardOut) -> None:
         marking = self.marking.get(txn_id)
@@ -286,11 +289,11 @@ class TxnShard:
     def deadline(self) -> Instant | None:
         """When `wake` must be called next; None for never."""
         first = self.timers.first
-        return None if first is None else max(first, self.rests_until)
+        return None if first is None else max(first, self.paused_until)
 
     def wake(self, budget: Budget, now: Now, out: ShardOut) -> None:
         """Process the timers that are due.  If there are many, requests are served in between."""
-        self.rests_until = now.mono + MS
+        self.paused_until = now.mono + MS
         while budget.left > 0:
             budget.spend(TIMER_WORK)
             due = self.timers.pop_due(now.mono)
@@ -302,7 +305,7 @@ class TxnShard:
                 self.waiting[due.txn_id].remove(due)
                 if not self.waiting[due.txn_id]:
                     del self.waiting[due.txn_id]
-                out.reply(due.ticket, TxnAnswer(ErrorCode.CONCURRENT_TRANSACTIONS))
+                out.reply(due.ticket, TxnResponse(ErrorCode.CONCURRENT_TRANSACTIONS))
             else:
                 return
 
@@ -397,7 +400,7 @@ class TxnShard:
     def refused(self, appended: ShardAppend, code: ErrorCode, now: Now, out: ShardOut) -> None:
         """Roll the ids of a batch that the log has rejected back to their earlier states (KAFKA-5351)."""
         out.note("records refused", partition=self.partition, code=code.name, records=len(appended.records))
-        self.rests_until = now.mono + RETRY_MS * MS
+        self.paused_until = now.mono + RETRY_MS * MS
         for txn_id, _ in reversed(appended.undo):
             states = self.uncommitted[txn_id]
             undone, entry = states.pop().entry, states[-1].entry
@@ -418,7 +421,7 @@ class TxnShard:
             self.entries.put(read_key(record.key or b""), None if record.value is None else read_entry(record.value))
 
     def loaded(self, budget: Budget, now: Now, out: ShardOut) -> bool:
-        """The log is replayed.  The shard serves when all of it is committed."""
+        """Finish the load. The shard begins to serve only when the whole replayed log is committed."""
         budget.spend(len(self.entries.active))
         out.steps.append(None)
         return True
@@ -442,24 +445,24 @@ class TxnShard:
         An id that changes meanwhile has its record in the log anyway.
         """
         if first:
-            self.unstated = list(self.entries)[::-1]
-        entries = [(txn_id, self.entries.get(txn_id)) for txn_id in next_slice(self.unstated)]
+            self.to_restate = list(self.entries)[::-1]
+        entries = [(txn_id, self.entries.get(txn_id)) for txn_id in next_slice(self.to_restate)]
         live = [entry_record(txn_id, entry) for txn_id, entry in entries if entry is not None]
         budget.spend(2 * len(entries), sum([len(key) + len(value or b"") for key, value in live]))
-        return live, not self.unstated
+        return live, not self.to_restate
 
     def resign(self, now: Now, out: ShardOut) -> list[dict[Any, Any]]:
         """Stop serving: waiting requests fail with NOT_COORDINATOR, and no marker is sent again."""
         self.serving = False
         for queue in self.waiting.values():
             for deferred in queue:
-                out.reply(deferred.ticket, TxnAnswer(ErrorCode.NOT_COORDINATOR))
+                out.reply(deferred.ticket, TxnResponse(ErrorCode.NOT_COORDINATOR))
         tables = [family.packed for family in self.entries.families.values()]
         self.entries.clear()
         self.waiting.clear()
         self.marking.clear()
         self.sweeps.clear()
-        self.unstated = []
+        self.to_restate = []
         self.timers = Timers()
         return tables
 

@@ -19,7 +19,7 @@ HORIZON_MAX: Final = 2**53 - 1
 """Clients in JavaScript add timestamp deltas to the horizon as doubles, which are exact up to here."""
 
 
-class Dirt(NamedTuple):
+class Dirtiness(NamedTuple):
     """How much of a log is dirty, that is, was never compacted."""
 
     segments: list[Segment]
@@ -32,28 +32,28 @@ class Dirt(NamedTuple):
     """Whether the log needs a pass."""
 
 
-NO_DIRT: Final = Dirt([], 0.0, 0, False)
+NOT_DIRTY: Final = Dirtiness([], 0.0, 0, False)
 
 
-def dirt_of(replica: Leader | Follower, config: CompactionConfig, now: WallMs) -> Dirt:
+def dirt_of(replica: Leader | Follower, config: CompactionConfig, now: WallMs) -> Dirtiness:
     """Measure how dirty a log is.  Unlike in Kafka, a log without new records needs a pass too, when all its tombstones
     have expired."""
     cleaned = replica.log.cleaned
     segments = cleanable(replica, config, now)
     if not segments or segments[-1].next < cleaned.end:
-        return NO_DIRT
+        return NOT_DIRTY
     dirty = [segment for segment in segments if segment.next > cleaned.end]
     ratio = sum(segment.size for segment in dirty) / sum(segment.size for segment in segments)
     late_ms = max([0, *(lateness(segment, config, now) for segment in dirty)])
     expired = 0 <= cleaned.horizon <= now and purge_end(replica) == cleaned.end
-    return Dirt(segments, ratio, late_ms, ratio > config.dirty_ratio or late_ms > 0 or expired)
+    return Dirtiness(segments, ratio, late_ms, ratio > config.dirty_ratio or late_ms > 0 or expired)
 
 
 def cleanable(replica: Leader | Follower, config: CompactionConfig, now: WallMs) -> list[Segment]:
     """The closed segments that a pass may cover: those below the last stable offset, up to the first dirty one that is
     younger than `min.compaction.lag.ms`."""
     log = replica.log
-    bound = log.stable(replica.high)
+    bound = log.last_stable_offset(replica.high_watermark)
     segments = []
     for segment in log.segments[:-1]:
         young = config.lag_ms_min > 0 and segment.max_time > now - config.lag_ms_min
@@ -97,9 +97,9 @@ def job_for(
         start=log.start,
         dirty=max(log.cleaned.end, log.start),
         purge_end=purge_end(replica),
-        keeps_last=end >= replica.high,
+        keeps_last=end >= replica.high_watermark,
         epochs=log.epochs.entries,
-        producers=log.producers.at(max(replica.high, log.producers.floor)).encode(end),
+        producers=log.producers.at(max(replica.high_watermark, log.producers.floor)).encode(end),
         aborted=tuple(log.producers.txns.aborted(segments[0].base, end)),
         now=now,
         horizon=min(now + config.compaction.delete_retention_ms, HORIZON_MAX),
@@ -110,5 +110,5 @@ def job_for(
         map_load=broker.log_cleaner_io_buffer_load_factor,
         read_bytes=broker.log_cleaner_io_buffer_size,
         bytes_per_second=broker.log_cleaner_io_max_bytes_per_second,
-        unpacked_bytes_max=log.ledger.limits.decompressed_bytes_max,
+        unpacked_bytes_max=log.directory.limits.decompressed_bytes_max,
     )

@@ -48,7 +48,7 @@ class PassInFlight(NamedTuple):
     began: Instant
 
 
-class Setback(NamedTuple):
+class PassBackoff(NamedTuple):
     """The consecutive failed passes of one log, and when the next one may begin."""
 
     failures: int
@@ -68,9 +68,9 @@ class Cleaner:
         """Lateness, dirty ratio and name of the logs that need a pass, the next one last."""
         self._revision = 0
         self._stopped = False
-        """Whether the driver was told to stop the pass in flight."""
+        """Whether `StopCleaning` was emitted for the pass in flight."""
         self.running: PassInFlight | None = None
-        self.setbacks: dict[str, Setback] = {}
+        self.backoffs: dict[str, PassBackoff] = {}
         """The logs whose last pass failed, by name."""
         self.dirtiest = 0.0
         """The largest dirty ratio of any log at the last check."""
@@ -96,7 +96,7 @@ class Cleaner:
         """The backoff is over: check the logs, and stop a pass whose log or settings have changed."""
         self._due = None
         running = self.running
-        self._survey(now, out)
+        self._check_logs(now, out)
         if running is None:
             return
         same_rate = running.job.bytes_per_second == self._broker.config.log_cleaner_io_max_bytes_per_second
@@ -107,48 +107,55 @@ class Cleaner:
 
     # Beginning a pass --------------------------------------------------------------------------------------------
 
-    def _survey(self, now: Now, out: Out) -> None:
+    def _check_logs(self, now: Now, out: Out) -> None:
         """Look at every compacted log, in turns, and then begin a pass if none is in flight."""
-        broker, turns = self._broker, self._broker.turns
+        broker, scheduler = self._broker, self._broker.scheduler
         if not broker.ready or not level.reached(broker.metadata.image, level.COMPACTION):
             self._choose(now, out)
-        elif self not in turns.lanes:
-            dirt_by_log: dict[str, choice.Dirt] = {}
+        elif self not in scheduler.lanes:
+            dirtiness_by_log: dict[str, choice.Dirtiness] = {}
             logs = Sweep(
-                turns, broker.replicas.by_log, partial(self._visit, dirt_by_log), partial(self._surveyed, dirt_by_log)
+                scheduler,
+                broker.replicas.by_log,
+                partial(self._visit, dirtiness_by_log),
+                partial(self._logs_checked, dirtiness_by_log),
             )
-            turns.run(self, logs, now, out)
+            scheduler.run(self, logs, now, out)
         else:
             self.poke(now)
 
-    def _visit(self, dirt_by_log: dict[str, choice.Dirt], name: str, now: Now, out: Out) -> int:
+    def _visit(self, dirtiness_by_log: dict[str, choice.Dirtiness], name: str, now: Now, out: Out) -> int:
         replica = self._broker.replicas.by_log.get(name)
         if replica is None or replica.log.config.compaction is None or not self._broker.ready:
             return 1
-        dirt_by_log[name] = self._look(replica, now, out)
+        dirtiness_by_log[name] = self._measure(replica, now, out)
         return LOG_WORK + len(replica.log.segments)
 
-    def _surveyed(self, dirt_by_log: dict[str, choice.Dirt], now: Now, out: Out) -> None:
+    def _logs_checked(self, dirtiness_by_log: dict[str, choice.Dirtiness], now: Now, out: Out) -> None:
         """All logs are checked: update the metrics and begin a pass.  The queue is refilled only when it is empty, so
         that no log starves."""
-        self.setbacks = {name: setback for name, setback in self.setbacks.items() if name in dirt_by_log}
-        self.dirtiest = max((dirt.ratio for dirt in dirt_by_log.values()), default=0.0)
-        self.late_ms = max((dirt.late_ms for dirt in dirt_by_log.values()), default=0)
-        if dirt_by_log:
+        self.backoffs = {name: backoff for name, backoff in self.backoffs.items() if name in dirtiness_by_log}
+        self.dirtiest = max((dirtiness.ratio for dirtiness in dirtiness_by_log.values()), default=0.0)
+        self.late_ms = max((dirtiness.late_ms for dirtiness in dirtiness_by_log.values()), default=0)
+        if dirtiness_by_log:
             self.poke(now)
         if not self._queue:
-            self._queue = sorted((dirt.late_ms, dirt.ratio, name) for name, dirt in dirt_by_log.items() if dirt.due)
+            self._queue = sorted(
+                (dirtiness.late_ms, dirtiness.ratio, name)
+                for name, dirtiness in dirtiness_by_log.items()
+                if dirtiness.due
+            )
         self._choose(now, out)
 
     def _choose(self, now: Now, out: Out) -> None:
         while self._queue and self.running is None:
             replica = self._broker.replicas.by_log.get(self._queue.pop()[2])
             if replica is not None:
-                dirt = self._look(replica, now, out)
-                if dirt.due and self._is_ready(replica.log, dirt.segments, now, out):
-                    self._begin(replica, dirt.segments, now, out)
+                dirtiness = self._measure(replica, now, out)
+                if dirtiness.due and self._is_ready(replica.log, dirtiness.segments, now, out):
+                    self._begin(replica, dirtiness.segments, now, out)
 
-    def _look(self, replica: Leader | Follower, now: Now, out: Out) -> choice.Dirt:
+    def _measure(self, replica: Leader | Follower, now: Now, out: Out) -> choice.Dirtiness:
         """Measure how dirty a log is.
 
         First roll its active segment if that is overdue, or is itself a compacted copy, as after a restart or a
@@ -157,7 +164,7 @@ class Cleaner:
         log = replica.log
         config, active = log.config.compaction, log.active
         if config is None or replica.failure is not None or not _is_usable(log):
-            return choice.NO_DIRT
+            return choice.NOT_DIRTY
         if active is not None and (active.revision or choice.lateness(active, config, now.wall) > 0):
             log.roll(now, out)
         return choice.dirt_of(replica, config, now.wall)
@@ -168,8 +175,8 @@ class Cleaner:
         Inputs are synced first, so that no bytes in the journal and no sync in flight belong to them.  The pass covers
         the segments that are synced already, if one of them is dirty.
         """
-        setback = self.setbacks.get(log.name)
-        if setback is not None and now.mono < setback.retry_at:
+        backoff = self.backoffs.get(log.name)
+        if backoff is not None and now.mono < backoff.retry_at:
             return False
         synced = _synced(segments)
         if len(synced) == len(segments):
@@ -191,7 +198,7 @@ class Cleaner:
     # Ending a pass -----------------------------------------------------------------------------------------------
 
     def done(self, result: CleaningResult, now: Now, out: Out) -> None:
-        """The worker has finished."""
+        """Swap in the result of a finished pass, or discard it if the log has changed or an input is damaged."""
         running = self.running
         assert running is not None
         if not self._is_still_valid(running):
@@ -201,22 +208,22 @@ class Cleaner:
             running.log.quarantine(result.damage, out)
         else:
             self._use(running, result, now, out)
-        self._go_on(running.log, now, out)
+        self._end_pass(running.log, now, out)
 
     def failed(self, why: str, now: Now, out: Out) -> None:
-        """The worker has ended without a result."""
+        """Discard a pass that ended without a result, and back off unless it was stopped or its log has changed."""
         running = self.running
         assert running is not None
         name = running.log.name
         if self._stopped or not self._is_still_valid(running):
             self._abandon(running, out)
         else:
-            failures = self.setbacks.get(name, Setback(0, 0)).failures
+            failures = self.backoffs.get(name, PassBackoff(0, 0)).failures
             pause = self._backoff << min(failures, DOUBLINGS_MAX)
-            self.setbacks[name] = Setback(failures + 1, now.mono + pause)
+            self.backoffs[name] = PassBackoff(failures + 1, now.mono + pause)
             self._discard(running.job, out)
             out.note("compaction failed, it is tried again", level="warning", log=name, why=why, after_ms=pause // MS)
-        self._go_on(running.log, now, out)
+        self._end_pass(running.log, now, out)
 
     def _is_still_valid(self, running: PassInFlight) -> bool:
         """Whether the pass is still valid: its log, the log's settings and its input segments are unchanged."""
@@ -234,7 +241,7 @@ class Cleaner:
         before = sum(segment.size for segment in running.segments if segment.base < result.clean_end)
         after = sum(summary.size for summary, _ in result.outputs)
         swap.replace(log, running.job.revision, result.outputs, result.clean_end, result.horizon, now)
-        self.setbacks.pop(log.name, None)
+        self.backoffs.pop(log.name, None)
         self.last, self.last_ms = result._replace(outputs=()), (now.mono - running.began) // MS
         self.passes += 1
         self.bytes_in += before
@@ -261,7 +268,7 @@ class Cleaner:
                 file = named(job.name, summary.base, job.revision)
                 out.do(Remove(file, Dropped(job.name, file)))
 
-    def _go_on(self, log: Log, now: Now, out: Out) -> None:
+    def _end_pass(self, log: Log, now: Now, out: Out) -> None:
         """End the pass: apply retention, which has waited for it, and begin the next pass."""
         self.running = None
         log.cleaning = False
@@ -270,7 +277,7 @@ class Cleaner:
             retain(replica, now, out)
         self._choose(now, out)
         if self.running is None:
-            self._survey(now, out)
+            self._check_logs(now, out)
 
 
 def _is_usable(log: Log) -> bool:

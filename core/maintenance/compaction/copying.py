@@ -73,7 +73,7 @@ class CleaningPass:
         assert self.copied == len(self.map.fates), "both walks meet the same records"
         self.outputs.finish()
         return CleaningResult(
-            outputs=tuple(self.outputs.made),
+            outputs=tuple(self.outputs.finished),
             clean_end=mapped,
             horizon=NO_TIMESTAMP if self.unreadable else self.horizon,
             records=self.records,

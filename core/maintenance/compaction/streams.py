@@ -75,7 +75,7 @@ def _belongs(header: Header, offset: Offset, start: Offset, epochs: Epochs) -> b
 class Outputs:
     """Writes the new segments of a pass.  Each begins at the base offset of an input segment."""
 
-    __slots__ = ("_buffer", "_buffered", "_files", "_gap", "_job", "_segment", "made")
+    __slots__ = ("_buffer", "_buffered", "_files", "_gap", "_job", "_segment", "finished")
 
     def __init__(self, files: CleaningFiles, job: CleaningJob) -> None:
         self._files = files
@@ -84,7 +84,7 @@ class Outputs:
         self._buffered = 0
         self._gap: tuple[Offset, Offset, int, bool] | None = None
         """The filler that is not written yet, because it may still grow: the arguments of `thin.filler`."""
-        self.made: list[tuple[Summary, Mark]] = []
+        self.finished: list[tuple[Summary, Mark]] = []
         """The summary and the end of each finished segment."""
         self._begin(job.inputs[0][1])
 
@@ -92,7 +92,7 @@ class Outputs:
         self._segment = Segment(self._job.name, first.base, first.created, self._job.revision)
 
     def next_input(self, summary: Summary) -> None:
-        """The batches of this input follow.  They join the current segment if it has room for all of them."""
+        """Prepare for the batches of the next input. They join the current segment if it has space for all of them."""
         job, segment = self._job, self._segment
         if summary.base == segment.base:
             return
@@ -105,7 +105,7 @@ class Outputs:
     def put(self, batch: Buffer) -> None:
         """Write a batch that stays."""
         if self._gap is not None:
-            self._fill()
+            self._write_filler()
         self._write(batch)
 
     def skip(self, header: Header, purged: bool) -> None:
@@ -121,20 +121,20 @@ class Outputs:
             if fits and epoch == header.leader_epoch and (purged or not was_purged):
                 first = began
             else:
-                self._fill()
+                self._write_filler()
         self._gap = (first, header.next_offset, header.leader_epoch, purged)
 
     def finish(self) -> None:
         """End the current segment."""
-        self._fill()
+        self._write_filler()
         files, segment = self._files, self._segment
         self._flush()
         files.finish(segment.file)
         files.write(segment.index_file, index.encode(segment.summary, segment.index))
         files.finish(segment.index_file)
-        self.made.append((segment.summary, segment.written))
+        self.finished.append((segment.summary, segment.written))
 
-    def _fill(self) -> None:
+    def _write_filler(self) -> None:
         if self._gap is not None:
             self._write(thin.filler(*self._gap))
             self._gap = None

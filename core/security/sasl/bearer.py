@@ -12,7 +12,7 @@ from base64 import urlsafe_b64encode
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from odradek.core.security.sasl.exchange import OTHER_USER, LoginFailed, Proven, text_of, unescaped
+from odradek.core.security.sasl.exchange import OTHER_USER, AuthenticatedIdentity, LoginFailed, text_of, unescaped
 
 UNSIGNED_S: Final = 3600
 
@@ -33,19 +33,19 @@ class BearerVerifier:
 
     __slots__ = ("_check",)
 
-    def __init__(self, check: Callable[[str, int], Proven]) -> None:
+    def __init__(self, check: Callable[[str, int], AuthenticatedIdentity]) -> None:
         self._check = check
 
-    def step(self, message: bytes, wall: int) -> tuple[bytes, Proven | None]:
+    def step(self, message: bytes, wall: int) -> tuple[bytes, AuthenticatedIdentity | None]:
         parsed = _MESSAGE.fullmatch(text_of(message))
         token = _TOKEN.search(parsed[2]) if parsed else None
         if parsed is None or token is None:
             raise LoginFailed("the OAUTHBEARER message is invalid, or has no bearer token")
-        proven = self._check(token[1], wall)
-        user = proven.principal.removeprefix("User:")
+        identity = self._check(token[1], wall)
+        user = identity.principal.removeprefix("User:")
         if parsed[1] and unescaped(parsed[1]) != user:
             raise LoginFailed(OTHER_USER, user=user)
-        return b"", proven
+        return b"", identity
 
 
 class BearerProver:
@@ -59,9 +59,9 @@ class BearerProver:
     def first(self) -> bytes:
         return f"n,,\x01{self._pairs}\x01".encode(errors="replace")
 
-    def step(self, answer: bytes) -> bytes | None:
-        if answer:
-            raise LoginFailed(f"the token is refused: {text_of(answer)[:200]!a}")
+    def step(self, response: bytes) -> bytes | None:
+        if response:
+            raise LoginFailed(f"the token is refused: {text_of(response)[:200]!a}")
         return None
 
 

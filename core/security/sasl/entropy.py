@@ -29,5 +29,5 @@ class Entropy:
         return self.draw()[:24].hex()
 
     def stream(self) -> Random:
-        """A stream for one draw only."""
+        """Return a `Random` that is seeded with the next bytes. Use it for one draw only."""
         return Random(self.draw())

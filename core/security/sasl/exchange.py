@@ -21,7 +21,7 @@ class LoginFailed(Exception):
         self.user = user[:200]
 
 
-class Proven(NamedTuple):
+class AuthenticatedIdentity(NamedTuple):
     """This is the identity of an authenticated client."""
 
     principal: str
@@ -34,7 +34,7 @@ class Proven(NamedTuple):
 class Verifier(Protocol):
     """The server's side of one exchange."""
 
-    def step(self, message: bytes, wall: int) -> tuple[bytes, Proven | None]:
+    def step(self, message: bytes, wall: int) -> tuple[bytes, AuthenticatedIdentity | None]:
         """Return the response to a message and, after the last message, the identity. Raises `LoginFailed`."""
 
 
@@ -44,7 +44,7 @@ class Prover(Protocol):
     def first(self) -> bytes:
         """The first message."""
 
-    def step(self, answer: bytes) -> bytes | None:
+    def step(self, response: bytes) -> bytes | None:
         """The next message; None when the login is complete.  Raises `LoginFailed`."""
 
 

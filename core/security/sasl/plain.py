@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from hashlib import sha256
 from hmac import compare_digest
 
-from odradek.core.security.sasl.exchange import OTHER_USER, LoginFailed, Proven, text_of
+from odradek.core.security.sasl.exchange import OTHER_USER, AuthenticatedIdentity, LoginFailed, text_of
 
 
 class PlainVerifier:
@@ -19,7 +19,7 @@ class PlainVerifier:
     def __init__(self, passwords: Mapping[str, str]) -> None:
         self._digests = {user: _digest(password) for user, password in passwords.items()}
 
-    def step(self, message: bytes, wall: int) -> tuple[bytes, Proven | None]:
+    def step(self, message: bytes, wall: int) -> tuple[bytes, AuthenticatedIdentity | None]:
         parts = text_of(message).split("\0", 3)
         if len(parts) != 3 or not all(parts[1:]):
             raise LoginFailed("a PLAIN message needs a user name and a password")
@@ -29,11 +29,12 @@ class PlainVerifier:
         if not compare_digest(_digest(password), self._digests.get(user, bytes(32))):
             why = "wrong password" if user in self._digests else "unknown user"
             raise LoginFailed("invalid user name or password", why, user)
-        return b"", Proven(f"User:{user}")
+        return b"", AuthenticatedIdentity(f"User:{user}")
 
 
 def _digest(password: str) -> bytes:
-    """Digests have one length, so the time of a comparison does not show that of the password."""
+    """Hash a password. Digests have one length, so the time of a comparison does not reveal the length of the
+    password."""
     return sha256(password.encode(errors="surrogatepass")).digest()
 
 
@@ -48,5 +49,5 @@ class PlainProver:
     def first(self) -> bytes:
         return self._message
 
-    def step(self, answer: bytes) -> bytes | None:
+    def step(self, response: bytes) -> bytes | None:
         return None

@@ -37,8 +37,8 @@ class LoginAttempt:
         self.renew_ms = 0
         """The time after a complete login at which the client must log in again, or 0 for never."""
 
-    def answered(self, body: Any) -> None:
-        """The response to `request`.  Raises `LoginFailed`."""
+    def on_response(self, body: Any) -> None:
+        """Process the response to `request`, and set `request` to the next one. Raises `LoginFailed`."""
         if isinstance(body, SaslHandshakeResponse):
             if body.error_code == ErrorCode.UNSUPPORTED_SASL_MECHANISM:
                 raise LoginFailed(f"{self.request.mechanism} is not enabled: use {shown(', '.join(body.mechanisms))}")

@@ -15,7 +15,14 @@ from typing import Final, NamedTuple
 import attrs
 
 from odradek.core.config.authentication import SCRAM_256, SCRAM_512
-from odradek.core.security.sasl.exchange import OTHER_USER, LoginFailed, Proven, escaped, text_of, unescaped
+from odradek.core.security.sasl.exchange import (
+    OTHER_USER,
+    AuthenticatedIdentity,
+    LoginFailed,
+    escaped,
+    text_of,
+    unescaped,
+)
 
 ITERATIONS_MIN: Final = 4096
 ITERATIONS_MAX: Final = 16384
@@ -69,7 +76,7 @@ class Scram(NamedTuple):
 SCRAMS: Final = {one.name: one for one in (Scram(SCRAM_256, 1, "sha256", 32), Scram(SCRAM_512, 2, "sha512", 64))}
 BY_CODE: Final = {one.code: one for one in SCRAMS.values()}
 
-Account = tuple[ScramKeys, Proven | None]
+Account = tuple[ScramKeys, AuthenticatedIdentity | None]
 """The keys of a name, and the identity that they prove.  An unknown name has keys too, and no identity."""
 
 
@@ -86,7 +93,7 @@ class ScramVerifier:
         self._first: re.Match[str] | None = None
         self._challenge = ""
 
-    def step(self, message: bytes, wall: int) -> tuple[bytes, Proven | None]:
+    def step(self, message: bytes, wall: int) -> tuple[bytes, AuthenticatedIdentity | None]:
         text = text_of(message)
         first = self._first or _CLIENT_FIRST.fullmatch(text)
         if first is None:
@@ -103,9 +110,9 @@ class ScramVerifier:
         self._challenge = f"r={client_nonce}{self._nonce},s={b64encode(keys.salt).decode()},i={keys.iterations}"
         return self._challenge.encode(), None
 
-    def _verify(self, first: re.Match[str], text: str, account: Account) -> tuple[bytes, Proven]:
+    def _verify(self, first: re.Match[str], text: str, account: Account) -> tuple[bytes, AuthenticatedIdentity]:
         header, _, bare, name, client_nonce, _ = first.groups()
-        scram, user, (keys, proven) = self._scram, unescaped(name), account
+        scram, user, (keys, identity) = self._scram, unescaped(name), account
         final = _CLIENT_FINAL.fullmatch(text)
         if final is None or _decoded(final[2]) != header.encode():
             raise LoginFailed("the last SCRAM message is invalid, or has another channel binding", user=user)
@@ -114,10 +121,10 @@ class ScramVerifier:
             raise LoginFailed("the last SCRAM message has another nonce", user=user)
         auth_message = f"{bare},{self._challenge},{final[1]}"
         client_key = _xor(_decoded(final[5]), scram.signed(keys.stored_key, auth_message))
-        if not hmac.compare_digest(scram.hashed(client_key), keys.stored_key) or proven is None:
-            why = "wrong password" if proven else "no such user or token for this mechanism"
+        if not hmac.compare_digest(scram.hashed(client_key), keys.stored_key) or identity is None:
+            why = "wrong password" if identity else "no such user or token for this mechanism"
             raise LoginFailed(f"invalid user name or password for {scram.name}", why, user)
-        return b"v=" + b64encode(scram.signed(keys.server_key, auth_message)), proven
+        return b"v=" + b64encode(scram.signed(keys.server_key, auth_message)), identity
 
 
 class ScramProver:
@@ -138,12 +145,12 @@ class ScramProver:
     def first(self) -> bytes:
         return f"n,,{self._bare}".encode(errors="surrogatepass")
 
-    def step(self, answer: bytes) -> bytes | None:
+    def step(self, response: bytes) -> bytes | None:
         if self._signature:
-            if not hmac.compare_digest(answer.partition(b",")[0], self._signature):
+            if not hmac.compare_digest(response.partition(b",")[0], self._signature):
                 raise LoginFailed("the server does not know the password: it may be an impostor")
             return None
-        scram, server_first = self._scram, _SERVER_FIRST.fullmatch(text_of(answer))
+        scram, server_first = self._scram, _SERVER_FIRST.fullmatch(text_of(response))
         if server_first is None or not server_first[1].startswith(self._nonce):
             raise LoginFailed("the server's SCRAM message is invalid, or has another nonce")
         salt, iterations = _decoded(server_first[2]), int(server_first[3])

@@ -16,7 +16,7 @@ import jwt
 
 from odradek.core.config.authentication import UNSIGNED, UNVERIFIED, ListenerSettings
 from odradek.core.security.sasl.bearer import UnknownKey
-from odradek.core.security.sasl.exchange import LoginFailed, Proven
+from odradek.core.security.sasl.exchange import AuthenticatedIdentity, LoginFailed
 
 KEYS_MAX: Final = 100
 USER_CHARS_MAX: Final = 1000
@@ -27,7 +27,7 @@ _ALGORITHMS: Final = {
     "EC": ["ES256", "ES384", "ES512"],
     "OKP": ["EdDSA"],
 }
-"""No shared secrets: a set of keys is public."""
+"""The signature algorithms for each key type. None uses a shared secret, because a key set is public."""
 
 _REASONS: Final[dict[type, str]] = {
     jwt.InvalidSignatureError: "its signature is wrong",
@@ -64,7 +64,7 @@ class WebTokens:
         self._unsigned: bool = settings[UNSIGNED]
         self._audience: tuple[str, ...] | None = settings["sasl.oauthbearer.expected.audience"] or None
         self._checks_audience = bool(self._audience) or not settings[f"{UNVERIFIED}audience"]
-        """If none is expected, a token that names one is refused."""
+        """Whether the audience claim is checked. If no audience is expected, a token that names one is then refused."""
         self._issuer: str | None = settings["sasl.oauthbearer.expected.issuer"]
         self._claim: str = settings["sasl.oauthbearer.sub.claim.name"]
         self._skew_ms: int = settings["sasl.oauthbearer.clock.skew.seconds"] * 1000
@@ -73,7 +73,7 @@ class WebTokens:
         """Replace the keys by those of a valid JSON Web Key Set."""
         self.keys = signing_keys(key_set)
 
-    def check(self, token: str, wall: int) -> Proven:
+    def check(self, token: str, wall: int) -> AuthenticatedIdentity:
         """The identity in a token.  Raises `LoginFailed`."""
         try:
             claims = self._claims(token)
@@ -88,7 +88,7 @@ class WebTokens:
             raise _refused("it has expired", user)
         if wall < begin - self._skew_ms:
             raise _refused("it is not valid yet", user)
-        return Proven(f"User:{user}", end if wall < end else end + self._skew_ms)
+        return AuthenticatedIdentity(f"User:{user}", end if wall < end else end + self._skew_ms)
 
     def _claims(self, token: str) -> dict[str, Any]:
         key, algorithms = ("", []) if self._unsigned else self._key(jwt.get_unverified_header(token))

@@ -20,7 +20,8 @@ CLAIM = f"{ASSERTION}claim."
 
 
 def assertion(settings: ListenerSettings) -> str:
-    """The text of the file with an assertion, or else a new one.  Raises `ConfigError`."""
+    """Return the assertion in the configured file, or else sign a new one with the configured key. Raises
+    `ConfigError`."""
     if settings[FILE]:
         try:
             return text_of(content(settings, FILE)).strip()

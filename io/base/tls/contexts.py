@@ -29,7 +29,8 @@ _REASONS = {
 
 
 def server_context(settings: ListenerSettings, own: KeyPair | None, with_sasl: bool) -> ssl.SSLContext:
-    """The context of a listener.  With SASL, only its own `ssl.client.auth` counts (KIP-684).  Raises `ConfigError`."""
+    """Make the TLS context of a listener. A SASL listener obeys `ssl.client.auth` only with its own listener prefix
+    (KIP-684). Raises `ConfigError`."""
     if own is None:
         raise settings.error(KEY_STORE, f"listener {settings.listener} uses TLS: name its key and certificate here")
     context = _context(ssl.PROTOCOL_TLS_SERVER, settings, own)
@@ -38,17 +39,18 @@ def server_context(settings: ListenerSettings, own: KeyPair | None, with_sasl: b
     if not with_sasl or settings.source("ssl.client.auth") != "ssl.client.auth":
         context.verify_mode = CLIENT_AUTH[settings["ssl.client.auth"]]
     if context.verify_mode != ssl.CERT_NONE:
-        if not (issuers := _trust(context, settings)):
+        if not (issuers := _load_trusted(context, settings)):
             raise settings.error(TRUST_STORE, f"listener {settings.listener} checks clients: name their issuers here")
         name_issuers(context, issuers)
     return context
 
 
 def client_context(settings: ListenerSettings, own: KeyPair | None) -> ssl.SSLContext:
-    """The context for connecting.  Without a trust store, that of the system is used.  Raises `ConfigError`."""
+    """Make the TLS context for outgoing connections. If the settings name no trust store, the system's is used. Raises
+    `ConfigError`."""
     context = _context(ssl.PROTOCOL_TLS_CLIENT, settings, own)
     context.check_hostname = settings[HOST_CHECK].lower() not in ("", "none")
-    if not _trust(context, settings):
+    if not _load_trusted(context, settings):
         context.load_default_certs()
     return context
 
@@ -64,14 +66,15 @@ def _context(side: int, settings: ListenerSettings, own: KeyPair | None) -> ssl.
     context.minimum_version, context.maximum_version = min(versions), max(versions)
     if own is not None:
         try:
-            _present(context, own)
+            _load_key_pair(context, own)
         except OSError as error:
             raise settings.error(own.setting, f"the certificate cannot be used: {reason(error)}") from None
     return context
 
 
 def _choose_suites(context: ssl.SSLContext, settings: ListenerSettings) -> set[str]:
-    """Apply `ssl.cipher.suites`; returns the versions that have one.  Python cannot choose among those of TLS 1.3."""
+    """Apply `ssl.cipher.suites`, and return the TLS versions that have a usable suite. Python cannot choose among the
+    suites of TLS 1.3."""
     known = {cipher["name"]: cipher["protocol"] for cipher in context.get_ciphers() if cipher["protocol"] in VERSIONS}
     named = [_openssl_name(name) for name in settings["ssl.cipher.suites"] or known]
     usable = [name for name in named if name in known]
@@ -88,7 +91,7 @@ def _openssl_name(suite: str) -> str:
     return re.sub(r"^TLS_|WITH_|CBC_|(?<=AES)_|(?<=POLY1305)_SHA256", "", suite).replace("_", "-")
 
 
-def _trust(context: ssl.SSLContext, settings: ListenerSettings) -> list[x509.Certificate]:
+def _load_trusted(context: ssl.SSLContext, settings: ListenerSettings) -> list[x509.Certificate]:
     certificates = trusted(settings)
     try:
         if certificates:
@@ -100,9 +103,9 @@ def _trust(context: ssl.SSLContext, settings: ListenerSettings) -> list[x509.Cer
     return certificates
 
 
-def _present(context: ssl.SSLContext, own: KeyPair) -> None:
-    """Python takes a key only from a file.  It gets one in memory where the system has these, and the key in it is
-    encrypted with a password that is used once."""
+def _load_key_pair(context: ssl.SSLContext, own: KeyPair) -> None:
+    """Load the key and its certificates into the context. Python takes a key only from a file, so the key is written to
+    one, encrypted with a password that is used once. The file is in memory where the system supports that."""
     password = os.urandom(32).hex().encode()
     data = own.key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, BestAvailableEncryption(password))
     data += b"".join(certificate.public_bytes(Encoding.PEM) for certificate in own.chain)

@@ -16,10 +16,10 @@ from typing import Any
 from cryptography import x509
 
 NAMES_BYTES_MAX = 24 * 1024
-"""Java's clients refuse a message of the handshake above 32 KiB."""
+"""The maximum total size of the issuer names. Java's clients refuse a handshake message above 32 KiB."""
 
 NEWEST_PYTHON = (3, 15)
-"""Up to this version the `SSL_CTX` is the first field of a context."""
+"""The newest Python in which the `SSL_CTX` is known to be the first field of an `SSLContext`."""
 
 
 def name_issuers(context: ssl.SSLContext, trusted: list[x509.Certificate]) -> bool:
@@ -40,8 +40,8 @@ def name_issuers(context: ssl.SSLContext, trusted: list[x509.Certificate]) -> bo
 
 
 def _names(trusted: list[x509.Certificate]) -> list[bytes]:
-    """Clients compare the names with the issuers in their chains.  So a client's own certificate in the trust store
-    adds its issuer: else the client would not send it."""
+    """Return the issuer names to send, in DER. Clients compare them with the issuers in their chains. So a client's own
+    certificate in the trust store adds its issuer: otherwise the client would not send it."""
     try:
         names = [*(cert.subject for cert in trusted), *(cert.issuer for cert in trusted if not _is_authority(cert))]
         return list(dict.fromkeys(name.public_bytes() for name in names))

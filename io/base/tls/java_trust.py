@@ -21,7 +21,7 @@ LOCAL_KEY_ID, TRUSTED_KEY_USAGE = bytes.fromhex(f"{_PKCS}010915"), bytes.fromhex
 PBES2, SHA1_AND_3DES = bytes.fromhex(f"{_PKCS}01050d"), bytes.fromhex(f"{_PKCS}010c0103")
 DIGESTS = {bytes.fromhex(f"{_PKCS}02{7 + at:02x}"): f"sha{bits}" for at, bits in enumerate((1, 224, 256, 384, 512))}
 AES_KEY_BYTES = {bytes.fromhex(f"6086480165030401{2 + 20 * at:02x}"): size for at, size in enumerate((16, 24, 32))}
-"""Object identifiers, as DER has them."""
+"""The key size of each AES cipher, by its object identifier. All object identifiers here are in DER."""
 
 
 class Bag(NamedTuple):
@@ -46,8 +46,9 @@ def trusted_by_java(store: pkcs12.PKCS12KeyAndCertificates, data: bytes, passwor
 
 
 def _named_outside_of_the_chain(store: pkcs12.PKCS12KeyAndCertificates) -> list[x509.Certificate]:
-    """For files in BER or with RC2, whose marks cannot be read.  Java gives a trusted certificate an entry of its own
-    with an alias, also if it is in a chain; a certificate of a chain has its subject as name, or no name."""
+    """Guess the trusted certificates of a file in BER or with RC2, whose attributes cannot be read: those that have an
+    alias and are outside the key's chain. Java gives a trusted certificate an entry of its own with an alias, even if
+    it is also in a chain; a certificate of a chain has its subject as name, or no name."""
     others, last = list(store.additional_certs), store.cert
     while last is not None:
         issuer = last.certificate.issuer
@@ -90,7 +91,7 @@ def _decrypted(algorithm: bytes, data: bytes, password: bytes) -> bytes:
 
 
 def _derived(password: bytes, salt: bytes, rounds: int, purpose: int) -> bytes:
-    """40 bytes by RFC 7292, appendix B.2, with SHA-1."""
+    """Derive 40 bytes of key material from a password, by RFC 7292, appendix B.2, with SHA-1."""
     parts = (salt, (password.decode() + "\0").encode("utf-16-be"))
     text = b"".join((part * 64)[: -(-len(part) // 64) * 64] for part in parts)
     derived = b""

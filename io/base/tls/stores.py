@@ -34,34 +34,39 @@ class KeyPair(NamedTuple):
 
 
 def key_pair(settings: ListenerSettings) -> KeyPair | None:
-    """The own key and certificates, valid now; None if the settings name none.  Raises `ConfigError`."""
-    of_key = settings.chosen(KEY_STORE, "ssl.key.location", "ssl.keystore.key")
-    of_chain = settings.chosen(KEY_STORE, "ssl.certificate.location", "ssl.keystore.certificate.chain")
-    if not of_key and not of_chain:
+    """Read this side's private key and certificates, and check that they are valid now. Returns None if the settings
+    name none. Raises `ConfigError`."""
+    key_setting = settings.chosen(KEY_STORE, "ssl.key.location", "ssl.keystore.key")
+    chain_setting = settings.chosen(KEY_STORE, "ssl.certificate.location", "ssl.keystore.certificate.chain")
+    if not key_setting and not chain_setting:
         return None
-    of_key, of_chain = of_key or of_chain, of_chain or of_key
-    data = content(settings, of_key)
+    key_setting, chain_setting = key_setting or chain_setting, chain_setting or key_setting
+    data = content(settings, key_setting)
     if _is_der(data):
-        store = _pkcs12(settings, of_key, data, "ssl.keystore.password")
+        store = _pkcs12(settings, key_setting, data, "ssl.keystore.password")
         key, chain = store.key, [entry.certificate for entry in (store.cert, *store.additional_certs) if entry]
     else:
-        key = private_key(settings, of_key, data)
-        chain = _certificates(settings, of_chain, content(settings, of_chain))
+        key = private_key(settings, key_setting, data)
+        chain = _certificates(settings, chain_setting, content(settings, chain_setting))
     if key is None:
-        raise settings.error(of_key, "it has no private key: add a PEM block 'PRIVATE KEY', or use ssl.key.location")
+        raise settings.error(
+            key_setting, "it has no private key: add a PEM block 'PRIVATE KEY', or use ssl.key.location"
+        )
     try:
         chain.sort(key=lambda entry: entry.public_key() != key.public_key())
         subject = chain[0].subject
     except (ValueError, UnsupportedAlgorithm):
-        raise settings.error(of_chain, "one of its certificates is damaged, or has an unknown kind of key") from None
+        raise settings.error(
+            chain_setting, "one of its certificates is damaged, or has an unknown kind of key"
+        ) from None
     if chain[0].public_key() != key.public_key():
-        raise settings.error(of_chain, "none of its certificates belongs to the private key")
+        raise settings.error(chain_setting, "none of its certificates belongs to the private key")
     begin, end = chain[0].not_valid_before_utc, chain[0].not_valid_after_utc
     if datetime.now(UTC) > end:
-        raise settings.error(of_chain, f"the certificate expired at {end}: renew it")
+        raise settings.error(chain_setting, f"the certificate expired at {end}: renew it")
     if datetime.now(UTC) < begin:
-        raise settings.error(of_chain, f"the certificate is not valid before {begin}: check the clock")
-    return KeyPair(key, chain, subject, of_chain)
+        raise settings.error(chain_setting, f"the certificate is not valid before {begin}: check the clock")
+    return KeyPair(key, chain, subject, chain_setting)
 
 
 def trusted(settings: ListenerSettings) -> list[x509.Certificate]:

@@ -25,17 +25,20 @@ def subject_of(certificate: bytes) -> str:
 def _attribute(attribute: Any) -> str:
     if attribute.rfc4514_attribute_name in _NAMED:
         return f"{attribute.rfc4514_attribute_name}={_escaped(attribute.value)}"
-    pair = _inside(_inside(_inside(x509.Name([attribute]).public_bytes())))  # A sequence of sets of (type, value).
+    pair = _der_content(
+        _der_content(_der_content(x509.Name([attribute]).public_bytes()))
+    )  # A sequence of sets of (type, value).
     return f"{attribute.oid.dotted_string}=#{pair[2 + pair[1] :].hex()}"
 
 
 def _escaped(value: str) -> str:
-    """Java escapes every blank at either end, where the RFC asks only for the outermost."""
+    """Escape an attribute value as Java does: it escapes every blank at either end, where RFC 2253 requires only the
+    outermost."""
     text = _SPECIAL.sub(r"\\\g<0>", value).replace("\0", "\\00")
     inner = range(len(text) - len(text.lstrip(_BLANK)), len(text.rstrip(_BLANK)))
     return "".join(char if at in inner else f"\\{char}" for at, char in enumerate(text))
 
 
-def _inside(element: bytes) -> bytes:
+def _der_content(element: bytes) -> bytes:
     """An element of DER without its tag and length."""
     return element[2 + (element[1] - 0x80 if element[1] > 0x80 else 0) :]

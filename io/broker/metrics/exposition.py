@@ -28,7 +28,7 @@ FLAT_LABELS = {
     "clientSoftwareVersion": "client_software_version",
     "networkProcessor": "network_processor",
 }
-"""In the flat spelling, all other labels are only written in lower case."""
+"""The names of labels in the flat spelling. Labels that are not listed are only converted to lower case."""
 
 ESCAPES = str.maketrans({"\\": "\\\\", '"': '\\"', "\n": "\\n"})
 
@@ -45,11 +45,11 @@ class Exposition:
         self._histories: dict[str, dict[str, History]] = {}
 
     def pieces(self, source: Any, now: Instant) -> Iterator[str | None]:
-        """The page, a few lines at a time; None after each step that only reads."""
+        """Yield the text of the page, a few lines at a time, and None after each step that only reads metrics."""
         families = yield from survey(source, self.tables, self._spell)
         for name in tuple(families):
             family = families.pop(name)  # Freeing all readings at once would be a long step.
-            yield from self._lines(self._rates(family, now) if family.figure.kind is Kind.RATE else family)
+            yield from self._lines(self._rates(family, now) if family.metric.kind is Kind.RATE else family)
 
     def _spell(self, names: tuple[str, ...]) -> Callable[[list[Key]], list[str]]:
         if self.flat:
@@ -68,7 +68,7 @@ class Exposition:
 
     def _rates(self, counters: Family, now: Instant) -> Family:
         """The growth per second since the newest reading that is at least a minute old, else since the oldest."""
-        rates, name = Family(counters.figure), counters.figure.name
+        rates, name = Family(counters.metric), counters.metric.name
         before = self._histories.get(name, {})
         histories = self._histories[name] = {labels: before.get(labels, deque()) for labels in counters.labels}
         for labels, value in zip(counters.labels, counters.values, strict=True):
@@ -83,13 +83,13 @@ class Exposition:
         return rates
 
     def _lines(self, family: Family) -> Iterator[str]:
-        figure, labels, values = family.figure, family.labels, family.values
+        metric, labels, values = family.metric, family.labels, family.values
         if not values:
             return
-        name = figure.flat if self.flat and figure.flat else figure.name
-        yield f"# HELP {name} {figure.help}\n# TYPE {name} {_type(name, figure.kind)}\n"
-        if figure.kind in (Kind.TIMES, Kind.HISTOGRAM):
-            write = _percentiles if figure.kind is Kind.TIMES else _histogram
+        name = metric.flat_name if self.flat and metric.flat_name else metric.name
+        yield f"# HELP {name} {metric.help}\n# TYPE {name} {_type(name, metric.kind)}\n"
+        if metric.kind in (Kind.TIMES, Kind.HISTOGRAM):
+            write = _percentiles if metric.kind is Kind.TIMES else _histogram
             for label, durations in zip(labels, values, strict=True):
                 yield "".join(write(name, label, durations))
             return
@@ -99,7 +99,8 @@ class Exposition:
 
 
 def _type(name: str, kind: Kind) -> str:
-    """Some collectors append `_total` to a counter's name that lacks it, and dashboards would not find it then."""
+    """Return the Prometheus type of a metric. A counter whose name lacks `_total` is untyped: some collectors would
+    append the suffix, and dashboards would not find the metric then."""
     if kind is Kind.COUNTER:
         return "counter" if name.endswith("_total") else "untyped"
     return "histogram" if kind is Kind.HISTOGRAM else "gauge"
@@ -107,17 +108,17 @@ def _type(name: str, kind: Kind) -> str:
 
 def _percentiles(name: str, labels: str, durations: Durations) -> Iterator[str]:
     for quantile, ms in durations.percentiles():
-        yield f"{name}{_with(labels, 'quantile', quantile)} {ms}\n"
+        yield f"{name}{_with_label(labels, 'quantile', quantile)} {ms}\n"
 
 
 def _histogram(name: str, labels: str, durations: Durations) -> Iterator[str]:
     for bound, count in durations.below():
-        yield f"{name}_bucket{_with(labels, 'le', bound / SECOND)} {count}\n"
+        yield f"{name}_bucket{_with_label(labels, 'le', bound / SECOND)} {count}\n"
     count = sum(durations.buckets)  # Never less than a bucket above, even while another thread adds.
-    yield f"{name}_bucket{_with(labels, 'le', '+Inf')} {count}\n"
+    yield f"{name}_bucket{_with_label(labels, 'le', '+Inf')} {count}\n"
     yield f"{name}_sum{labels} {durations.total / SECOND}\n{name}_count{labels} {count}\n"
 
 
-def _with(labels: str, name: str, value: object) -> str:
+def _with_label(labels: str, name: str, value: object) -> str:
     """The formatted `labels`, with one more label added."""
     return (f"{labels[:-1]}," if labels else "{") + f'{name}="{value}"}}'

@@ -14,7 +14,7 @@ import trio
 
 from odradek.core.connections.session import TIMED_MAX
 from odradek.core.metrics.durations import Durations
-from odradek.core.metrics.metric import Figure, Kind, Table
+from odradek.core.metrics.metric import Kind, Metric, Table
 from odradek.core.metrics.own import MEMORY, Held
 from odradek.core.node import Node
 from odradek.core.requests.replication import BY_CLIENTS, BY_REPLICAS
@@ -24,10 +24,11 @@ from odradek.io.broker.driver import Hub
 TICK_S = 1.0
 
 PERIOD_TICKS = 30
-"""Percentiles cover the current period and the one before it."""
+"""The length of a period in ticks. Percentiles cover the current period and the one before it."""
 
 ALWAYS_SHOWN = ("Produce", BY_CLIENTS, BY_REPLICAS)
-"""Cruise Control drops the sample of a broker that lacks the times of one of these."""
+"""The APIs whose request times are reported even before their first request. Cruise Control drops the sample of a
+broker that lacks one of them."""
 
 
 class RequestTimes:
@@ -56,17 +57,18 @@ class Meter:
         self.requests: defaultdict[str, RequestTimes] = defaultdict(RequestTimes)
         self.requests.update({name: RequestTimes() for name in ALWAYS_SHOWN})
         self.idle_s = 0.0
-        """A clock that stands still during rounds, as of the last `mark`."""
+        """The seconds that the hub has spent outside of rounds, from an arbitrary origin, as of the last `mark`."""
         self._timed = node.broker.backlog.timed
         hub.after_round = self._after_round
-        self._begun = hub.timed = node.broker.backlog.begun = deque(maxlen=TIMED_MAX)
+        self._started_requests = hub.timed = node.broker.backlog.timed_started = deque(maxlen=TIMED_MAX)
         hub.after_frames = self._after_frames
 
     def _after_frames(self, began: Instant, frames: int) -> None:
-        """Requests that one step served together share its time."""
+        """Record the queue time and the local time of the timed requests of a step. Requests that one step served
+        together share its time equally."""
         local = (monotonic_ns() - began) // max(1, frames)
-        while self._begun:
-            timed = self._begun.popleft()
+        while self._started_requests:
+            timed = self._started_requests.popleft()
             times = self.requests[timed.name]
             times.queue.add(began - timed.call.received)
             times.local.add(local)
@@ -96,22 +98,23 @@ class Meter:
     def _end_period(self) -> None:
         for times in self.requests.values():
             for durations in (times.queue, times.local, times.total):
-                durations.turn()
+                durations.end_period()
         for syncer in (self.hub.disk.commit, self.hub.disk.behind):
-            syncer.durations.turn()
+            syncer.durations.end_period()
         for handlers in self.node.broker.served:
             for api in handlers.values():
                 api.time_soon()
 
 
-def _histogram(name: str, help: str, field: str) -> Figure:
-    return Figure(f"odradek_{name}_seconds", help, attrgetter(field), Kind.HISTOGRAM)
+def _histogram(name: str, help: str, field: str) -> Metric:
+    return Metric(f"odradek_{name}_seconds", help, attrgetter(field), Kind.HISTOGRAM)
 
 
-def _idle(name: str, flat: str) -> Figure:
-    """The hub does the work of both Kafka's network threads and its request handlers."""
+def _idle(name: str, flat: str) -> Metric:
+    """Define one of Kafka's idle ratios as the hub's: the hub does the work of both network threads and request
+    handlers."""
     help = "Share of the time in which the hub is idle, from 0 to 1."
-    return Figure(f"{name}_percent", help, attrgetter("idle_s"), Kind.RATE, name + flat)
+    return Metric(f"{name}_percent", help, attrgetter("idle_s"), Kind.RATE, name + flat)
 
 
 HUB = Table(
@@ -122,26 +125,26 @@ HUB = Table(
         _histogram("scrape_slice", "Duration of a slice of a scrape; the hub waits for its end.", "slices"),
         _idle("kafka_network_socketserver_networkprocessoravgidle", "percent"),
         _idle("kafka_server_kafkarequesthandlerpool_requesthandleravgidle", "percent_oneminuterate"),
-        Figure("odradek_open_files", "Open files of the data directory.", attrgetter("hub.disk.files.open")),
+        Metric("odradek_open_files", "Open files of the data directory.", attrgetter("hub.disk.files.open")),
     ),
 )
 
 
-def _times(name: str, help: str, read: Callable[[Any], Durations]) -> tuple[Figure, ...]:
+def _times(name: str, help: str, read: Callable[[Any], Durations]) -> tuple[Metric, ...]:
     return (
-        Figure(name, f"{help}.", read, Kind.TIMES),
-        Figure(f"{name}_max", f"{help}: the longest of about the last minute.", lambda item: read(item).longest_ms),
-        Figure(f"{name}_mean", f"{help}: the mean of about the last minute.", lambda item: read(item).mean_ms),
+        Metric(name, f"{help}.", read, Kind.TIMES),
+        Metric(f"{name}_max", f"{help}: the longest of about the last minute.", lambda item: read(item).longest_ms),
+        Metric(f"{name}_mean", f"{help}: the mean of about the last minute.", lambda item: read(item).mean_ms),
     )
 
 
-def _of_requests(name: str, span: str, field: str) -> tuple[Figure, ...]:
+def _of_requests(name: str, span: str, field: str) -> tuple[Metric, ...]:
     help = f"Milliseconds {span}, from a sample of the requests"
     return _times(f"kafka_network_requestmetrics_{name}timems", help, lambda entry: getattr(entry[1], field))
 
 
 def _requests(meter: Meter) -> list[tuple[str, RequestTimes]]:
-    """`Fetch` has the fetches of clients and of replicas together."""
+    """List the request times of each API, and add `Fetch`, which sums the fetches of clients and of replicas."""
     fetch, (client, replica) = RequestTimes(), (meter.requests[name] for name in (BY_CLIENTS, BY_REPLICAS))
     fetch.queue, fetch.local, fetch.total = (
         client.queue + replica.queue,
@@ -168,7 +171,7 @@ FLUSHES = Table(
     lambda meter: (meter.hub.disk.commit.durations + meter.hub.disk.behind.durations,),
     each=(
         *_times(FLUSH, "Milliseconds of a sync of a file or a directory", lambda durations: durations),
-        Figure(f"{FLUSH}_count", "Syncs of files and directories.", attrgetter("count"), Kind.COUNTER),
+        Metric(f"{FLUSH}_count", "Syncs of files and directories.", attrgetter("count"), Kind.COUNTER),
     ),
 )
 
@@ -184,17 +187,17 @@ SYNCS = Table(
 SOCKETS = Table(
     lambda meter: tuple(meter.hub.net.by_id.values()),
     sums=(
-        Figure(
+        Metric(
             "kafka_network_requestchannel_requestqueuesize",
             "Requests that were read and wait because their connection is paused.",
             lambda conn: len(conn.backlog),
         ),
-        Figure(
+        Metric(
             "kafka_network_requestchannel_responsequeuesize",
             "Connections with responses that wait until the peer takes them.",
             lambda conn: conn.outbox.size > 0,
         ),
-        Figure("odradek_unsent_bytes", "Bytes that wait until a peer takes them.", attrgetter("outbox.size")),
+        Metric("odradek_unsent_bytes", "Bytes that wait until a peer takes them.", attrgetter("outbox.size")),
     ),
 )
 
@@ -210,7 +213,7 @@ QUEUES = Table(
     _queues,
     ("queue",),
     lambda entry: (entry[0],),
-    each=(Figure("odradek_queue_length", "Entries in a queue.", itemgetter(1)),),
+    each=(Metric("odradek_queue_length", "Entries in a queue.", itemgetter(1)),),
 )
 
 

@@ -10,15 +10,16 @@ import time
 from collections.abc import Iterator
 from contextlib import suppress
 
-from odradek.core.metrics.metric import Figure, Kind, Table
+from odradek.core.metrics.metric import Kind, Metric, Table
 
 PROC = "/proc/self"
 STARTED = time.time()
 """The start time of the process, approximately: this module is imported while the process starts."""
 
 
-def _reported(file: str, field: bytes, unit: int = 1) -> int | None:
-    """A number from a file of Linux with lines of the form `field: number`."""
+def _read_proc(file: str, field: bytes, unit: int = 1) -> int | None:
+    """Read a number, times `unit`, from a file in /proc/self with lines of the form `field: number`. Returns None if it
+    is missing."""
     try:
         with open(f"{PROC}/{file}", "rb") as lines:
             return next((int(line.split()[1]) * unit for line in lines if line.startswith(field)), None)
@@ -46,16 +47,18 @@ DISK = "kafka_server_kafkaserver_linux_disk"
 PROCESS = Table(
     lambda source: (source,),
     each=(
-        Figure("process_cpu_seconds_total", "Processor time.", lambda _: time.process_time(), Kind.COUNTER),
-        Figure("process_start_time_seconds", "When the process started, in Unix time.", lambda _: STARTED),
-        Figure("process_max_fds", "Limit of descriptors.", lambda _: resource.getrlimit(resource.RLIMIT_NOFILE)[0]),
-        Figure("process_resident_memory_bytes", "Resident memory.", lambda _: _reported("status", b"VmRSS:", 1024)),
-        Figure("odradek_peak_memory_bytes", "The highest resident memory so far.", _peak_bytes),
-        Figure(f"{DISK}_read_bytes", "Bytes read from disks.", lambda _: _reported("io", b"read_bytes:"), Kind.COUNTER),
-        Figure(
-            f"{DISK}_write_bytes", "Bytes written to disks.", lambda _: _reported("io", b"write_bytes:"), Kind.COUNTER
+        Metric("process_cpu_seconds_total", "Processor time.", lambda _: time.process_time(), Kind.COUNTER),
+        Metric("process_start_time_seconds", "When the process started, in Unix time.", lambda _: STARTED),
+        Metric("process_max_fds", "Limit of descriptors.", lambda _: resource.getrlimit(resource.RLIMIT_NOFILE)[0]),
+        Metric("process_resident_memory_bytes", "Resident memory.", lambda _: _read_proc("status", b"VmRSS:", 1024)),
+        Metric("odradek_peak_memory_bytes", "The highest resident memory so far.", _peak_bytes),
+        Metric(
+            f"{DISK}_read_bytes", "Bytes read from disks.", lambda _: _read_proc("io", b"read_bytes:"), Kind.COUNTER
+        ),
+        Metric(
+            f"{DISK}_write_bytes", "Bytes written to disks.", lambda _: _read_proc("io", b"write_bytes:"), Kind.COUNTER
         ),
     ),
 )
 
-TABLES = (PROCESS, Table(_descriptors, sums=(Figure("process_open_fds", "Open descriptors.", int),)))
+TABLES = (PROCESS, Table(_descriptors, sums=(Metric("process_open_fds", "Open descriptors.", int),)))

@@ -21,7 +21,7 @@ HEAD_BYTES_MAX = 16 * 1024
 READ_BYTES = 4096
 
 REQUEST_S_MAX = 120.0
-"""Time until the next request is complete: longer than the usual intervals between scrapes."""
+"""How long a connection may take to send its next request. It is longer than the usual intervals between scrapes."""
 
 RESPONSE_S_MAX = 30.0
 """Time to make and send a response."""
@@ -66,14 +66,14 @@ class Server:
                     self.tell("HTTP connection not accepted", why=error.strerror)
                     await trio.sleep(ACCEPT_AGAIN_S)
                     continue
-                self._make_room()
+                self._evict_connection()
                 scope = trio.CancelScope()
                 self.busy[scope] = False
                 tasks.start_soon(self._serve, stream, scope)
 
-    def _make_room(self) -> None:
-        """At the bound, close the oldest idle connection, else the oldest.  If the new one were refused instead, a few
-        forgotten connections would make the liveness probe fail."""
+    def _evict_connection(self) -> None:
+        """Close the oldest idle connection, else the oldest, if `CONNECTIONS_MAX` are open. If the new connection were
+        refused instead, a few forgotten ones would make the liveness probe fail."""
         if len(self.busy) >= CONNECTIONS_MAX:
             oldest = min(self.busy, key=self.busy.__getitem__)
             del self.busy[oldest]
@@ -91,7 +91,7 @@ class Server:
         self.busy.pop(scope, None)
 
     async def _exchange(self, stream: trio.SocketStream, http: h11.Connection, scope: trio.CancelScope) -> None:
-        """One request and its response.  The body of a request is not read: its connection closes instead."""
+        """Read one request and send its response. The body of a request is not read: its connection closes instead."""
         self._begin(scope, busy=False)
         try:
             while (request := http.next_event()) is h11.NEED_DATA:

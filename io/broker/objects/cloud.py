@@ -32,7 +32,8 @@ IDLE_CONNECTIONS = 8
 PAGE_NAMES = 1000
 VARIABLES = ("AWS_", "AZURE_", "GOOGLE_", "SERVICE_ACCOUNT", "IDENTITY_", "MSI_")
 ENCRYPTION_VARIABLES = {"AWS_SERVER_SIDE_ENCRYPTION": remote.ENCRYPTION, "AWS_SSE_KMS_KEY_ID": remote.KMS_KEY_ID}
-"""These stand in for their settings if neither is set: ignoring them would leave objects less protected."""
+"""The environment variables that stand in for the two encryption settings if neither is set. Ignoring them would leave
+objects less protected."""
 
 CA_BYTES_MAX = 4 << 20
 TIERED_RECORDS = re.compile(r".*\.[0-9]+\.log")
@@ -62,18 +63,18 @@ class CloudStore:
     raises `ConfigError`."""
 
     def __init__(self, address: BucketAddress, properties: Mapping[str, str], timeout_ms: int) -> None:
-        given = {name: text.strip() for name, text in properties.items() if text.strip()}
-        by_role = given.get(CREDENTIALS) == "instance"
-        assert by_role or KEY_SECRET in given, "the library would search for credentials"
-        self._keys = [given[name] for name in (*KEYS, remote.SESSION_TOKEN) if name in given]
-        self._storage_class = given.get(remote.STORAGE_CLASS)
+        settings = {name: text.strip() for name, text in properties.items() if text.strip()}
+        by_role = settings.get(CREDENTIALS) == "instance"
+        assert by_role or KEY_SECRET in settings, "the library would search for credentials"
+        self._keys = [settings[name] for name in (*KEYS, remote.SESSION_TOKEN) if name in settings]
+        self._storage_class = settings.get(remote.STORAGE_CLASS)
         if address.scheme == "s3":
-            given |= _encryption_from_variables(given)
+            settings |= _encryption_from_variables(settings)
         if address.scheme != "gs" and not all(key.isascii() and key.isprintable() for key in self._keys):
             raise ConfigError(KEY_SECRET, f"{KEY_ID} and {KEY_SECRET} must be printable ASCII")
         try:
             with nullcontext() if by_role else _without_variables():
-                self._store = _library_store(address, given, timeout_ms)
+                self._store = _library_store(address, settings, timeout_ms)
         except (BaseError, ValueError):
             suspect = CREDENTIALS if by_role else KEY_SECRET
             why = "the variables for the role are not valid" if by_role else f"it is not {SECRET_FORMS[address.scheme]}"
@@ -122,15 +123,15 @@ class CloudStore:
             if failure.why != MISSING:
                 raise
 
-    def listing(self, folder: str, after: str, most: int) -> tuple[tuple[str, int], ...]:
+    def listing(self, folder: str, after: str, limit: int) -> tuple[tuple[str, int], ...]:
         """List names and sizes. The library promises no order, but all three clouds list in the order of names."""
         objects: list[tuple[str, int]] = []
         with self._failures():
-            for page in obstore.list(self._store, folder, offset=after or None, chunk_size=min(most, PAGE_NAMES)):
+            for page in obstore.list(self._store, folder, offset=after or None, chunk_size=min(limit, PAGE_NAMES)):
                 objects += [(entry["path"], entry["size"]) for entry in page if entry["path"] > after]
-                if len(objects) >= most:
+                if len(objects) >= limit:
                     break
-        return tuple(sorted(objects)[:most])
+        return tuple(sorted(objects)[:limit])
 
     def folders(self) -> list[str]:
         with self._failures():
@@ -146,18 +147,18 @@ class CloudStore:
 
 
 def _library_store(
-    address: BucketAddress, given: Mapping[str, str], timeout_ms: int
+    address: BucketAddress, settings: Mapping[str, str], timeout_ms: int
 ) -> S3Store | GCSStore | AzureStore:
-    endpoint, key_id, secret = given.get(ENDPOINT, "").rstrip("/"), given.get(KEY_ID), given.get(KEY_SECRET)
+    endpoint, key_id, secret = settings.get(ENDPOINT, "").rstrip("/"), settings.get(KEY_ID), settings.get(KEY_SECRET)
     kind: Any
     config: dict[str, str | None]
     if address.scheme == "s3":
-        kind, config = S3Store, _s3_config(address.bucket, endpoint, given)
+        kind, config = S3Store, _s3_config(address.bucket, endpoint, settings)
     elif address.scheme == "gs":
         kind, config = GCSStore, {"base_url": endpoint, "service_account_key": secret}
     else:
         kind, config = AzureStore, {"endpoint": endpoint, "account_name": key_id, "account_key": secret}
-    trusted = {"root_certificate": _certificates(given[remote.CA_FILE])} if remote.CA_FILE in given else {}
+    trusted = {"root_certificate": _certificates(settings[remote.CA_FILE])} if remote.CA_FILE in settings else {}
     store: S3Store | GCSStore | AzureStore = kind(
         address.bucket,
         prefix=address.prefix or None,
@@ -173,37 +174,37 @@ def _library_store(
     return store
 
 
-def _s3_config(bucket: str, endpoint: str, given: Mapping[str, str]) -> dict[str, str | None]:
+def _s3_config(bucket: str, endpoint: str, settings: Mapping[str, str]) -> dict[str, str | None]:
     """The library's options for S3.  With a role, it fills those without a value from the environment."""
-    style = given.get(remote.ADDRESSING_STYLE)
+    style = settings.get(remote.ADDRESSING_STYLE)
     if style == "virtual" and endpoint:
         scheme, _, host = endpoint.partition("://")
         endpoint = endpoint if host.startswith(f"{bucket}.") else f"{scheme}://{bucket}.{host}"
-    kms_key_id = given.get(remote.KMS_KEY_ID)
+    kms_key_id = settings.get(remote.KMS_KEY_ID)
     config = {
         "endpoint": endpoint,
-        "region": given.get(REGION),
+        "region": settings.get(REGION),
         "disable_bulk_delete": "true",
         "virtual_hosted_style_request": None if style is None else str(style == "virtual").lower(),
-        "aws_server_side_encryption": given.get(remote.ENCRYPTION, "aws:kms" if kms_key_id else None),
+        "aws_server_side_encryption": settings.get(remote.ENCRYPTION, "aws:kms" if kms_key_id else None),
         "aws_sse_kms_key_id": kms_key_id,
     }
-    if KEY_SECRET in given:
-        config["access_key_id"] = given[KEY_ID]
-        config["secret_access_key"] = given[KEY_SECRET]
-        config["session_token"] = given.get(remote.SESSION_TOKEN)
+    if KEY_SECRET in settings:
+        config["access_key_id"] = settings[KEY_ID]
+        config["secret_access_key"] = settings[KEY_SECRET]
+        config["session_token"] = settings.get(remote.SESSION_TOKEN)
     return config
 
 
-def _encryption_from_variables(given: Mapping[str, str]) -> dict[str, str]:
+def _encryption_from_variables(configured: Mapping[str, str]) -> dict[str, str]:
     """The settings for which `ENCRYPTION_VARIABLES` stand in.  With a role, the library reads them itself."""
-    if KEY_SECRET not in given or any(name in given for name in ENCRYPTION_VARIABLES.values()):
+    if KEY_SECRET not in configured or any(name in configured for name in ENCRYPTION_VARIABLES.values()):
         return {}
     settings = {
         name: os.environ[variable] for variable, name in ENCRYPTION_VARIABLES.items() if os.environ.get(variable)
     }
     try:
-        remote.check_store({**given, **settings})
+        remote.check_store({**configured, **settings})
     except ConfigError as error:
         raise ConfigError(error.name, f"{error.message} (from {' or '.join(ENCRYPTION_VARIABLES)})") from None
     return settings
@@ -238,7 +239,8 @@ def _without_variables() -> Iterator[None]:
 
 
 def _classified(error: Exception, not_found: str) -> tuple[str, str]:
-    """`why` and `detail` of a failure."""
+    """Translate an error of the library into the `why` and `detail` of a `StoreFailure`. `not_found` is the `why` for a
+    missing object."""
     text = str(error)
     status = re.search(r"status(?: code)?: (\d{3})\b", text)
     code = re.search(r"<Code>([A-Za-z.]{1,40})</Code>", text)

@@ -63,7 +63,8 @@ class DirectoryStore:
                 _sync(self._path(above))
 
     def _rename(self, draft: str, name: str) -> None:
-        """A delete may remove an empty folder between its creation and the rename."""
+        """Rename a draft to the object's name, creating its folders. This is retried, because a delete may remove an
+        empty folder between its creation and the rename."""
         for left in reversed(range(RENAMES_MAX)):
             try:
                 for above in reversed(parents(name)[:-1]):
@@ -94,13 +95,14 @@ class DirectoryStore:
             for above in parents(name)[:-1]:
                 os.rmdir(self._path(above))
 
-    def listing(self, folder: str, after: str, most: int) -> tuple[tuple[str, int], ...]:
+    def listing(self, folder: str, after: str, limit: int) -> tuple[tuple[str, int], ...]:
         with self._failures():
             os.stat(self.root)
-            return tuple(islice(self._below(folder + "/", after), most))
+            return tuple(islice(self._below(folder + "/", after), limit))
 
     def _below(self, folder: str, after: str) -> Iterator[tuple[str, int]]:
-        """In the order of names.  `folder` ends with a slash."""
+        """Yield the name and size of each object below `folder` that sorts after `after`, in the order of names.
+        `folder` ends with a slash."""
         try:
             with os.scandir(self._path(folder)) as entries:
                 names = sorted(folder + entry.name + "/" * entry.is_dir() for entry in entries if entry.name[0] != ".")

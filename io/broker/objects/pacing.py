@@ -11,7 +11,7 @@ BYTES_PER_S = 32 << 20
 `remote.storage.upload.yield.ms`."""
 
 BUSY = 1 / 3
-"""The share of a core from which the hub is busy.  Reading the records for uploads counts too."""
+"""The hub counts as busy when it uses at least this share of a core. Reading the records for uploads counts too."""
 
 WINDOW_S_MIN, WINDOW_S_MAX = 0.1, 2.0
 """The load is measured from one put to a later one.  A longer window says nothing about now: until there is a shorter

@@ -29,7 +29,7 @@ class ObjectStore(Protocol):
 
     def delete(self, name: str) -> None: ...
 
-    def listing(self, folder: str, after: str, most: int) -> tuple[tuple[str, int], ...]: ...
+    def listing(self, folder: str, after: str, limit: int) -> tuple[tuple[str, int], ...]: ...
 
     def folders(self) -> list[str]:
-        """The first parts of all names, sorted."""
+        """Return the top-level folders, sorted: the first path components of all object names."""

@@ -70,22 +70,23 @@ class Transfers:
     def __init__(self, store: ObjectStore, root: str, timeout_ms: int, wake: Callable[[], None]) -> None:
         self._store = store
         self._root = os.path.abspath(root)
-        self._patience_s = timeout_ms / 1000 * GRACE
+        self._timeout_s = timeout_ms / 1000 * GRACE
         self._wake = wake
         lock = RLock()
         self._lock = Condition(lock)
         self._in_flight: dict[Transfer, Crew] = {}
         self._ended: deque[tuple[Transfer, Event]] = deque()
-        self._putters, self._others = Crew(PUTTERS, lock), Crew(OTHERS, lock)
+        self._put_pool, self._other_pool = Crew(PUTTERS, lock), Crew(OTHERS, lock)
         self._pacing = Pacing()
         self._watching = False
         self._reading: dict[Transfer, list[ef.FileSlice]] = {}
-        """The puts with slices.  Only the hub uses this."""
+        """For each put in flight, the slices of local files that it reads. Only the hub uses this."""
 
     # In the hub --------------------------------------------------------------------------------------------------
 
     def join(self, acts: dict[type, Callable[[Any], None]]) -> None:
-        """Add the effects on objects to a driver's table, and watch those that change files."""
+        """Add the effects on objects to a driver's table of handlers, and wrap the handlers that truncate, remove or
+        replace files, so that a put that reads such a file fails."""
         acts.update(dict.fromkeys((ef.PutObject, ef.GetObject, ef.DeleteObject, ef.ListObjects), self.begin))
         for kind in (ef.Truncate, ef.Remove, ef.Replace):
             acts[kind] = self._watched(acts[kind])
@@ -93,38 +94,38 @@ class Transfers:
     def _watched(self, act: Callable[[Any], None]) -> Callable[[Any], None]:
         def watched(effect: ef.Truncate | ef.Remove | ef.Replace) -> None:
             if self._reading:
-                self._cut(effect.file, effect.size if isinstance(effect, ef.Truncate) else 0)
+                self._invalidate_puts(effect.file, effect.size if isinstance(effect, ef.Truncate) else 0)
             act(effect)
 
         return watched
 
-    def _cut(self, file: FileName, size: int) -> None:
+    def _invalidate_puts(self, file: FileName, size: int) -> None:
         for transfer, slices in self._reading.items():
             if any(part.file == file and part.at + part.size > size for part in slices):
                 transfer.spoiled = True
 
     def begin(self, effect: ef.ObjectEffect) -> None:
         delay_s = self._pacing.delay_s(_size(effect)) if isinstance(effect, ef.PutObject) and effect.behind else 0
-        transfer, crew = Transfer(effect, min(delay_s, self._patience_s / 2)), self._others
+        transfer, pool = Transfer(effect, min(delay_s, self._timeout_s / 2)), self._other_pool
         if isinstance(effect, ef.PutObject):
-            crew = self._putters
+            pool = self._put_pool
             self._reading[transfer] = [chunk for chunk in effect.chunks if isinstance(chunk, ef.FileSlice)]
         with self._lock:
-            self._in_flight[transfer] = crew
-            crew.queue[transfer] = None
-            crew.queued.notify()
+            self._in_flight[transfer] = pool
+            pool.queue[transfer] = None
+            pool.queued.notify()
             try:
                 if not self._watching:
                     Thread(target=self._watch, name="objects-timeouts", daemon=True).start()
                     self._watching = True
-                if crew.threads < min(crew.most, crew.busy + len(crew.queue)):
-                    Thread(target=self._work, args=(crew,), name="objects", daemon=True).start()
-                    crew.threads += 1
+                if pool.threads < min(pool.most, pool.busy + len(pool.queue)):
+                    Thread(target=self._work, args=(pool,), name="objects", daemon=True).start()
+                    pool.threads += 1
             except RuntimeError:
                 self._end(transfer, ObjectFailed(effect.then, UNAVAILABLE, "no thread can be started"))
 
     def collect(self) -> Iterator[Event]:
-        """The completions so far."""
+        """Yield the completions of the transfers that have ended since the last call."""
         while self._ended:
             transfer, event = self._ended.popleft()
             self._reading.pop(transfer, None)
@@ -134,8 +135,8 @@ class Transfers:
         """Abandon what is in flight.  `wake` is not called any more."""
         with self._lock:
             self._in_flight.clear()
-            self._putters.queue.clear()
-            self._others.queue.clear()
+            self._put_pool.queue.clear()
+            self._other_pool.queue.clear()
             self._lock.notify()
 
     # In other threads --------------------------------------------------------------------------------------------
@@ -153,25 +154,25 @@ class Transfers:
         with self._lock:
             while self._in_flight:
                 oldest = min(self._in_flight, key=lambda transfer: transfer.moved_at)
-                left_s = oldest.moved_at + self._patience_s - time.monotonic()
+                left_s = oldest.moved_at + self._timeout_s - time.monotonic()
                 if left_s > 0:
                     self._lock.wait(left_s)
                 else:
                     self._end(oldest, ObjectFailed(oldest.effect.then, TIMED_OUT))
             self._watching = False
 
-    def _work(self, crew: Crew) -> None:
+    def _work(self, pool: Crew) -> None:
         while True:
             with self._lock:
-                if not crew.queued.wait_for(lambda: crew.queue, LINGER_S):
-                    crew.threads -= 1
+                if not pool.queued.wait_for(lambda: pool.queue, LINGER_S):
+                    pool.threads -= 1
                     return
-                transfer = next(iter(crew.queue))
-                del crew.queue[transfer]
-                crew.busy += 1
+                transfer = next(iter(pool.queue))
+                del pool.queue[transfer]
+                pool.busy += 1
             event = self._completion(transfer)
             with self._lock:
-                crew.busy -= 1
+                pool.busy -= 1
                 self._end(transfer, event)
             del transfer, event  # An idle thread must not keep their bytes.
 

@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple
 
 from odradek.core.config.address import Address
-from odradek.core.config.broker import ALONE
-from odradek.core.config.node import BROKER_ROLE, EVERYWHERE
+from odradek.core.config.broker import SINGLE_NODE_DEFAULTS
+from odradek.core.config.node import BROKER_ROLE, WILDCARD_HOSTS
 from odradek.core.config.operating import http_address
 from odradek.core.configs import BrokerConfig, ConfigError, Listener, parse_broker
 from odradek.io.broker.addresses import reachable
@@ -31,28 +31,28 @@ class NodeSettings(NamedTuple):
 
     @property
     def address(self) -> str:
-        """HOST:PORT of its first listener, for clients."""
+        """The advertised HOST:PORT of the node's first listener, for clients."""
         first = self.config.listeners[0]
         advertised = next(listener for listener in self.config.advertised_listeners if listener.name == first.name)
         return str(Address(advertised.host, advertised.port))
 
 
-def layout(given: Mapping[str, str], count: int, port_step: int, free_port: FreePort) -> list[NodeSettings]:
+def layout(properties: Mapping[str, str], count: int, port_step: int, free_port: FreePort) -> list[NodeSettings]:
     """The settings of `count` nodes.  `free_port` replaces each port 0: a node keeps its address when it is started
     again.  Raises `ConfigError`."""
-    config = parse_broker(given)
+    config = parse_broker(properties)
     if BROKER_ROLE not in config.process_roles:
         raise ConfigError("process.roles", "a node that is only a controller needs one core: run it with odradek serve")
     if config.node_id >= ID_STEP:
         raise ConfigError(
             "node.id", f"{config.node_id} is too large: the first node of a machine has 0 to {ID_STEP - 1}"
         )
-    shared = {"broker.machine": str(config.node_id), "broker.rack": f"machine-{config.node_id}", **given}
+    shared = {"broker.machine": str(config.node_id), "broker.rack": f"machine-{config.node_id}", **properties}
     for synonym in ("broker.id", "log.dir"):
         shared.pop(synonym, None)
     if config.alone:
-        config, quorum = _own_quorum(config, given, free_port)
-        shared = ALONE | shared | quorum
+        config, quorum = _own_quorum(config, properties, free_port)
+        shared = SINGLE_NODE_DEFAULTS | shared | quorum
     texts = [shared | _own_settings(config, number, port_step, free_port) for number in range(count)]
     nodes = [NodeSettings(text, parse_broker(text)) for text in texts]
     _check_ports([node.config for node in nodes])
@@ -60,29 +60,32 @@ def layout(given: Mapping[str, str], count: int, port_step: int, free_port: Free
 
 
 def _own_quorum(
-    config: BrokerConfig, given: Mapping[str, str], free_port: FreePort
+    config: BrokerConfig, properties: Mapping[str, str], free_port: FreePort
 ) -> tuple[BrokerConfig, dict[str, str]]:
     """Set up the quorum of a machine that is the whole cluster. Returns the first node's configuration with a
     controller listener, and the settings by which the other nodes find that listener."""
     added = {}
     listeners = config.controller_listeners
     if not listeners:
-        _require_unsecured(config, given)
+        _require_unsecured(config, properties)
         last = max(listener.port for listener in config.listeners)
         listeners = (Listener(CONTROLLER, "127.0.0.1", _moved(last, 1, free_port)),)
         added["controller.listener.names"] = CONTROLLER
-        if given.get(PROTOCOL_MAP):
-            added[PROTOCOL_MAP] = f"{given[PROTOCOL_MAP]},{CONTROLLER}:PLAINTEXT"
+        if properties.get(PROTOCOL_MAP):
+            added[PROTOCOL_MAP] = f"{properties[PROTOCOL_MAP]},{CONTROLLER}:PLAINTEXT"
     listeners = tuple(listener._replace(port=listener.port or free_port()) for listener in listeners)
     if not config.controller_quorum_voters and not config.controller_quorum_bootstrap_servers:
         _, host, port = (config.advertised_controller_listeners or listeners)[0]
-        added["controller.quorum.bootstrap.servers"] = str(Address("localhost" if host in EVERYWHERE else host, port))
+        added["controller.quorum.bootstrap.servers"] = str(
+            Address("localhost" if host in WILDCARD_HOSTS else host, port)
+        )
     return config._replace(controller_listeners=listeners), added
 
 
-def _require_unsecured(config: BrokerConfig, given: Mapping[str, str]) -> None:
-    """A listener without authentication must not be added to a node that has some."""
-    if given.get("authorizer.class.name") or config.secured:
+def _require_unsecured(config: BrokerConfig, properties: Mapping[str, str]) -> None:
+    """Raise `ConfigError` if the node uses TLS, SASL or ACLs: a controller listener without authentication must not be
+    added to such a node."""
+    if properties.get("authorizer.class.name") or config.secured:
         raise ConfigError(
             "controller.listener.names",
             "with TLS, SASL or ACLs, choose how the nodes reach their controller: add a listener, and name it here",
@@ -93,9 +96,13 @@ def _own_settings(first: BrokerConfig, number: int, port_step: int, free_port: F
     node_id, shift = first.node_id + number * ID_STEP, number * port_step
     opened = [configured._replace(port=_moved(configured.port, shift, free_port)) for configured in first.listeners]
     advertised = {bound.name: bound._replace(host=reachable(bound)) for bound in opened}
-    for controller in first.advertised_listeners:
-        port = _moved(controller.port, shift, free_port) if controller.port else advertised[controller.name].port
-        advertised[controller.name] = Listener(controller.name, reachable(controller), port)
+    for configured_listener in first.advertised_listeners:
+        port = (
+            _moved(configured_listener.port, shift, free_port)
+            if configured_listener.port
+            else advertised[configured_listener.name].port
+        )
+        advertised[configured_listener.name] = Listener(configured_listener.name, reachable(configured_listener), port)
     own = {"node.id": str(node_id), "log.dirs": first.log_dirs[0]}
     if number == 0:
         opened += first.controller_listeners

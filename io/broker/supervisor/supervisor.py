@@ -21,14 +21,16 @@ from odradek.io.broker.process import ERROR_LOG_VARIABLE, STOP_TIMEOUT_S
 PAUSE_S_FIRST = 0.25
 PAUSE_S_MAX = 30.0
 STEADY_S = 60.0
-"""The pause before a restart doubles, until a process has run this long."""
+"""After a process has run this long, the pause before its restart is `PAUSE_S_FIRST` again. Otherwise the pause
+doubles."""
 
 REPEAT_S = 0.5
 """Signals within this time count as one: `timeout` signals the process, and then its group."""
 
 LINE_BYTES_MAX = 1 << 20
 NOT_INHERITED = ("ODRADEK_", "NOTIFY_SOCKET", "WATCHDOG_")
-"""Variables that are meant for this process.  Those of Odradek are in the settings of the nodes already."""
+"""The prefixes of the environment variables that nodes do not inherit, because they are meant for the supervisor. The
+values of Odradek's variables are in the nodes' settings already."""
 
 
 class Supervisor:
@@ -50,18 +52,18 @@ class Supervisor:
         first, *others = self._commands
         with trio.open_signal_receiver(*endings()) as signals:
             async with trio.open_nursery() as signal_nursery:
-                signal_nursery.start_soon(self._obey, signals)
+                signal_nursery.start_soon(self._handle_signals, signals)
                 async with trio.open_nursery() as node_nursery:
                     for node in self._commands:
-                        node_nursery.start_soon(self._keep, node)
+                        node_nursery.start_soon(self._keep_running, node)
                     await self._stopping.wait()
                     await self._stop(others)
                     await self._stop([first])
                 signal_nursery.cancel_scope.cancel()
         return self._failure
 
-    async def _obey(self, signals: AsyncIterator[int]) -> None:
-        """The first signal stops the nodes, the second kills them."""
+    async def _handle_signals(self, signals: AsyncIterator[int]) -> None:
+        """Handle the stop signals: the first stops the nodes, and the second kills them."""
         kills_from = math.inf
         async for _ in signals:
             kills_from = min(kills_from, trio.current_time() + REPEAT_S)
@@ -80,12 +82,12 @@ class Supervisor:
         for process in processes:
             process.kill()
 
-    async def _keep(self, node: int) -> None:
+    async def _keep_running(self, node: int) -> None:
         pause_s = 0.0
         while not self._stopping.is_set():
             began = trio.current_time()
             try:
-                failure = await self._live(node)
+                failure = await self._run_process(node)
             except OSError as error:
                 failure = f"no process: {error.strerror}"
             if self._stopping.is_set():
@@ -101,7 +103,7 @@ class Supervisor:
                 with trio.move_on_after(pause_s):
                     await self._stopping.wait()
 
-    async def _live(self, node: int) -> str:
+    async def _run_process(self, node: int) -> str:
         """Run one process.  Returns how it failed, '' if it stopped in order."""
         process = self._running[node] = await trio.lowlevel.open_process(
             self._commands[node],
@@ -148,7 +150,7 @@ async def _lines(stream: trio.abc.ReceiveStream, take: Callable[[str], None]) ->
 
 
 def labelled(node: int, line: str) -> str:
-    """A log line with the id of the node that wrote it.  A JSON object stays one."""
+    """Add the id of the node to a log line that it wrote. A JSON line gets a field, so that it stays valid JSON."""
     return f'{{"from_node": {node}, {line[1:]}' if line.startswith('{"') else f"[node {node}] {line}"
 
 

@@ -45,12 +45,12 @@ class Certificates:
         self.load()
 
     def is_due(self) -> bool:
-        """Whether to `load` again."""
-        return self._stamps != self._look() or monotonic() >= self._retry_at
+        """Whether the files should be loaded again: they have changed, or a failed load is due for a retry."""
+        return self._stamps != self._file_stamps() or monotonic() >= self._retry_at
 
     def load(self) -> None:
         """Read the files, and use them for new connections.  Raises `ConfigError`."""
-        self._stamps, self._retry_at = self._look(), monotonic() + RETRY_S
+        self._stamps, self._retry_at = self._file_stamps(), monotonic() + RETRY_S
         settings, own = self._settings, key_pair(self._settings)
         if own is not None and self._own is not None:
             _check_renewal(settings, self._own.chain[0], own)
@@ -75,13 +75,13 @@ class Certificates:
 
     @property
     def ending(self) -> datetime | None:
-        """When the certificate expires, once nine tenths of its life are over."""
+        """The expiry time of the certificate if nine tenths of its validity period are over, otherwise None."""
         if self._own is None:
             return None
         begin, end = self._own.chain[0].not_valid_before_utc, self._own.chain[0].not_valid_after_utc
         return end if datetime.now(UTC) > end - (end - begin) / 10 else None
 
-    def _look(self) -> list[tuple[int, int, int]]:
+    def _file_stamps(self) -> list[tuple[int, int, int]]:
         stamps = []
         for path in filter(None, (self._settings[name] for name in FILES)):
             with suppress(OSError, ValueError):

@@ -95,7 +95,8 @@ class Handshakes:
         self._failures = Repeats()
 
     def make_way(self, listener: str, now: Instant) -> bool:
-        """Whether a listener may accept another client.  Each has its own bound, so clients cannot keep nodes out."""
+        """Return whether a listener may accept another client; at its limit, this ends its oldest handshake if that has
+        had `FAIR_MS`. Each listener has its own limit, so clients cannot keep nodes out."""
         accepted = self._accepted.setdefault(listener, {})
         if len(accepted) >= self.limits.handshakes_max:
             oldest = next(iter(accepted))
@@ -105,7 +106,8 @@ class Handshakes:
         return True
 
     def begin(self, conn: "Connection", listener: str, host: str | None, ended: Ended, now: Instant) -> None:
-        """Take over a connected socket."""
+        """Start a handshake on a connected socket, and own the socket until `ended` is called. `host` is None for an
+        accepted connection."""
         handshake = self.by_fd[conn.sock.fileno()] = Handshake(conn, listener, host, ended, now)
         if handshake.host is None:
             self._accepted[handshake.listener][handshake] = None
@@ -114,13 +116,13 @@ class Handshakes:
             self._guarded(handshake, now, self._compute, b"")
 
     def ready(self, fd: int, now: Instant) -> None:
-        """A socket can be read or written."""
+        """Continue the handshake whose socket can be read or written."""
         handshake = self.by_fd[fd]
         if handshake.interest:
             self._guarded(handshake, now, self._send if handshake.unsent else self._receive, now)
 
     def collect(self, now: Instant) -> None:
-        """Continue with what the thread has computed."""
+        """Continue the handshakes for which the thread has finished a step."""
         while self._computed:
             handshake, result = self._computed.popleft()
             if self.by_fd.get(handshake.sock.fileno()) is not handshake:
@@ -204,13 +206,13 @@ class Handshakes:
         self._report(handshake, why, now)
         self._end(handshake, None, now)
 
-    def _end(self, handshake: Handshake, greeted: Greeted | None, now: Instant) -> None:
+    def _end(self, handshake: Handshake, result: Greeted | None, now: Instant) -> None:
         self._wait(handshake, 0)
         del self.by_fd[handshake.sock.fileno()]
         if handshake.host is None:
             del self._accepted[handshake.listener][handshake]
         handshake.engine = None
-        handshake.ended(greeted, now)
+        handshake.ended(result, now)
 
     def give_up(self, conn: ConnId, now: Instant) -> None:
         """End the handshake of a connection that the node no longer wants, if there is one."""

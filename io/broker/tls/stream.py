@@ -18,7 +18,7 @@ PIECE_BYTES = 64 * 1024
 shrink."""
 
 OVERHEAD_BYTES = 512
-"""More than the headers and tags of the records in one piece."""
+"""An upper bound on the size of the TLS record headers and tags in one piece."""
 
 BLOCK_BYTES = 4096
 ALERT_BYTES_MAX = 1024
@@ -48,7 +48,7 @@ class TlsStream:
     __slots__ = (
         "_incoming",
         "_outgoing",
-        "_owed",
+        "_pending_plain_bytes",
         "_read",
         "_sock",
         "_tls",
@@ -64,8 +64,9 @@ class TlsStream:
         self._read: Callable[[int, memoryview], int] = engine.tls.read  # type: ignore[assignment]
         self._write = engine.tls.write
         self._unsent: Buffer = b""
-        self._owed = 0
-        """The bytes of plaintext that `_unsent` is the rest of."""
+        self._pending_plain_bytes = 0
+        """The size of the plaintext whose ciphertext is not completely sent; `_unsent` is the rest of that
+        ciphertext."""
         self.unread = engine.incoming.pending > 0
         """Whether received bytes wait inside OpenSSL, where no poller sees them."""
         self.on_unread: Callable[[bool], None]
@@ -101,7 +102,8 @@ class TlsStream:
         return filled
 
     def _decrypt(self, view: memoryview) -> int:
-        """After a close_notify the stream stays `unread`, so that the next call reports the end."""
+        """Decrypt received bytes into the view, and return their number. After a close_notify the stream stays
+        `unread`, so that the next call reports the end."""
         capacity, filled = len(view), 0
         try:
             filled = more = self._read(capacity, view)
@@ -115,23 +117,25 @@ class TlsStream:
 
     def send(self, data: Buffer) -> int:
         """Send at most `PIECE_BYTES` of plaintext, like `socket.send`."""
-        if not self._owed:
+        if not self._pending_plain_bytes:
             if not data:
                 return 0
-            self._owed = self._write(data if len(data) <= PIECE_BYTES else memoryview(data)[:PIECE_BYTES])
+            self._pending_plain_bytes = self._write(
+                data if len(data) <= PIECE_BYTES else memoryview(data)[:PIECE_BYTES]
+            )
             self._unsent = self._outgoing.read()
         sent = self._sock.send(self._unsent)
         if sent < len(self._unsent):
             self._unsent = memoryview(self._unsent)[sent:]
             raise BlockingIOError
-        owed, self._owed, self._unsent = self._owed, 0, b""
+        owed, self._pending_plain_bytes, self._unsent = self._pending_plain_bytes, 0, b""
         return owed
 
     def sendmsg(self, buffers: list[Buffer]) -> int:
         """Send the first bytes of several buffers as one piece."""
         piece = bytearray()
         for buffer in buffers:
-            if self._owed or len(piece) == PIECE_BYTES:
+            if self._pending_plain_bytes or len(piece) == PIECE_BYTES:
                 break
             piece += memoryview(buffer)[: PIECE_BYTES - len(piece)]
         return self.send(piece)
@@ -139,7 +143,7 @@ class TlsStream:
     def send_file(self, fd: int, at: int, size: int) -> int:
         """Read one piece of a file and send it. The arguments and the result are those of `System.send_file`."""
         try:
-            data = b"" if self._owed else os.pread(fd, min(size, PIECE_BYTES), at)
+            data = b"" if self._pending_plain_bytes else os.pread(fd, min(size, PIECE_BYTES), at)
         except OSError:
             data = os.pread(fd, min(size, BLOCK_BYTES - at % BLOCK_BYTES), at)  # Good blocks before a bad one.
         return self.send(data)
@@ -147,7 +151,7 @@ class TlsStream:
     def end(self) -> None:
         """Send a close_notify to the peer, if the socket takes it at once."""
         del self.on_unread  # It refers to the owner: OpenSSL's memory must not wait for the garbage collector.
-        if not self._owed:
+        if not self._pending_plain_bytes:
             with suppress(OSError):
                 self._tls.unwrap()
             with suppress(OSError):

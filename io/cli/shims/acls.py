@@ -21,7 +21,7 @@ from odradek.core.security.acl import (
 )
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
-from odradek.io.cli.acl import NAMED, word
+from odradek.io.cli.acl import NAMED, enum_type
 from odradek.io.cli.shims.options import Options, connect
 from odradek.io.client import Client
 from odradek.io.client.admin.acls import ROLES, create_acls, delete_acls, list_acls
@@ -30,28 +30,28 @@ Pattern = tuple[int, str, int]
 
 
 def main(argv: list[str]) -> None:
-    chosen = _options(argv)
-    how = chosen.resource_pattern_type
+    args = _options(argv)
+    how = args.resource_pattern_type
     patterns: list[Pattern] = [
-        (kind, name.strip(), how) for kind in NAMED.values() for name in getattr(chosen, kind.name)
+        (kind, name.strip(), how) for kind in NAMED.values() for name in getattr(args, kind.name)
     ]
-    if chosen.cluster is not None or chosen.idempotent:
+    if args.cluster is not None or args.idempotent:
         patterns.append((ResourceType.CLUSTER, CLUSTER_NAME, PatternType.LITERAL))
-    if not patterns and chosen.action != "list":
+    if not patterns and args.action != "list":
         raise Usage("name a resource: --topic, --group, --cluster, --transactional-id or --delegation-token")
-    wanted = {pattern: _entries(chosen, pattern) for pattern in patterns}
-    with connect(chosen) as client:
-        if chosen.action == "list":
-            _list(client, patterns, chosen.principal)
-        elif chosen.action == "add":
+    wanted = {pattern: _entries(args, pattern) for pattern in patterns}
+    with connect(args) as client:
+        if args.action == "list":
+            _list(client, patterns, args.principal)
+        elif args.action == "add":
             acls = [acl for entries in wanted.values() for acl in entries]
             _show("Adding", acls)
             create_acls(client, acls)
             _list(client, patterns, ())
         else:
             for pattern, entries in wanted.items():
-                if entries or not (chosen.allow_principal or chosen.deny_principal):
-                    _remove(client, pattern, entries, chosen.force)
+                if entries or not (args.allow_principal or args.deny_principal):
+                    _remove(client, pattern, entries, args.force)
 
 
 def _options(argv: list[str]) -> argparse.Namespace:
@@ -60,30 +60,30 @@ def _options(argv: list[str]) -> argparse.Namespace:
     for option, kind in NAMED.items():
         options.add_argument(option, dest=kind.name, action="append", default=[], metavar="NAME")
     options.add_argument("--cluster", nargs="?", const="")
-    options.values("resource-pattern-type", word(PatternType), PatternType.LITERAL)
+    options.values("resource-pattern-type", enum_type(PatternType), PatternType.LITERAL)
     options.lists("allow-principal deny-principal principal allow-host deny-host", str.strip)
-    options.lists("operation", word(Operation))
+    options.lists("operation", enum_type(Operation))
     options.flags("producer consumer idempotent force")
-    chosen = options.parse_args(argv)
-    if chosen.action == "add" and not (chosen.allow_principal or chosen.deny_principal):
+    args = options.parse_args(argv)
+    if args.action == "add" and not (args.allow_principal or args.deny_principal):
         raise Usage("--add needs --allow-principal or --deny-principal")
-    if chosen.principal and chosen.action != "list":
+    if args.principal and args.action != "list":
         raise Usage("--principal goes with --list: use --allow-principal or --deny-principal")
-    if (chosen.producer or chosen.consumer) and (chosen.operation or chosen.deny_principal or not chosen.TOPIC):
+    if (args.producer or args.consumer) and (args.operation or args.deny_principal or not args.TOPIC):
         raise Usage("--producer and --consumer need --topic, and exclude --operation and --deny-principal")
-    if (chosen.consumer and not chosen.GROUP) or (chosen.idempotent and not chosen.producer):
+    if (args.consumer and not args.GROUP) or (args.idempotent and not args.producer):
         raise Usage("--consumer needs --group, and --idempotent needs --producer")
-    return chosen
+    return args
 
 
-def _entries(chosen: argparse.Namespace, pattern: Pattern) -> list[Acl]:
-    roles = [rights for role, rights in ROLES.items() if getattr(chosen, role)]
-    if chosen.idempotent:
+def _entries(args: argparse.Namespace, pattern: Pattern) -> list[Acl]:
+    roles = [rights for role, rights in ROLES.items() if getattr(args, role)]
+    if args.idempotent:
         roles.append({ResourceType.CLUSTER: (Operation.IDEMPOTENT_WRITE,)})
     granted = dict.fromkeys(operation for rights in roles for operation in rights.get(pattern[0], ()))
-    operations = granted if roles else chosen.operation or [Operation.ALL]
-    allowed = product(chosen.allow_principal, chosen.allow_host or [WILDCARD], operations, [Permission.ALLOW])
-    denied = product(chosen.deny_principal, chosen.deny_host or [WILDCARD], operations, [Permission.DENY])
+    operations = granted if roles else args.operation or [Operation.ALL]
+    allowed = product(args.allow_principal, args.allow_host or [WILDCARD], operations, [Permission.ALLOW])
+    denied = product(args.deny_principal, args.deny_host or [WILDCARD], operations, [Permission.DENY])
     return [Acl(*pattern, *rest) for rest in (*allowed, *denied)]
 
 

@@ -17,18 +17,16 @@ def main(argv: list[str]) -> None:
     kinds = options.add_mutually_exclusive_group()
     for kind in (CONSUMER, SHARE, STREAMS):
         kinds.add_argument(f"--{kind}", dest="kind", action="store_const", const=kind)
-    chosen = options.parse_args(argv)
-    if chosen.kind and (chosen.group_type or chosen.protocol is not None):
-        raise Usage(f"--{chosen.kind} excludes --group-type and --protocol")
-    with connect(chosen) as client:
+    args = options.parse_args(argv)
+    if args.kind and (args.group_type or args.protocol is not None):
+        raise Usage(f"--{args.kind} excludes --group-type and --protocol")
+    with connect(args) as client:
         groups = list_groups(client)
-    if chosen.kind == CONSUMER:
+    if args.kind == CONSUMER:
         groups = [group for group in groups if is_consumer_group(group)]
-    elif wanted := chosen.kind or chosen.group_type:
+    elif wanted := args.kind or args.group_type:
         groups = [group for group in groups if (group.type.lower() or CLASSIC) == wanted]
     rows = [
-        (group.name, group.type.title(), group.protocol)
-        for group in groups
-        if chosen.protocol in (None, group.protocol)
+        (group.name, group.type.title(), group.protocol) for group in groups if args.protocol in (None, group.protocol)
     ]
     put(table(("GROUP", "TYPE", "PROTOCOL"), rows))

@@ -18,46 +18,46 @@ def main(argv: list[str]) -> None:
     options.values("interval", lambda text: text and str(INT(text)))
     options.lists("match metrics")
     options.flags("generate-name")
-    chosen = options.parse_args(argv)
-    if chosen.action == "alter" and chosen.generate_name == (chosen.name is not None):
+    args = options.parse_args(argv)
+    if args.action == "alter" and args.generate_name == (args.name is not None):
         raise Usage("One of --name or --generate-name must be specified with --alter.")
-    if chosen.action != "alter" and (chosen.generate_name or _values(chosen)):
+    if args.action != "alter" and (args.generate_name or _values(args)):
         raise Usage("--generate-name, --interval, --match and --metrics need --alter")
-    if chosen.action == "delete":
-        required(chosen, "name")
-    with connect(chosen) as client:
-        {"alter": _alter, "delete": _delete, "describe": _describe, "list": _list}[chosen.action](client, chosen)
+    if args.action == "delete":
+        required(args, "name")
+    with connect(args) as client:
+        {"alter": _alter, "delete": _delete, "describe": _describe, "list": _list}[args.action](client, args)
 
 
-def _values(chosen: argparse.Namespace) -> dict[str, str | None]:
-    """An empty value removes the setting."""
-    texts = {name: ",".join(parts) for name in ("match", "metrics") if (parts := getattr(chosen, name))}
-    if chosen.interval is not None:
-        texts["interval.ms"] = chosen.interval
+def _values(args: argparse.Namespace) -> dict[str, str | None]:
+    """Return the subscription's settings from the options. An empty value becomes None, which removes the setting."""
+    texts = {name: ",".join(parts) for name in ("match", "metrics") if (parts := getattr(args, name))}
+    if args.interval is not None:
+        texts["interval.ms"] = args.interval
     return {name: text or None for name, text in texts.items()}
 
 
-def _alter(client: Client, chosen: argparse.Namespace) -> None:
-    name = new_cluster_id(SystemRandom()) if chosen.generate_name else chosen.name
-    change_configs(client, CLIENT_METRICS, name, _values(chosen))
+def _alter(client: Client, args: argparse.Namespace) -> None:
+    name = new_cluster_id(SystemRandom()) if args.generate_name else args.name
+    change_configs(client, CLIENT_METRICS, name, _values(args))
     print(f"Altered client metrics config for {shown(name)}.")
 
 
-def _delete(client: Client, chosen: argparse.Namespace) -> None:
-    entries = describe_configs(client, CLIENT_METRICS, [chosen.name])[chosen.name]
-    change_configs(client, CLIENT_METRICS, chosen.name, dict.fromkeys(entry.name for entry in entries))
-    print(f"Deleted client metrics config for {shown(chosen.name)}.")
+def _delete(client: Client, args: argparse.Namespace) -> None:
+    entries = describe_configs(client, CLIENT_METRICS, [args.name])[args.name]
+    change_configs(client, CLIENT_METRICS, args.name, dict.fromkeys(entry.name for entry in entries))
+    print(f"Deleted client metrics config for {shown(args.name)}.")
 
 
-def _describe(client: Client, chosen: argparse.Namespace) -> None:
-    names = [name for name in config_resources(client, CLIENT_METRICS) if chosen.name in (None, name)]
-    if chosen.name is not None and not names:
-        print(f"The client metric resource {shown(chosen.name)} doesn't exist and doesn't have dynamic config.")
+def _describe(client: Client, args: argparse.Namespace) -> None:
+    names = [name for name in config_resources(client, CLIENT_METRICS) if args.name in (None, name)]
+    if args.name is not None and not names:
+        print(f"The client metric resource {shown(args.name)} doesn't exist and doesn't have dynamic config.")
     for name, entries in describe_configs(client, CLIENT_METRICS, names).items():
         print(f"Client metrics configs for {shown(name)} are:")
         for entry in entries:
             print(f"  {entry.name}={shown(entry.value or '')}")
 
 
-def _list(client: Client, chosen: argparse.Namespace) -> None:
+def _list(client: Client, args: argparse.Namespace) -> None:
     print("\n".join(map(shown, config_resources(client, CLIENT_METRICS))))

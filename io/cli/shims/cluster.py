@@ -25,7 +25,8 @@ def api_versions(argv: list[str]) -> None:
 
 
 def _api_versions(client: Client) -> None:
-    """As in Kafka, an advertised address that cannot be reached from here is no failure."""
+    """Print the API versions of each broker. As in Kafka, an advertised address that cannot be reached from here is no
+    failure."""
     for node in brokers(client):
         try:
             link = client.node(node.id)
@@ -46,21 +47,21 @@ def cluster(argv: list[str]) -> None:
     options.add_argument("-C", dest="brokers", metavar="HOST:PORT", help="--bootstrap-controller")
     options.add_argument("--id", "-i", type=INT)
     options.flags("include-fenced-brokers")
-    chosen = options.parse_args(argv)
-    with connect(chosen) as client:
-        match chosen.verb:
+    args = options.parse_args(argv)
+    with connect(args) as client:
+        match args.verb:
             case "cluster-id":
                 print(f"Cluster ID: {client.retry(lambda: client.cluster(())).id}")
             case "list-endpoints":
-                _endpoints(client, chosen.include_fenced_brokers)
+                _endpoints(client, args.include_fenced_brokers)
             case "api-versions":
                 _api_versions(client)
             case "unregister":
-                unregister_broker(client, required(chosen, "id"))
-                print(f"Broker {chosen.id} is no longer registered.")
+                unregister_broker(client, required(args, "id"))
+                print(f"Broker {args.id} is no longer registered.")
             case "unregister-controller":
-                unregister_controller(client, required(chosen, "id"))
-                print(f"Controller {chosen.id} is no longer registered.")
+                unregister_controller(client, required(args, "id"))
+                print(f"Controller {args.id} is no longer registered.")
 
 
 def _endpoints(client: Client, fenced_too: bool) -> None:
@@ -86,40 +87,41 @@ def quorum(argv: list[str]) -> None:
     options.flags("status replication human-readable dry-run unregister")
     options.add_argument("--controller-id", "-i", type=INT)
     options.add_argument("--controller-directory-id", "-d")
-    chosen = options.parse_args(argv)
-    if chosen.verb == "describe" and chosen.status == chosen.replication:
+    args = options.parse_args(argv)
+    if args.verb == "describe" and args.status == args.replication:
         raise Usage("One of --status or --replication must be specified with describe sub-command")
-    if chosen.human_readable and not chosen.replication:
+    if args.human_readable and not args.replication:
         raise Usage("The option --human-readable is only supported along with --replication")
-    with connect(chosen) as client:
-        (_describe_quorum if chosen.verb == "describe" else _change_voters)(client, chosen)
+    with connect(args) as client:
+        (_describe_quorum if args.verb == "describe" else _change_voters)(client, args)
 
 
-def _describe_quorum(client: Client, chosen: argparse.Namespace) -> None:
+def _describe_quorum(client: Client, args: argparse.Namespace) -> None:
     description = describe_cluster(client)
     if description.quorum is None:
         raise Failed("this cluster does not describe its quorum")
     rows = replication_rows(description.quorum)
-    if chosen.human_readable:
+    if args.human_readable:
         rows = [(*row[:4], *map(_ago, row[4:6]), *row[6:]) for row in rows]
-    put(status_text(description) if chosen.status else table(REPLICATION, rows))
+    put(status_text(description) if args.status else table(REPLICATION, rows))
 
 
 def _ago(ms: object) -> object:
     return f"{max(0, int(time() * 1000) - ms)} ms ago" if isinstance(ms, int) and ms >= 0 else ms
 
 
-def _change_voters(client: Client, chosen: argparse.Namespace) -> None:
-    """The verbs of `odradek cluster` print Kafka's lines.  To add a controller, --command-config is its own file."""
-    common = [f"--brokers={chosen.brokers}", *["--dry-run"] * chosen.dry_run]
-    if chosen.command_config:
-        common.append(f"--command-config={chosen.command_config}")
-    if chosen.verb == "add-controller":
-        members.add_controller([f"--config={required(chosen, 'command-config')}", *common])
+def _change_voters(client: Client, args: argparse.Namespace) -> None:
+    """Add or remove a voter through the verbs of `odradek cluster`, which print Kafka's messages. To add a controller,
+    --command-config must be that controller's settings file."""
+    common = [f"--brokers={args.brokers}", *["--dry-run"] * args.dry_run]
+    if args.command_config:
+        common.append(f"--command-config={args.command_config}")
+    if args.verb == "add-controller":
+        members.add_controller([f"--config={required(args, 'command-config')}", *common])
         return
-    node, directory = required(chosen, "controller-id"), required(chosen, "controller-directory-id")
+    node, directory = required(args, "controller-id"), required(args, "controller-directory-id")
     members.remove_controller([str(node), f"--controller-directory-id={directory}", *common])
-    if chosen.unregister:
-        if not chosen.dry_run:
+    if args.unregister:
+        if not args.dry_run:
             unregister_controller(client, node)
-        print(f"{'DRY RUN of unregistering' if chosen.dry_run else 'Unregistered'} KRaft controller {node}")
+        print(f"{'DRY RUN of unregistering' if args.dry_run else 'Unregistered'} KRaft controller {node}")

@@ -38,19 +38,19 @@ _ENTRY = re.compile(r"\s*+([^=,\[\]\s]++)\s*+=\s*+(?:\[([^\]]*+)\]\s*+|([^,\[]*+
 
 
 def main(argv: list[str]) -> None:
-    chosen = _options(argv)
-    named = _named(chosen)
-    values: dict[str, str | None] = {**properties_in(chosen.add_config_file)}
-    for text in chosen.add_config:
+    args = _options(argv)
+    named = _named(args)
+    values: dict[str, str | None] = {**properties_in(args.add_config_file)}
+    for text in args.add_config:
         values |= added(text)
-    values |= dict.fromkeys(key.strip() for text in chosen.delete_config for key in text.split(","))
-    altering = chosen.action == "alter"
+    values |= dict.fromkeys(key.strip() for text in args.delete_config for key in text.split(","))
+    altering = args.action == "alter"
     if altering != bool(values) or (altering and None in named.values()):
         raise Usage("--alter needs --entity-name or --entity-default, and goes with --add-config or --delete-config")
     kind, name = next(iter(named.items()))
-    with connect(chosen) as client:
+    with connect(args) as client:
         if not altering and kind in RESOURCES:
-            _describe(client, kind, name, chosen.all)
+            _describe(client, kind, name, args.all)
         elif not altering:
             entities.describe(client, named)
         else:
@@ -63,14 +63,15 @@ def main(argv: list[str]) -> None:
 
 
 def added(text: str) -> dict[str, str]:
-    """`a=1,b=[x,y]`.  The error does not repeat the text, which may have a password."""
-    found, at = {}, 0
+    """Parse a value of `--add-config`, such as `a=1,b=[x,y]`. The error does not repeat the text, which may have a
+    password."""
+    settings, at = {}, 0
     while at < len(text):
         entry = _ENTRY.match(text, at)
         if entry is None:
             raise Usage('Invalid entity config: use the format "key=val" or "key=[val1,val2]"')
-        found[entry[1]], at = (entry[2] or entry[3] or "").strip(), entry.end()
-    return found
+        settings[entry[1]], at = (entry[2] or entry[3] or "").strip(), entry.end()
+    return settings
 
 
 def _options(argv: list[str]) -> argparse.Namespace:
@@ -93,9 +94,9 @@ def _short(word: str, name: str) -> tuple[str, str]:
     return f"{word.removesuffix('s')}s", name
 
 
-def _named(chosen: argparse.Namespace) -> dict[str, str | None]:
-    """The name for each type of entity; None for all."""
-    pairs = [*zip_longest(chosen.entity_type, chosen.entity_name), *chosen.short]
+def _named(args: argparse.Namespace) -> dict[str, str | None]:
+    """Return the entity name for each entity type in the options; None means all entities of the type."""
+    pairs = [*zip_longest(args.entity_type, args.entity_name), *args.short]
     kinds = [kind for kind, _ in pairs]
     if None in kinds or (len(kinds) != 1 and sorted(kinds) != ["clients", "users"]):
         raise Usage("name one --entity-type with at most one name; only users and clients go together")
@@ -113,7 +114,8 @@ def _existing(client: Client, kind: str) -> list[str]:
 
 
 def _is_absent(client: Client, kind: str, name: str) -> bool:
-    """False if this client may not list the entities, or the broker cannot."""
+    """Whether the entity is known not to exist. This is False if this client may not list the entities, or the broker
+    cannot."""
     try:
         return name not in _existing(client, kind)
     except ClientError:

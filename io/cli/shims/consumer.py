@@ -20,32 +20,32 @@ from odradek.io.cli.shims.options import (
     matching,
     properties_in,
 )
-from odradek.io.cli.terminal import counted, pair
+from odradek.io.cli.terminal import int_range, pair
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.errors import ClientError
 from odradek.io.client.fetcher import Chunk
 from odradek.io.tools.moments import AT, END, START, Moment
 
 FORMATTERS = ("DefaultMessageFormatter", "LoggingMessageFormatter", "NoOpMessageFormatter", "OffsetsMessageFormatter")
-TOPIC_LOOK_S = 0.25
+TOPIC_POLL_S = 0.25
 
 
 def main(argv: list[str]) -> None:
-    chosen = _options(argv)
-    properties = client_properties(chosen)
-    group = chosen.group or properties.get("group.id")
-    if group and chosen.partition is not None:
+    args = _options(argv)
+    properties = client_properties(args)
+    group = args.group or properties.get("group.id")
+    if group and args.partition is not None:
         raise Usage("Options group and partition cannot be specified together.")
-    formatter = formatter_of(chosen, chosen.skip_message_on_error)
-    early = chosen.from_beginning or properties.get("auto.offset.reset") == "earliest"
-    order = order_of(chosen, formatter)._replace(
-        begin=chosen.offset or Moment(START if early else END),
-        partitions=() if chosen.partition is None else (chosen.partition,),
-        committed=(chosen.isolation_level or properties.get("isolation.level")) == "read_committed",
+    formatter = formatter_of(args, args.skip_message_on_error)
+    early = args.from_beginning or properties.get("auto.offset.reset") == "earliest"
+    order = order_of(args, formatter)._replace(
+        begin=args.offset or Moment(START if early else END),
+        partitions=() if args.partition is None else (args.partition,),
+        committed=(args.isolation_level or properties.get("isolation.level")) == "read_committed",
     )
-    with connect(chosen, "console-consumer") as client:
-        output = TimedOutput(order, chosen.timeout_ms, properties.get("enable.auto.commit") != "false")
-        with session(client, chosen, formatter, order, output) as subscribed:
+    with connect(args, "console-consumer") as client:
+        output = TimedOutput(order, args.timeout_ms, properties.get("enable.auto.commit") != "false")
+        with session(client, args, formatter, order, output) as subscribed:
             if subscribed.topics and group:
                 read_as_member(client, group, subscribed, output)
             elif subscribed.topics:
@@ -62,10 +62,10 @@ def _options(argv: list[str]) -> argparse.Namespace:
     options.values("offset", _offset)
     options.flags("from-beginning skip-message-on-error")
     printing_options(options)
-    chosen = options.parse_args(argv)
-    if chosen.offset is not None and (chosen.partition is None or chosen.from_beginning):
+    args = options.parse_args(argv)
+    if args.offset is not None and (args.partition is None or args.from_beginning):
         raise Usage("--offset needs --partition, and excludes --from-beginning")
-    return chosen
+    return args
 
 
 def printing_options(options: Options) -> None:
@@ -80,40 +80,41 @@ def printing_options(options: Options) -> None:
     options.flags("enable-systest-events")
 
 
-def formatter_of(chosen: argparse.Namespace, skip_errors: bool) -> Formatter:
-    if chosen.formatter not in FORMATTERS:
+def formatter_of(args: argparse.Namespace, skip_errors: bool) -> Formatter:
+    if args.formatter not in FORMATTERS:
         raise Usage(f"there is no Java here: the formatters are {', '.join(FORMATTERS)}; see odradek consume -f")
-    named = {"key.deserializer": chosen.key_deserializer, "value.deserializer": chosen.value_deserializer}
-    return Formatter({**named, **properties_in(chosen.formatter_config), **dict(chosen.property)}, skip_errors)
+    named = {"key.deserializer": args.key_deserializer, "value.deserializer": args.value_deserializer}
+    return Formatter({**named, **properties_in(args.formatter_config), **dict(args.property)}, skip_errors)
 
 
-def order_of(chosen: argparse.Namespace, formatter: Formatter) -> Order:
+def order_of(args: argparse.Namespace, formatter: Formatter) -> Order:
     """Build the `Order` for the options. It has no topics yet: `session` adds them."""
-    most = EVERYTHING if chosen.max_messages < 0 else chosen.max_messages
-    show = formatter.printer(chosen.formatter)
-    return Order((), Moment(END), show, most, exit_at_end=False, partitions=(), committed=False)
+    max_records = EVERYTHING if args.max_messages < 0 else args.max_messages
+    show = formatter.printer(args.formatter)
+    return Order((), Moment(END), show, max_records, exit_at_end=False, partitions=(), committed=False)
 
 
 @contextmanager
 def session(
-    client: Client, chosen: argparse.Namespace, formatter: Formatter, order: Order, output: Output
+    client: Client, args: argparse.Namespace, formatter: Formatter, order: Order, output: Output
 ) -> Iterator[Order]:
-    """Yields the order with its topics, or with none if the time is over; then prints Kafka's last lines."""
+    """Wait for the topics, and yield the `Order` with them, or with none if the timeout passes. At the end, print the
+    closing lines of Kafka's tool."""
     try:
-        order = order._replace(topics=_topics(client, chosen, output))
+        order = order._replace(topics=_topics(client, args, output))
         formatter.learn(client, order.topics)
         yield order
         if output.left:
             print("org.apache.kafka.common.errors.TimeoutException: no record in time", file=sys.stderr)
     finally:
         print(f"Processed a total of {order.most - output.left} messages", file=sys.stderr)
-        if chosen.enable_systest_events:
+        if args.enable_systest_events:
             print("shutdown_complete")
 
 
 def _offset(text: str) -> Moment:
     kind = {"earliest": START, "latest": END}.get(text.lower())
-    return Moment(kind) if kind else Moment(AT, counted(0, EVERYTHING)(text))
+    return Moment(kind) if kind else Moment(AT, int_range(0, EVERYTHING)(text))
 
 
 class TimedOutput(Output):
@@ -146,19 +147,20 @@ class TimedOutput(Output):
             self._last = monotonic()
 
 
-def _topics(client: Client, chosen: argparse.Namespace, output: Output) -> tuple[str, ...]:
-    """Wait for a topic, which the broker may create."""
+def _topics(client: Client, args: argparse.Namespace, output: Output) -> tuple[str, ...]:
+    """Return the topics of `--topic` or `--include`, waiting until one exists; the broker may create it. The result is
+    empty after the timeout."""
     tries = 0
     while not tries or not output.is_full:
         try:
-            if chosen.topic is not None:
-                return (client.topic(chosen.topic, create=True).name,)
-            if found := matching(all_topics(client, exclude_internal=True), chosen.include):
-                return tuple(found)
+            if args.topic is not None:
+                return (client.topic(args.topic, create=True).name,)
+            if topics := matching(all_topics(client, exclude_internal=True), args.include):
+                return tuple(topics)
         except ClientError as error:
             if not error.retriable:
                 raise
         if (tries := tries + 1) == 2:
-            print(f"WARN {chosen.topic or chosen.include}=UNKNOWN_TOPIC_OR_PARTITION: waiting for it", file=sys.stderr)
-        sleep(TOPIC_LOOK_S)
+            print(f"WARN {args.topic or args.include}=UNKNOWN_TOPIC_OR_PARTITION: waiting for it", file=sys.stderr)
+        sleep(TOPIC_POLL_S)
     return ()

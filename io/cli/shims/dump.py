@@ -35,15 +35,15 @@ def main(argv: list[str]) -> None:
     options.refuse("remote-log-metadata-decoder", "Odradek stores no such records")
     for option, name in DECODERS.items():
         options.add_argument(f"--{option}-decoder", dest="topic", action="store_const", const=DECODED_TOPICS[name])
-    chosen = options.parse_args(argv)
-    for path in required(chosen, "files"):
+    args = options.parse_args(argv)
+    for path in required(args, "files"):
         segment = segment_file(path)
         if segment is None:
             raise Failed(f"{path} is not named like a segment: odradek log dump shows the other files of a node")
         path.stat()
         print(f"Dumping {path}\nLog starting offset: {segment.base}")
         try:
-            for line in _lines(path, chosen):
+            for line in _lines(path, args):
                 print(line)
         except Refused as refused:
             raise Failed(f"{path}: {refused.message}") from None
@@ -55,19 +55,19 @@ def _decoder_class(name: str) -> str:
     return name
 
 
-def _lines(path: Path, chosen: argparse.Namespace) -> Iterator[str]:
+def _lines(path: Path, args: argparse.Namespace) -> Iterator[str]:
     for batch in batches(path):
         if isinstance(batch, Remainder):
             yield f"Found {batch.size} invalid bytes at the end of {path.name}"
-        elif batch.at + batch.header.size > chosen.max_bytes:
+        elif batch.at + batch.header.size > args.max_bytes:
             return
         else:
             yield _batch(batch)
-            if not batch.damage and (chosen.deep_iteration or chosen.print_data_log or chosen.topic):
-                yield from _records(batch, chosen)
+            if not batch.damage and (args.deep_iteration or args.print_data_log or args.topic):
+                yield from _records(batch, args)
 
 
-def _clock(header: Header) -> str:
+def _timestamp_type(header: Header) -> str:
     return "CreateTime" if header.timestamp_type == CREATE_TIME else "LogAppendTime"
 
 
@@ -80,31 +80,32 @@ def _batch(batch: StoredBatch) -> str:
         f"baseSequence: {head.base_sequence} lastSequence: {head.last_sequence} producerId: {head.producer_id} "
         f"producerEpoch: {head.producer_epoch} partitionLeaderEpoch: {head.leader_epoch} "
         f"isTransactional: {json.dumps(head.is_transactional)} isControl: {json.dumps(head.is_control)} "
-        f"deleteHorizonMs: OptionalLong{horizon} position: {batch.at} {_clock(head)}: {head.max_timestamp} "
+        f"deleteHorizonMs: OptionalLong{horizon} position: {batch.at} {_timestamp_type(head)}: {head.max_timestamp} "
         f"size: {head.size} magic: {head.magic} compresscodec: {codec} crc: {head.crc} "
         f"isvalid: {json.dumps(not batch.damage)}"
     )
 
 
-def _records(batch: StoredBatch, chosen: argparse.Namespace) -> Iterator[str]:
-    """A record with credentials is shown decoded and without them, as by `odradek log dump`."""
-    for record, row in zip(records(batch.data), record_rows(batch, chosen.topic), strict=True):
-        parts = [] if chosen.skip_record_metadata else [_about(batch.header, record)]
+def _records(batch: StoredBatch, args: argparse.Namespace) -> Iterator[str]:
+    """Yield a line for each record of the batch. A record with credentials is shown decoded and without them, as by
+    `odradek log dump`."""
+    for record, row in zip(records(batch.data), record_rows(batch, args.topic), strict=True):
+        parts = [] if args.skip_record_metadata else [_record_metadata(batch.header, record)]
         if "coordinator_epoch" in row:
             parts.append(f"endTxnMarker: {row['type']} coordinatorEpoch: {row['coordinator_epoch']}")
-        elif chosen.topic or (chosen.print_data_log and "type" in row):
+        elif args.topic or (args.print_data_log and "type" in row):
             parts.append(f"payload: {json.dumps(row, separators=(',', ':'))}")
-        elif chosen.print_data_log:
+        elif args.print_data_log:
             named = ("key", record.key), ("payload", record.value)
             parts += [f"{name}: {_text(data)}" for name, data in named if data is not None]
         yield f"| {' '.join(parts)}"
 
 
-def _about(head: Header, record: Record) -> str:
+def _record_metadata(head: Header, record: Record) -> str:
     key, value = (-1 if data is None else len(data) for data in (record.key, record.value))
     sequence = -1 if head.base_sequence < 0 else (head.base_sequence + record.offset - head.base_offset) % SEQUENCES
     return (
-        f"offset: {record.offset} {_clock(head)}: {record.timestamp} keySize: {key} valueSize: {value} "
+        f"offset: {record.offset} {_timestamp_type(head)}: {record.timestamp} keySize: {key} valueSize: {value} "
         f"sequence: {sequence} headerKeys: [{','.join(_text(name) for name, _ in record.headers)}]"
     )
 

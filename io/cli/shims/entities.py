@@ -26,11 +26,12 @@ def describe(client: Client, named: Named) -> None:
         parts = dict(entity)
         if parts.keys() == {TYPES[kind] for kind in named}:
             words = [(word, parts[kind]) for kind, word in SHOWN.items() if kind in parts]
-            who = ", ".join(
+            entity_text = ", ".join(
                 f"the default {word}" if name is None else f"{word} '{shown(name)}'" for word, name in words
             )
             print(
-                f"Quota configs for {who} are {', '.join(f'{key}={_double(value)}' for key, value in quotas.items())}"
+                f"Quota configs for {entity_text} are "
+                f"{', '.join(f'{key}={_double(value)}' for key, value in quotas.items())}"
             )
     if list(named) == ["users"] and named["users"] != "":
         for name, mechanisms in sorted(users(client).items()):
@@ -59,10 +60,10 @@ def alter(client: Client, named: Named, values: Mapping[str, str | None]) -> Non
 
 
 def _credential(text: str) -> tuple[str, int]:
-    found = re.fullmatch(r"(?:iterations=(?:-1|([0-9]{1,5})),)?password=(.+)", text, re.DOTALL)
-    if found is None or not 4096 <= int(found[1] or 4096) <= 16_384:
+    match = re.fullmatch(r"(?:iterations=(?:-1|([0-9]{1,5})),)?password=(.+)", text, re.DOTALL)
+    if match is None or not 4096 <= int(match[1] or 4096) <= 16_384:
         raise Usage("Invalid credential property: use [iterations=N,password=TEXT], with N from 4096 to 16384")
-    return found[2], int(found[1] or 4096)
+    return match[2], int(match[1] or 4096)
 
 
 def _entity(named: Named) -> Entity:
@@ -70,7 +71,7 @@ def _entity(named: Named) -> Entity:
 
 
 def _double(value: float) -> str:
-    """As Java prints it: 1024.0, but 1.048576E7."""
+    """Format a number as Java prints a double: 1024.0, but 1.048576E7."""
     if not value or 1e-3 <= value < 1e7:
         return repr(value)
     digits, _, exponent = f"{Decimal(repr(value)).normalize():E}".partition("E")

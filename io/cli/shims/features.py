@@ -5,12 +5,12 @@ import argparse
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.kafka_releases import METADATA, VERSIONS, default_levels, metadata_level
 from odradek.io.cli.shims.options import INT, Options, connect, required
-from odradek.io.cli.terminal import counted
+from odradek.io.cli.terminal import int_range
 from odradek.io.client import Client
 from odradek.io.client.admin.cluster import SAFE_DOWNGRADE, UNSAFE_DOWNGRADE, UPGRADE, features_at, update_features
 from odradek.io.client.errors import ServerError
 
-LEVEL = counted(0, 2**15 - 1)
+LEVEL = int_range(0, 2**15 - 1)
 
 
 def main(argv: list[str]) -> int:
@@ -20,25 +20,26 @@ def main(argv: list[str]) -> int:
     options.values("metadata release-version")
     options.lists("feature")
     options.flags("unsafe dry-run")
-    chosen = options.parse_args(argv)
-    if chosen.verb in ("version-mapping", "feature-dependencies"):
-        return _look_up(chosen)
-    levels = {} if chosen.verb == "describe" else _levels(chosen)
-    with connect(chosen) as client:
+    args = options.parse_args(argv)
+    if args.verb in ("version-mapping", "feature-dependencies"):
+        return _look_up(args)
+    levels = {} if args.verb == "describe" else _levels(args)
+    with connect(args) as client:
         if levels:
-            _update(client, chosen, levels)
+            _update(client, args, levels)
         else:
-            _describe(client, chosen.node_id)
+            _describe(client, args.node_id)
     return 0
 
 
-def _look_up(chosen: argparse.Namespace) -> int:
-    """`kafka-storage.sh` has the same two verbs."""
+def _look_up(args: argparse.Namespace) -> int:
+    """Run `version-mapping` or `feature-dependencies` through the shim for `kafka-storage.sh`, which has the same two
+    verbs."""
     from odradek.io.cli.shims import storage  # noqa: PLC0415 - it imports the broker
 
-    if chosen.verb == "version-mapping":
-        return storage.main([chosen.verb, f"--release-version={chosen.release_version or VERSIONS[max(VERSIONS)]}"])
-    return storage.main([chosen.verb, *(f"--feature={text}" for text in required(chosen, "feature"))])
+    if args.verb == "version-mapping":
+        return storage.main([args.verb, f"--release-version={args.release_version or VERSIONS[max(VERSIONS)]}"])
+    return storage.main([args.verb, *(f"--feature={text}" for text in required(args, "feature"))])
 
 
 def _describe(client: Client, node: int | None) -> None:
@@ -55,27 +56,27 @@ def _describe(client: Client, node: int | None) -> None:
         )
 
 
-def _levels(chosen: argparse.Namespace) -> dict[str, int]:
-    if chosen.release_version is not None:
-        if chosen.metadata or chosen.feature or chosen.verb == "disable":
+def _levels(args: argparse.Namespace) -> dict[str, int]:
+    if args.release_version is not None:
+        if args.metadata or args.feature or args.verb == "disable":
             raise Usage("Can not specify `release-version` with other feature flags.")
-        level = metadata_level(chosen.release_version)
+        level = metadata_level(args.release_version)
         others = {
-            name: default for name, default in default_levels(level).items() if default or chosen.verb == "downgrade"
+            name: default for name, default in default_levels(level).items() if default or args.verb == "downgrade"
         }
         return {METADATA: level, **others}
-    pairs = [(text, 0) if chosen.verb == "disable" else _pair(text) for text in chosen.feature]
-    if chosen.metadata is not None:
-        pairs.append((METADATA, metadata_level(chosen.metadata)))
+    pairs = [(text, 0) if args.verb == "disable" else _pair(text) for text in args.feature]
+    if args.metadata is not None:
+        pairs.append((METADATA, metadata_level(args.metadata)))
     if not pairs:
-        raise Usage(f"You must specify at least one feature to {chosen.verb}")
+        raise Usage(f"You must specify at least one feature to {args.verb}")
     if len(dict(pairs)) < len(pairs):
         raise Usage("A feature was specified more than once.")
     return dict(pairs)
 
 
 def _pair(text: str) -> tuple[str, int]:
-    """The cluster checks the name: it may have features that Kafka lacks."""
+    """Parse `NAME=LEVEL`. The name is left for the cluster to check, which may have features that Kafka lacks."""
     name, _, level = text.partition("=")
     try:
         return name.strip(), LEVEL(level)
@@ -83,16 +84,16 @@ def _pair(text: str) -> tuple[str, int]:
         raise Usage(f"Can't parse feature=level string {text[:80]!r}: {error}") from None
 
 
-def _update(client: Client, chosen: argparse.Namespace, levels: dict[str, int]) -> None:
-    """All levels change, or none."""
-    verb = chosen.verb
-    how = UPGRADE if verb == "upgrade" else UNSAFE_DOWNGRADE if chosen.unsafe else SAFE_DOWNGRADE
+def _update(client: Client, args: argparse.Namespace, levels: dict[str, int]) -> None:
+    """Change the feature levels, all or none, and print the result for each."""
+    verb = args.verb
+    how = UPGRADE if verb == "upgrade" else UNSAFE_DOWNGRADE if args.unsafe else SAFE_DOWNGRADE
     targets = {name: "" if verb == "disable" else f" to {levels[name]}" for name in sorted(levels)}
     try:
-        update_features(client, levels, how, dry_run=chosen.dry_run)
+        update_features(client, levels, how, dry_run=args.dry_run)
     except ServerError as error:
         for name, target in targets.items():
-            print(f"{'Can' if chosen.dry_run else 'Could'} not {verb} {name}{target}. {error}")
+            print(f"{'Can' if args.dry_run else 'Could'} not {verb} {name}{target}. {error}")
         raise Failed(f"{len(levels)} out of {len(levels)} operation(s) failed.") from None
     for name, target in targets.items():
-        print(f"{name} {'can be' if chosen.dry_run else 'was'} {verb}d{target}.")
+        print(f"{name} {'can be' if args.dry_run else 'was'} {verb}d{target}.")

@@ -21,7 +21,7 @@ from odradek.io.client.errors import ServerError
 from odradek.io.client.fetcher import Fetcher
 
 LAYOUTS = {"String": "", "ByteArray": "", "UUID": "", "Short": ">h", "Integer": ">i", "Long": ">q", "Double": ">d"}
-"""Deserializers, with the layout of those for numbers."""
+"""The supported deserializers, each with its `struct` format if it is for numbers."""
 
 EPOCH_FETCHES = 5
 
@@ -30,41 +30,46 @@ class Formatter:
     """Kafka's DefaultMessageFormatter (KIP-431).  With `skip_errors`, a record that cannot be shown is left out."""
 
     def __init__(self, properties: Mapping[str, str], skip_errors: bool = False) -> None:
-        given = {"print.value": "true", **properties}
+        settings = {"print.value": "true", **properties}
         fields = ("timestamp", "partition", "offset", "delivery", "epoch", "headers", "key", "value")
-        self._fields = [name for name in fields if given.get(f"print.{name}", "").strip().lower() == "true"]
+        self._fields = [name for name in fields if settings.get(f"print.{name}", "").strip().lower() == "true"]
         marks = {"key.separator": "\t", "line.separator": "\n", "headers.separator": ",", "null.literal": "null"}
-        self._gap, self._end, self._comma, self._null = (os.fsencode(given.get(*mark)) for mark in marks.items())
-        self._layouts = {part: _layout(given.get(f"{part}.deserializer", "String")) for part in fields[-3:]}
+        self._gap, self._end, self._comma, self._null = (os.fsencode(settings.get(*mark)) for mark in marks.items())
+        self._layouts = {part: _layout(settings.get(f"{part}.deserializer", "String")) for part in fields[-3:]}
         self._skip_errors = skip_errors
         self._epochs: _LeaderEpochs | None = None
-        self._clocks: dict[str, str | None] = {}
+        self._timestamp_types: dict[str, str | None] = {}
 
     def learn(self, client: Client, topics: Sequence[str]) -> None:
-        """Find the timestamp type of each topic, if this client may."""
+        """Prepare for printing these topics: set up the look-up of leader epochs, and read each topic's timestamp type
+        if this client is allowed to."""
         self._epochs = _LeaderEpochs(client)
         with suppress(ServerError):
             for name, settings in topic_configs(client, topics if "timestamp" in self._fields else ()).items():
-                self._clocks[name] = {setting.name: setting.value for setting in settings}.get("message.timestamp.type")
+                self._timestamp_types[name] = {setting.name: setting.value for setting in settings}.get(
+                    "message.timestamp.type"
+                )
 
     def printer(self, name: str) -> Callable[[TopicPartition, Record], bytes]:
-        """What prints a record for the class `name`."""
-        others = {"NoOpMessageFormatter": lambda place, record: b"", "OffsetsMessageFormatter": _committed_offset}
+        """Return the function that formats a record as Kafka's formatter class `name` does."""
+        others = {"NoOpMessageFormatter": lambda partition, record: b"", "OffsetsMessageFormatter": _committed_offset}
         return partial(self._guarded, others.get(name, self._line))
 
-    def _guarded(self, show: Callable[[TopicPartition, Record], bytes], place: TopicPartition, record: Record) -> bytes:
+    def _guarded(
+        self, show: Callable[[TopicPartition, Record], bytes], partition: TopicPartition, record: Record
+    ) -> bytes:
         try:
-            return show(place, record)
+            return show(partition, record)
         except Failed as error:
             if not self._skip_errors:
                 raise
             print(f"ERROR Error processing message, skipping this message: {error}", file=sys.stderr)
             return b""
 
-    def _line(self, place: TopicPartition, record: Record) -> bytes:
-        return self._gap.join([self._field(name, place, record) for name in self._fields]) + self._end
+    def _line(self, partition: TopicPartition, record: Record) -> bytes:
+        return self._gap.join([self._field(name, partition, record) for name in self._fields]) + self._end
 
-    def _field(self, name: str, place: TopicPartition, record: Record) -> bytes:
+    def _field(self, name: str, partition: TopicPartition, record: Record) -> bytes:
         if name in ("key", "value"):
             return self._text(name, getattr(record, name))
         if name == "headers":
@@ -74,11 +79,11 @@ class Formatter:
             count = getattr(record, "deliveries", None)
             return b"Delivery:NOT_PRESENT" if count is None else b"Delivery:%d" % count
         if name == "epoch":
-            epoch = self._epochs.of(place, record.offset) if self._epochs else -1
+            epoch = self._epochs.of(partition, record.offset) if self._epochs else -1
             return b"Epoch:NOT_PRESENT" if epoch < 0 else b"Epoch:%d" % epoch
         if name == "timestamp":
-            return f"{self._clocks.get(place.topic) or 'CreateTime'}:{record.timestamp}".encode()
-        return b"Offset:%d" % record.offset if name == "offset" else b"Partition:%d" % place.partition
+            return f"{self._timestamp_types.get(partition.topic) or 'CreateTime'}:{record.timestamp}".encode()
+        return b"Offset:%d" % record.offset if name == "offset" else b"Partition:%d" % partition.partition
 
     def _text(self, part: str, data: bytes | None) -> bytes:
         layout = self._layouts[part]
@@ -96,8 +101,9 @@ def _layout(name: str) -> str:
     return layout
 
 
-def _committed_offset(place: TopicPartition, record: Record) -> bytes:
-    """A record of `__consumer_offsets` as Kafka's JSON; nothing for one that is no committed offset."""
+def _committed_offset(partition: TopicPartition, record: Record) -> bytes:
+    """Format a record of `__consumer_offsets` as Kafka's JSON. The result is empty if the record is not a committed
+    offset."""
     from odradek.core.features.groups import schema  # noqa: PLC0415 - start-up time
 
     try:
@@ -117,7 +123,7 @@ def _committed_offset(place: TopicPartition, record: Record) -> bytes:
             }
             value = {"version": version, "data": data}
     except Refused as refused:
-        raise Failed(f"Could not read record at offset {record.offset} of {place}: {refused.message}") from None
+        raise Failed(f"Could not read record at offset {record.offset} of {partition}: {refused.message}") from None
     line = {"key": {"type": int.from_bytes(record.key[:2]), "data": key._asdict()}, "value": value}
     return json.dumps(line, separators=(",", ":")).encode() + b"\n"
 
@@ -132,19 +138,19 @@ class _LeaderEpochs:
         self._client = client
         self._batches: dict[TopicPartition, deque[tuple[range, int]]] = {}
 
-    def of(self, place: TopicPartition, offset: int) -> int:
+    def of(self, partition: TopicPartition, offset: int) -> int:
         """The leader epoch of the batch at `offset`; -1 if the batch has none, or was deleted meanwhile."""
         for _ in range(EPOCH_FETCHES):
-            known = self._batches.get(place)
+            known = self._batches.get(partition)
             while known and offset not in known[0][0]:
                 known.popleft()
             if known:
                 return known[0][1]
-            Fetcher(self._client, {place: offset}, wait_ms=0, raw=self._note).poll()
+            Fetcher(self._client, {partition: offset}, wait_ms=0, raw=self._note).poll()
         return -1
 
-    def _note(self, place: TopicPartition, batches: list[memoryview]) -> None:
+    def _note(self, partition: TopicPartition, batches: list[memoryview]) -> None:
         heads = map(parse, batches)
-        self._batches[place] = deque(
+        self._batches[partition] = deque(
             (range(head.base_offset, head.last_offset + 1), head.leader_epoch) for head in heads
         )

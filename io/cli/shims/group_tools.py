@@ -9,7 +9,7 @@ from time import time
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
-from odradek.io.cli.places import places_named
+from odradek.io.cli.places import partitions_named
 from odradek.io.cli.shims.options import LONG, Options, cause, joined, required
 from odradek.io.cli.tables import table
 from odradek.io.cli.terminal import put, warn
@@ -26,7 +26,8 @@ from odradek.io.tools.offset_reset import CURRENT, SHIFT, new_offsets, require_e
 
 
 def parsed(options: Options, argv: list[str], undecided_is_dry: bool = True) -> argparse.Namespace:
-    """Add the common options, and parse.  The tool has added its actions, and options for `topic` and `all_topics`."""
+    """Add the options that all group tools have, then parse and validate the command line. The caller has already added
+    its actions, and options for `topic` and `all_topics`."""
     options.lists("group")
     options.flags("all-groups members offsets verbose execute dry-run export")
     options.values("timeout", LONG)
@@ -39,34 +40,34 @@ def parsed(options: Options, argv: list[str], undecided_is_dry: bool = True) -> 
     add("--to-datetime", dest="to", type=datetime, metavar="YYYY-MM-DDTHH:mm:SS.sss")
     add("--by-duration", dest="to", type=duration, metavar="PnDTnHnMnS")
     add("--from-file", type=_offsets_file)
-    chosen = options.parse_args(argv)
-    if chosen.action not in ("list", None) and not chosen.all_groups:
-        required(chosen, "group")
-    if chosen.all_groups and chosen.group:
+    args = options.parse_args(argv)
+    if args.action not in ("list", None) and not args.all_groups:
+        required(args, "group")
+    if args.all_groups and args.group:
         raise Usage("--all-groups and --group exclude each other")
-    if chosen.execute and chosen.dry_run:
+    if args.execute and args.dry_run:
         raise Usage("--execute and --dry-run exclude each other")
-    if chosen.action == "delete" and chosen.topic:
+    if args.action == "delete" and args.topic:
         raise Usage("--delete removes whole groups: use --delete-offsets for topics")
-    if chosen.action == "reset-offsets":
-        if not chosen.from_file and not (chosen.to and (chosen.topic or chosen.all_topics)):
+    if args.action == "reset-offsets":
+        if not args.from_file and not (args.to and (args.topic or args.all_topics)):
             raise Usage("--reset-offsets needs an option that names the topics, and a position such as --to-earliest")
-        if not chosen.execute and not chosen.dry_run:
+        if not args.execute and not args.dry_run:
             if not undecided_is_dry:
                 raise Usage("--reset-offsets needs --execute or --dry-run")
             print("WARN: No action will be performed as the --execute option is missing.", file=sys.stderr)
-    return chosen
+    return args
 
 
 def datetime(text: str) -> Moment:
-    """A type for argparse.  Without a zone, Kafka's tool takes UTC."""
+    """Parse a value of `--to-datetime`, as an argparse type. Without a zone it is UTC, as in Kafka's tool."""
     if "T" not in text:
         raise ValueError(text)
     return Moment(TIME, max(0, time_ms(text if re.search("T.*[Z+-]", text) else f"{text}Z", 0)))
 
 
 def duration(text: str) -> Moment:
-    """A type for argparse."""
+    """Parse a value of `--by-duration` into the time that long ago, as an argparse type."""
     return Moment(TIME, max(0, int(time() * 1000) - duration_ms(text)))
 
 
@@ -82,7 +83,7 @@ def show_table(head: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
 
 
 def coordinator(client: Client, address: str) -> str:
-    """The cell under COORDINATOR (ID)."""
+    """Format a coordinator's address and node id for the column COORDINATOR (ID)."""
     node = next((node for node, known in client.nodes().items() if str(known) == address), -1)
     return f"{address} ({node})"
 
@@ -96,7 +97,8 @@ def filtered(groups: list[Listed], field: str, text: str, valid: Sequence[str]) 
 
 
 def list_by_state(groups: list[Listed], states: str | None, valid: Sequence[str]) -> None:
-    """--list; `states` is the value of --state."""
+    """Print the groups for `--list`. `states` is the value of `--state`: unless it is None, the groups are filtered by
+    it, and their states are shown."""
     if states is None:
         put("".join(f"{shown(group.name)}\n" for group in groups))
     else:
@@ -105,8 +107,8 @@ def list_by_state(groups: list[Listed], states: str | None, valid: Sequence[str]
         )
 
 
-def assignment(places: Iterable[TopicPartition] | None) -> str:
-    return ";".join(f"{topic}:{joined(numbers)}" for topic, numbers in by_topic(places or ()))
+def assignment(partitions: Iterable[TopicPartition] | None) -> str:
+    return ";".join(f"{topic}:{joined(numbers)}" for topic, numbers in by_topic(partitions or ()))
 
 
 def delete_group(client: Client, name: str, kind: str) -> None:
@@ -117,9 +119,9 @@ def delete_group(client: Client, name: str, kind: str) -> None:
     print(f"Deletion of requested {kind} groups ('{shown(name)}') was successful.")
 
 
-def forget(client: Client, chosen: argparse.Namespace, name: str) -> None:
+def delete_group_offsets(client: Client, args: argparse.Namespace, name: str) -> None:
     """Implement --delete-offsets for the group `name`."""
-    errors = delete_offsets(client, name, places_named(client, required(chosen, "topic")))
+    errors = delete_offsets(client, name, partitions_named(client, required(args, "topic")))
     if not any(errors.values()):
         print(f"Request succeeded for deleting offsets from group {shown(name)}.")
     rows = [(*partition, f"Error: {cause(error)}" if error else "Successful") for partition, error in errors.items()]
@@ -127,25 +129,26 @@ def forget(client: Client, chosen: argparse.Namespace, name: str) -> None:
 
 
 def reset(
-    client: Client, chosen: argparse.Namespace, name: str, inputs: Container[str] | None = None, share: bool = False
+    client: Client, args: argparse.Namespace, name: str, inputs: Container[str] | None = None, share: bool = False
 ) -> None:
-    """`inputs`: what "all topics" means, if not every topic with a committed offset."""
+    """Implement --reset-offsets for the group `name`. The option for all topics means those with a committed offset,
+    limited to `inputs` if that is given."""
     idle = require_empty(client, name, share)
     committed = idle.offsets
-    if chosen.from_file:
-        committed = {partition: offset for group, partition, offset in chosen.from_file if group in ("", name)}
+    if args.from_file:
+        committed = {partition: offset for group, partition, offset in args.from_file if group in ("", name)}
         partitions = sorted(committed)
-    elif chosen.topic:
-        partitions = places_named(client, chosen.topic)
+    elif args.topic:
+        partitions = partitions_named(client, args.topic)
     else:
         partitions = sorted(partition for partition in committed if inputs is None or partition.topic in inputs)
     client.topics({partition.topic for partition in partitions})
-    offsets, warnings = new_offsets(client, chosen.to or Moment(CURRENT), partitions, committed)
+    offsets, warnings = new_offsets(client, args.to or Moment(CURRENT), partitions, committed)
     warn(warnings)
-    if chosen.execute:
+    if args.execute:
         idle.move(client, offsets)
     rows = [(name, *partition, offset) for partition, offset in offsets.items()]
-    if chosen.export:
-        csv.writer(sys.stdout, lineterminator="\n").writerows(row[len(chosen.group) == 1 :] for row in rows)
+    if args.export:
+        csv.writer(sys.stdout, lineterminator="\n").writerows(row[len(args.group) == 1 :] for row in rows)
     else:
         show_table(("GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"), rows)

@@ -17,8 +17,8 @@ from odradek.io.cli.shims.group_tools import (
     assignment,
     coordinator,
     delete_group,
+    delete_group_offsets,
     filtered,
-    forget,
     parsed,
     reset,
     show_table,
@@ -44,19 +44,19 @@ FILTERS = {
 
 
 def main(argv: list[str]) -> None:
-    chosen = _options(argv)
-    if chosen.validate_regex is not None:
-        _validate(chosen.validate_regex)
+    args = _options(argv)
+    if args.validate_regex is not None:
+        _validate(args.validate_regex)
         return
-    with connect(chosen) as client:
-        if chosen.action == "list":
-            _list(client, chosen)
+    with connect(args) as client:
+        if args.action == "list":
+            _list(client, args)
             return
-        names = [group.name for group in _consumer_groups(client)] if chosen.all_groups else chosen.group
-        act = {"describe": _describe, "delete": _delete, "delete-offsets": forget, "reset-offsets": reset}
+        names = [group.name for group in _consumer_groups(client)] if args.all_groups else args.group
+        act = {"describe": _describe, "delete": _delete, "delete-offsets": delete_group_offsets, "reset-offsets": reset}
         for name in names:
             try:
-                act[chosen.action](client, chosen, name)
+                act[args.action](client, args, name)
             except (ServerError, Failed) as error:
                 missing = isinstance(error, ServerError) and error.code == ErrorCode.GROUP_ID_NOT_FOUND
                 print("\nError:", f"Consumer group '{shown(name)}' does not exist." if missing else cause(error))
@@ -72,7 +72,7 @@ def _options(argv: list[str]) -> argparse.Namespace:
 
 
 def _validate(expression: str) -> None:
-    """A subscription of KIP-848 has the syntax of RE2."""
+    """Print whether a regular expression is valid as a subscription of KIP-848, which has the syntax of RE2."""
     try:
         Pattern(expression)
         verdict = "valid"
@@ -82,7 +82,8 @@ def _validate(expression: str) -> None:
 
 
 def _consumer_groups(client: Client) -> list[Listed]:
-    """What --list shows and --all-groups means: no groups of Streams, of Connect or of share consumers."""
+    """List the groups that --list shows and --all-groups selects. Groups of Streams, of Connect and of share consumers
+    are left out."""
     return [group for group in list_groups(client) if is_consumer_group(group)]
 
 
@@ -90,11 +91,11 @@ def is_consumer_group(group: Listed) -> bool:
     return group.type.lower() in ("", CLASSIC, CONSUMER) and group.protocol in ("", "consumer")
 
 
-def _list(client: Client, chosen: argparse.Namespace) -> None:
+def _list(client: Client, args: argparse.Namespace) -> None:
     groups = _consumer_groups(client)
-    columns = [name for name in ("type", "state") if getattr(chosen, name) is not None]
+    columns = [name for name in ("type", "state") if getattr(args, name) is not None]
     for name in columns:
-        groups = filtered(groups, name, getattr(chosen, name), FILTERS[name])
+        groups = filtered(groups, name, getattr(args, name), FILTERS[name])
     rows = [
         (group.name, *(group.state if name == "state" else group.type.title() for name in columns)) for group in groups
     ]
@@ -102,18 +103,18 @@ def _list(client: Client, chosen: argparse.Namespace) -> None:
     put(text if columns else text.partition("\n")[2])
 
 
-def _describe(client: Client, chosen: argparse.Namespace, name: str) -> None:
+def _describe(client: Client, args: argparse.Namespace, name: str) -> None:
     group = describe_group(client, name)
     if not group.members:
         print(f"\nConsumer group '{shown(name)}' has no active members.", file=sys.stderr)
     elif group.state != "Stable":
         print(f"\nWarning: Consumer group '{shown(name)}' is rebalancing.", file=sys.stderr)
-    if chosen.state is not None:
-        _state(client, group, chosen.verbose)
-    elif not chosen.members:
-        _offsets(client, group, chosen.verbose)
+    if args.state is not None:
+        _state(client, group, args.verbose)
+    elif not args.members:
+        _offsets(client, group, args.verbose)
     elif group.members:
-        _members(group, chosen.verbose)
+        _members(group, args.verbose)
 
 
 def _state(client: Client, group: Group, verbose: bool) -> None:
@@ -155,5 +156,5 @@ def _members(group: Group, verbose: bool) -> None:
     show_table(list(columns), zip(*columns.values(), strict=True))
 
 
-def _delete(client: Client, chosen: argparse.Namespace, name: str) -> None:
+def _delete(client: Client, args: argparse.Namespace, name: str) -> None:
     delete_group(client, name, "consumer")

@@ -21,7 +21,7 @@ def main(argv: list[str]) -> int:
 
 
 def shims(argv: list[str]) -> int:
-    """`shims DIR`."""
+    """Parse the options of `odradek shims DIR`, and write the scripts."""
     parser = Parser(
         "odradek shims",
         "Write kafka-topics.sh and Kafka's other tools, with and without .sh.  They need no Java.",
@@ -29,19 +29,20 @@ def shims(argv: list[str]) -> int:
     )
     parser.add_argument("home", type=Path, metavar="DIR")
     parser.add_argument("--force", action="store_true", help="replace other programs with these names")
-    chosen = parser.parse_args(argv)
-    paths = {chosen.home / f"{tool}{ending}": tool for tool in TOOLS for ending in (".sh", "")}
+    args = parser.parse_args(argv)
+    paths = {args.home / f"{tool}{ending}": tool for tool in TOOLS for ending in (".sh", "")}
     for path in paths:
-        if not chosen.force and path.exists() and not path.read_bytes().startswith(HEAD):
+        if not args.force and path.exists() and not path.read_bytes().startswith(HEAD):
             raise Failed(f"{path} is another program: name another directory, or replace it with --force")
     for path, tool in paths.items():
         write_script(path, "odradek.io.cli.shims.tools", tool)
-    print(f"Wrote {len(TOOLS)} tools to {chosen.home}.")
+    print(f"Wrote {len(TOOLS)} tools to {args.home}.")
     return 0
 
 
 def write_script(path: Path, module: str, *arguments: str) -> None:
-    """A script that becomes this interpreter, running the module."""
+    """Write an executable shell script that runs `module` with this Python interpreter, passing `arguments` before its
+    own."""
     command = shlex.join((sys.executable, "-P", "-m", module, *arguments))
     path.parent.mkdir(parents=True, exist_ok=True)
     path.unlink(missing_ok=True)  # It may be a link into an installation of Kafka.

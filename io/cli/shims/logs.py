@@ -34,41 +34,44 @@ def offsets(argv: list[str]) -> None:
     options.values("topic-partitions", lambda text: [_selection(part) for part in text.split(",")])
     options.values("time", lambda text: TIMES.get(text) or LONG(text), -1)
     options.flags("exclude-internal-topics")
-    chosen = options.parse_args(argv)
-    if chosen.topic_partitions and (chosen.topic or chosen.partitions):
+    args = options.parse_args(argv)
+    if args.topic_partitions and (args.topic or args.partitions):
         raise Usage("--topic-partitions cannot be used with --topic or --partitions")
-    with connect(chosen) as client:
-        topics = all_topics(client, chosen.exclude_internal_topics)
+    with connect(args) as client:
+        topics = all_topics(client, args.exclude_internal_topics)
         leaders = {
             TopicPartition(name, partition.number): partition.leader
-            for expression, numbers in chosen.topic_partitions or [(chosen.topic, chosen.partitions or EVERY)]
+            for expression, numbers in args.topic_partitions or [(args.topic, args.partitions or EVERY)]
             for name, topic in matching(topics, expression).items()
             for partition in topic.partitions
             if partition.number in numbers
         }
         if not leaders:
             raise Failed("Could not match any topic-partitions with the specified filters")
-        found = offsets_at(client, {place: chosen.time for place, leader in leaders.items() if leader >= 0})
+        by_partition = offsets_at(
+            client, {topic_partition: args.time for topic_partition, leader in leaders.items() if leader >= 0}
+        )
     for place in sorted(leaders, key=str):
-        if place not in found:
+        if place not in by_partition:
             print(f"Skip getting offsets for topic-partition {place}: it has no leader", file=sys.stderr)
-        elif found[place] >= 0:
-            print(f"{place.topic}:{place.partition}:{found[place]}")
+        elif by_partition[place] >= 0:
+            print(f"{place.topic}:{place.partition}:{by_partition[place]}")
 
 
 def _selection(text: str) -> tuple[str | None, Container[int]]:
-    """The upper end of a range is not included."""
-    found = re.fullmatch(r"([^:]*)(?::(?:([0-9]{1,9})?|([0-9]{0,9})-([0-9]{0,9})))?", text)
-    if found is None:
+    """Parse `TOPIC`, `TOPIC:N` or `TOPIC:FROM-TO` into a topic pattern and partition numbers. The upper end of a range
+    is not included."""
+    match = re.fullmatch(r"([^:]*)(?::(?:([0-9]{1,9})?|([0-9]{0,9})-([0-9]{0,9})))?", text)
+    if match is None:
         raise argparse.ArgumentTypeError(f"{text!r} is not TOPIC, TOPIC:N or TOPIC:FROM-TO")
-    return found[1] or None, [int(found[2])] if found[2] else range(int(found[3] or 0), int(found[4] or EVERY.stop))
+    return match[1] or None, [int(match[2])] if match[2] else range(int(match[3] or 0), int(match[4] or EVERY.stop))
 
 
 def delete(argv: list[str]) -> None:
     options = Options("kafka-delete-records", "Delete the records below offsets.")
     options.values("offset-json-file")
-    chosen = options.parse_args(argv)
-    path = required(chosen, "offset-json-file")
+    args = options.parse_args(argv)
+    path = required(args, "offset-json-file")
     rows = json_rows(
         path,
         "partitions",
@@ -78,14 +81,16 @@ def delete(argv: list[str]) -> None:
     wanted = dict(rows)
     if len(wanted) < len(rows):
         raise Failed("Offset json file contains duplicate topic partitions")
-    with connect(chosen) as client:
+    with connect(args) as client:
         print("Executing records delete operation")
         known = {
             TopicPartition(name, partition.number)
             for name, topic in all_topics(client).items()
             for partition in topic.partitions
         }
-        results = delete_records(client, {place: offset for place, offset in wanted.items() if place in known})
+        results = delete_records(
+            client, {topic_partition: offset for topic_partition, offset in wanted.items() if topic_partition in known}
+        )
     print("Records delete operation completed:")
     for place in wanted:
         result = results.get(place, ServerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, str(place)))
@@ -98,15 +103,16 @@ def directories(argv: list[str]) -> None:
     options.actions("describe")
     options.values("broker-list", ids, ())
     options.values("topic-list", lambda text: text.replace(",", " ").split(), ())
-    chosen = options.parse_args(argv)
-    with connect(chosen) as client:
-        if unknown := set(chosen.broker_list) - client.nodes().keys():
+    args = options.parse_args(argv)
+    with connect(args) as client:
+        if unknown := set(args.broker_list) - client.nodes().keys():
             raise Failed(f"The given brokers do not exist from --broker-list: {joined(sorted(unknown))}")
         print("Querying brokers for log directories information")
-        found = log_dirs(client, chosen.broker_list or None)
-    print(f"Received log directory information from brokers {joined(found)}")
+        by_broker = log_dirs(client, args.broker_list or None)
+    print(f"Received log directory information from brokers {joined(by_broker)}")
     rows = [
-        {"broker": node, "logDirs": [_directory(entry, chosen.topic_list) for entry in found[node]]} for node in found
+        {"broker": node, "logDirs": [_directory(entry, args.topic_list) for entry in by_broker[node]]}
+        for node in by_broker
     ]
     print(json.dumps({"version": 1, "brokers": rows}, separators=(",", ":")))
 

@@ -25,7 +25,7 @@ from odradek.io.cli.shims.options import Options, properties_in
 
 OUTPUT = "kafkaServer.out"
 DAEMON_WAIT_S = 60
-DAEMON_LOOK_S = 0.02
+DAEMON_POLL_S = 0.02
 
 
 def start(argv: list[str]) -> int:
@@ -34,26 +34,26 @@ def start(argv: list[str]) -> int:
     options.add_argument("--daemon", action="store_true", help=f"in the background, writing to $LOG_DIR/{OUTPUT}")
     options.lists("override")
     options.ignores_strays = False
-    chosen = options.parse_args(argv)
-    overrides = [f"--override={text}" for text in chosen.override]
-    if chosen.daemon:
-        return _detach([os.path.abspath(chosen.file), *overrides])
+    args = options.parse_args(argv)
+    overrides = [f"--override={text}" for text in args.override]
+    if args.daemon:
+        return _detach([os.path.abspath(args.file), *overrides])
     with ExitStack() as stack:
         with suppress(OSError, Failed):  # The node reports a bad file, and runs on a read-only file system too.
-            given = properties_in(chosen.file) if os.path.isfile(chosen.file) else {}
-            stack.enter_context(_registered(given | dict(text.partition("=")[::2] for text in chosen.override)))
-        return min(1, main(["serve", "--kafka-lines", f"--config={chosen.file}", *overrides]))
+            given = properties_in(args.file) if os.path.isfile(args.file) else {}
+            stack.enter_context(_registered(given | dict(text.partition("=")[::2] for text in args.override)))
+        return min(1, main(["serve", "--kafka-lines", f"--config={args.file}", *overrides]))
 
 
 def stop(argv: list[str]) -> int:
-    """As in Kafka, it does not wait for the nodes to end."""
+    """Run `kafka-server-stop.sh`, which signals the running nodes. As in Kafka, it does not wait for them to end."""
     options = Options("kafka-server-stop", "Stop the nodes that kafka-server-start runs for this user.", None)
     options.values("node-id process-role")
     options.ignores_strays = False
-    chosen = options.parse_args(argv)
+    args = options.parse_args(argv)
     number, stopped = _signal(os.environ.get("SIGNAL") or "TERM"), 0
     for pid, node, roles in _running():
-        wanted = node == chosen.node_id if chosen.node_id else _roles(chosen.process_role or "") in ([], roles)
+        wanted = node == args.node_id if args.node_id else _roles(args.process_role or "") in ([], roles)
         if wanted:
             with suppress(ProcessLookupError):
                 os.kill(pid, number)
@@ -85,7 +85,8 @@ def _home() -> Path:
 
 @contextmanager
 def _registered(settings: dict[str, str]) -> Iterator[None]:
-    """The file gets its name when it is locked and complete."""
+    """Keep a locked file with this node's id and roles during the block, so that `stop` finds it. The file gets its
+    final name only when it is locked and complete."""
     path = _home() / f"{os.getpid()}.json"
     node = settings.get("node.id", settings.get("broker.id", "")).strip()
     with open(path.with_suffix(".new"), "w", encoding="ascii") as file:
@@ -99,7 +100,8 @@ def _registered(settings: dict[str, str]) -> Iterator[None]:
 
 
 def _running() -> Iterator[tuple[int, str, list[str]]]:
-    """The process, the node id and the roles of each node.  The files of nodes that were killed are removed."""
+    """Yield the process id, the node id and the roles of each running node. The files of nodes that were killed are
+    removed."""
     for path in sorted(_home().glob("*.json")):
         with suppress(FileNotFoundError), open(path, encoding="ascii") as file:
             try:
@@ -112,7 +114,7 @@ def _running() -> Iterator[tuple[int, str, list[str]]]:
 
 
 def _detach(arguments: list[str]) -> int:
-    """Returns when `stop` can find the node, which is before the node serves."""
+    """Start a node in the background. Returns as soon as `stop` can find the node, which is before it serves."""
     properties_in(arguments[0])  # A missing file is reported here, not in the output of the node.
     command = [sys.executable, "-P", "-m", "odradek.io.cli.shims.tools", "kafka-server-start", *arguments]
     with _output() as out:
@@ -121,7 +123,7 @@ def _detach(arguments: list[str]) -> int:
     while all(pid != child.pid for pid, _, _ in _running()):
         if child.poll() is not None or monotonic() > deadline:
             raise Failed(f"the node did not start: see {out.name}")
-        sleep(DAEMON_LOOK_S)
+        sleep(DAEMON_POLL_S)
     print(f"The node is process {child.pid}, and writes to {out.name}.", file=sys.stderr)
     return 0
 

@@ -20,12 +20,12 @@ from odradek.io.base.repeated_options import warn_of_repeats
 from odradek.io.base.text import shown
 from odradek.io.broker.environment import client_login
 from odradek.io.cli import terminal
-from odradek.io.cli.terminal import counted
+from odradek.io.cli.terminal import int_range
 from odradek.io.client import Client, Topic
 from odradek.io.client.errors import NoBroker, ServerError, Unreachable
 
-INT = counted(0, 2**31 - 1)
-LONG = counted(-(2**63), 2**63 - 1)
+INT = int_range(0, 2**31 - 1)
+LONG = int_range(-(2**63), 2**63 - 1)
 CONNECT_AGAIN_S = 0.25
 VERSION_TEXT = f"{VERSION} (Odradek)"
 
@@ -50,10 +50,10 @@ PREFERRED = {
 
 
 class Options(argparse.ArgumentParser):
-    """Takes what Kafka's two parsers take, jopt-simple and argparse4j: one dash or two, `=` or a blank before a value,
-    a value that begins with a dash, abbreviations.
+    """`Options` is an argument parser that accepts what Kafka's two parsers, jopt-simple and argparse4j, accept: one
+    dash or two, `=` or a blank before a value, a value that begins with a dash, and abbreviations.
 
-    `config`: further names of --command-config; None for a tool without a cluster.
+    `config` has further names for --command-config; it is None for a tool that does not connect to a cluster.
     """
 
     def __init__(self, tool: str, summary: str, config: Sequence[str] | None = ()) -> None:
@@ -61,7 +61,8 @@ class Options(argparse.ArgumentParser):
         warn_of_repeats(self)
         self._preferred = PREFERRED.get(tool, ())
         self.ignores_strays = True
-        """As jopt-simple does, with words that belong to no option.  argparse4j refuses them."""
+        """Whether words that belong to no option are ignored, as by jopt-simple. Otherwise they are an error, as in
+        argparse4j."""
         self.add_argument("--version", action="version", version=VERSION_TEXT)
         if config is not None:
             self.add_argument("--bootstrap-server", "--bootstrap", "-b", dest="brokers", metavar="HOST:PORT")
@@ -71,15 +72,16 @@ class Options(argparse.ArgumentParser):
             self.set_defaults(client_properties=[])
 
     def parse_args(self, args: Sequence[str], namespace: None = None) -> argparse.Namespace:  # type: ignore[override]
-        chosen, rest = self.parse_known_args(list(self._spelled_out(args)))
+        parsed, rest = self.parse_known_args(list(self._spelled_out(args)))
         if rest and not self.ignores_strays:
             self.error(f"unrecognized arguments: {shown(' '.join(rest))[:200]}")
         if rest:
             print(f"WARN {len(rest)} word(s) belong to no option, and are ignored", file=sys.stderr)
-        return chosen
+        return parsed
 
     def _spelled_out(self, args: Sequence[str]) -> Iterator[str]:
-        """Each option as `--name` or `--name=value`, which argparse cannot misread."""
+        """Yield the arguments with each option rewritten as `--name` or `--name=value`, which argparse cannot
+        misread."""
         known, words = self._option_string_actions, iter(args)
         for word in words:
             if word == "--":
@@ -109,7 +111,7 @@ class Options(argparse.ArgumentParser):
         self.error(f"{shown(given.lstrip('-'))[:80]} is not a recognized option")
 
     def _get_values(self, action: argparse.Action, arg_strings: list[str]) -> Any:
-        """Python 3.11 drops the value `--`, which is a usual separator."""
+        """Keep `--` as the value of an option. It is a usual separator, and Python 3.11's argparse drops it."""
         if action.option_strings and arg_strings == ["--"]:
             value = self._get_value(action, "--")
             self._check_value(action, value)
@@ -117,22 +119,23 @@ class Options(argparse.ArgumentParser):
         return super()._get_values(action, arg_strings)
 
     def verbs(self, names: Collection[str]) -> None:
-        """One of these words is needed; it is in `verb`."""
+        """Add a required positional argument `verb`, which is one of these names or an abbreviation of one."""
 
         def whole(text: str) -> str:
-            found = completions(text, names)
-            return found[0] if len(found) == 1 else text
+            matches = completions(text, names)
+            return matches[0] if len(matches) == 1 else text
 
         self.ignores_strays = False
         self.add_argument("verb", type=whole, choices=tuple(names))
 
     def refuse(self, names: str, reason: str) -> None:
-        """Options of Kafka's tool that cannot be honoured."""
+        """Add options of Kafka's tool that are not supported. Using one is an error with this reason."""
         for name in names.split():
             self.add_argument(f"--{name}", nargs="?", const="", type=partial(_refuse, reason), help=argparse.SUPPRESS)
 
     def actions(self, names: str) -> argparse._MutuallyExclusiveGroup:
-        """Exactly one of these options is needed; its name is in `action`."""
+        """Add a flag for each of the blank-separated names. Exactly one must be given, and its name is stored in
+        `action`."""
         group = self.add_mutually_exclusive_group(required=True)
         for name in names.split():
             group.add_argument(f"--{name}", dest="action", action="store_const", const=name)
@@ -147,7 +150,7 @@ class Options(argparse.ArgumentParser):
             self.add_argument(f"--{name}", type=kind, default=default, metavar="VALUE")
 
     def lists(self, names: str, kind: Callable[[str], Any] = str) -> None:
-        """Options that may be repeated."""
+        """Add a repeatable option for each of the blank-separated names."""
         for name in names.split():
             self.add_argument(f"--{name}", type=kind, action="append", default=[], metavar="VALUE")
 
@@ -161,13 +164,13 @@ def _refuse(reason: str, text: str) -> NoReturn:
 
 def completions(start: str, names: Collection[str]) -> list[str]:
     """The names that `start` abbreviates.  If one of them begins all others, only that one."""
-    found = sorted(name for name in names if name.startswith(start))
-    return found[:1] if all(name.startswith(found[0]) for name in found) else found
+    matches = sorted(name for name in names if name.startswith(start))
+    return matches[:1] if all(name.startswith(matches[0]) for name in matches) else matches
 
 
-def required(chosen: argparse.Namespace, name: str) -> Any:
+def required(args: argparse.Namespace, name: str) -> Any:
     """The value of an option that the chosen action needs."""
-    value = getattr(chosen, name.replace("-", "_"))
+    value = getattr(args, name.replace("-", "_"))
     if value is None or value == []:
         raise Usage(f'Missing required argument "[{name}]"')
     return value
@@ -189,26 +192,27 @@ def properties_in(path: str | None) -> dict[str, str]:
         raise Failed(str(error)) from None
 
 
-def client_properties(chosen: argparse.Namespace) -> dict[str, str]:
+def client_properties(args: argparse.Namespace) -> dict[str, str]:
     """The client properties of --command-config, overridden by those on the command line."""
-    return properties_in(chosen.command_config) | dict(chosen.client_properties)
+    return properties_in(args.command_config) | dict(args.client_properties)
 
 
-def connect(chosen: argparse.Namespace, client_id: str = "adminclient-1") -> Client:
-    """A client that has reached a broker, within `default.api.timeout.ms` (a minute)."""
-    chosen.command_config = chosen.command_config or os.environ.get(terminal.CONFIG_VARIABLE)
-    properties = client_properties(chosen)
-    chosen.brokers = chosen.brokers or properties.get("bootstrap.servers") or os.environ.get(terminal.BROKERS_VARIABLE)
+def connect(args: argparse.Namespace, client_id: str = "adminclient-1") -> Client:
+    """Connect to the cluster of the options, and return the client. It waits for a broker for `default.api.timeout.ms`
+    (a minute)."""
+    args.command_config = args.command_config or os.environ.get(terminal.CONFIG_VARIABLE)
+    properties = client_properties(args)
+    args.brokers = args.brokers or properties.get("bootstrap.servers") or os.environ.get(terminal.BROKERS_VARIABLE)
     timeout_ms = properties.get("default.api.timeout.ms", "60000").strip()
-    if not chosen.brokers:
+    if not args.brokers:
         raise Usage("--bootstrap-server must be specified")
     if not re.fullmatch("[0-9]{1,10}", timeout_ms):
         raise Failed(f"default.api.timeout.ms is {timeout_ms[:40]!r}: use a number")
-    chosen.timeout, chosen.streams = int(timeout_ms) / 1000, True  # As in Kafka, it bounds each call.
-    _use_jaas_file(chosen)
-    client = terminal.client(chosen)
+    args.timeout, args.streams = int(timeout_ms) / 1000, True  # As in Kafka, it bounds each call.
+    _use_jaas_file(args)
+    client = terminal.client(args)
     client.client_id = properties.get("client.id", client_id)
-    deadline, warned = monotonic() + chosen.timeout, False
+    deadline, warned = monotonic() + args.timeout, False
     while True:
         try:
             client.any()
@@ -220,14 +224,14 @@ def connect(chosen: argparse.Namespace, client_id: str = "adminclient-1") -> Cli
         if monotonic() >= deadline:
             raise Failed(f"Timed out waiting for a node assignment: {why}")
         if not warned:
-            print(f"WARN {why} Trying for {chosen.timeout:g} s.", file=sys.stderr)
+            print(f"WARN {why} Trying for {args.timeout:g} s.", file=sys.stderr)
         warned = True
         sleep(CONNECT_AGAIN_S)
 
 
-def _use_jaas_file(chosen: argparse.Namespace) -> None:
+def _use_jaas_file(args: argparse.Namespace) -> None:
     """As in Kafka, a tool without `sasl.jaas.config` logs in with the JAAS file that KAFKA_OPTS names."""
-    security = terminal.security(chosen)
+    security = terminal.security(args)
     has_login = security.get("sasl.jaas.config") or security.get("sasl.username")
     if has_login or "SASL" not in security.get("security.protocol", "").upper():
         return
@@ -236,7 +240,7 @@ def _use_jaas_file(chosen: argparse.Namespace) -> None:
     except ConfigError as error:
         raise Failed(f"{error.name}: {error.message}") from None
     if login is not None:
-        chosen.client_properties = [*chosen.client_properties, ("sasl.jaas.config", login)]
+        args.client_properties = [*args.client_properties, ("sasl.jaas.config", login)]
 
 
 def all_topics(client: Client, exclude_internal: bool = False) -> dict[str, Topic]:
@@ -246,7 +250,8 @@ def all_topics(client: Client, exclude_internal: bool = False) -> dict[str, Topi
 
 
 def matching(topics: dict[str, Topic], expression: str | None) -> dict[str, Topic]:
-    """Kafka reads the name of a topic as a regular expression, in which a comma means `|`."""
+    """Return the topics whose names match a value of `--topic`. As in Kafka, that is a regular expression in which a
+    comma means `|`."""
     if expression is None:
         return topics
     try:

@@ -34,19 +34,19 @@ def main(argv: list[str]) -> None:
     options.values(f"timeout {TUNING}", LONG)
     options.values("line-reader", _reader_class)
     options.flags("sync")
-    chosen = options.parse_args(argv)
-    topic, properties = required(chosen, "topic"), client_properties(chosen)
-    acks = chosen.request_required_acks or properties.get("acks", "all")
-    codec = chosen.compression_codec or properties.get("compression.type", "none")
+    args = options.parse_args(argv)
+    topic, properties = required(args, "topic"), client_properties(args)
+    acks = args.request_required_acks or properties.get("acks", "all")
+    codec = args.compression_codec or properties.get("compression.type", "none")
     for what, value, known in (("acks", acks, ACKS), ("compression", codec, CODECS)):
         if value not in known:
             raise Usage(f"{what} is {value!r}: use one of {', '.join(known)}")
-    reader = LineReader(properties_in(chosen.reader_config) | dict(chosen.property))
+    reader = LineReader(properties_in(args.reader_config) | dict(args.property))
     idempotent = properties.get("enable.idempotence") != "false"
-    with connect(chosen, "console-producer") as client:
+    with connect(args, "console-producer") as client:
         producer = Producer(client, acks=ACKS[acks], compression=CODECS[codec], idempotent=idempotent, told=_ignore)
         try:
-            _send(source_of(sys.stdin.buffer, producer, Utf8()), reader, producer, topic, chosen.sync)
+            _send(source_of(sys.stdin.buffer, producer, Utf8()), reader, producer, topic, args.sync)
         except ClientError as error:
             raise Failed(f"Error when sending message to topic {topic}: {cause(error)}") from None
 
@@ -58,7 +58,7 @@ def _reader_class(name: str) -> str:
 
 
 def _ignore(delivery: object) -> None:
-    """Kafka's tool prints nothing for a record."""
+    """Ignore a delivery: Kafka's tool prints nothing for a record."""
 
 
 def _send(source: Source, reader: "LineReader", producer: Producer, topic: str, one_by_one: bool) -> None:
@@ -77,7 +77,8 @@ def _send(source: Source, reader: "LineReader", producer: Producer, topic: str, 
 
 
 class LineReader:
-    """A line is `headers TAB key TAB value`; the properties say which parts there are (KIP-798, KIP-810)."""
+    """A `LineReader` parses input lines as Kafka's LineMessageReader does. A full line is `headers TAB key TAB value`;
+    the properties say which parts there are (KIP-798, KIP-810)."""
 
     def __init__(self, properties: Mapping[str, str]) -> None:
         marks = {
@@ -97,7 +98,7 @@ class LineReader:
             raise Usage(f"headers.separator is an invalid regex: {error}") from None
 
     def record(self, line: bytes, number: int) -> Record:
-        """Raises `BadInput`."""
+        """Parse one line into a record. Raises `BadInput`, which names the line's `number`."""
         key = text = None
         if "parse.headers" in self._on:
             text, line = self._cut(line, "headers.delimiter", number)

@@ -25,14 +25,14 @@ def reassignment(argv: list[str]) -> None:
     options.values("broker-list", ids)
     options.values("throttle timeout replica-alter-log-dirs-throttle", LONG, -1)
     options.flags("additional preserve-throttles disable-rack-aware disallow-replication-factor-change")
-    chosen = options.parse_args(argv)
-    act = {"execute": _execute, "verify": _verify, "cancel": _cancel}.get(chosen.action)
-    targets = {} if act is None else reassignment_file(required(chosen, "reassignment-json-file"))
-    with connect(chosen) as client:
+    args = options.parse_args(argv)
+    act = {"execute": _execute, "verify": _verify, "cancel": _cancel}.get(args.action)
+    targets = {} if act is None else reassignment_file(required(args, "reassignment-json-file"))
+    with connect(args) as client:
         if act is not None:
-            act(client, chosen, dict(sorted(targets.items())))
-        elif chosen.action == "generate":
-            _generate(client, chosen)
+            act(client, args, dict(sorted(targets.items())))
+        elif args.action == "generate":
+            _generate(client, args)
         else:
             _list(client)
 
@@ -55,11 +55,12 @@ def _json(assignment: Assignment) -> str:
     return json.dumps({"version": 1, "partitions": rows}, separators=(",", ":"))
 
 
-def _generate(client: Client, chosen: argparse.Namespace) -> None:
-    """Unlike Kafka's proposal, this one leaves replicas where they are if it can."""
-    names = [name for (name,) in _rows(required(chosen, "topics-to-move-json-file"), "topics", "topic")]
-    racks = {node.id: None if chosen.disable_rack_aware else node.rack for node in brokers(client)}
-    wanted = set(required(chosen, "broker-list"))
+def _generate(client: Client, args: argparse.Namespace) -> None:
+    """Print the current and a proposed assignment for `--generate`. Unlike Kafka's proposal, it leaves replicas where
+    they are if it can."""
+    names = [name for (name,) in _rows(required(args, "topics-to-move-json-file"), "topics", "topic")]
+    racks = {node.id: None if args.disable_rack_aware else node.rack for node in brokers(client)}
+    wanted = set(required(args, "broker-list"))
     if unknown := wanted - racks.keys():
         raise Failed(f"Unknown broker id {joined(sorted(unknown))}")
     proposed = current = _current(client, names)
@@ -76,20 +77,20 @@ def _generate(client: Client, chosen: argparse.Namespace) -> None:
     print(f"Proposed partition reassignment configuration\n{_json(proposed)}")
 
 
-def _execute(client: Client, chosen: argparse.Namespace, targets: Assignment) -> None:
-    if any(set(row.get("log_dirs") or ()) - {"any"} for row in json_file(chosen.reassignment_json_file)["partitions"]):
+def _execute(client: Client, args: argparse.Namespace, targets: Assignment) -> None:
+    if any(set(row.get("log_dirs") or ()) - {"any"} for row in json_file(args.reassignment_json_file)["partitions"]):
         raise Failed('replicas cannot be moved between directories: use "any" in log_dirs')
-    if reassignments(client) and not chosen.additional:
+    if reassignments(client) and not args.additional:
         raise Failed("Cannot execute because there is an existing partition assignment.  Use --additional.")
     current = _current(client, [partition.topic for partition in targets])
     print(f"Current partition replica assignment\n\n{_json({at: current[at] for at in targets if at in current})}\n")
     print("Save this to use as the --reassignment-json-file option during rollback")
-    if chosen.throttle >= 0:
+    if args.throttle >= 0:
         running = {partition: move.target for partition, move in reassignments(client).items()}
-        throttle(client, running | targets, chosen.throttle)
+        throttle(client, running | targets, args.throttle)
         print("Warning: the throttle stays until you run --verify after the reassignment has completed.")
-        print(f"The inter-broker throttle limit was set to {chosen.throttle} B/s")
-    _change(client, targets, "started", " for", chosen.disallow_replication_factor_change)
+        print(f"The inter-broker throttle limit was set to {args.throttle} B/s")
+    _change(client, targets, "started", " for", args.disallow_replication_factor_change)
 
 
 def _change(
@@ -105,8 +106,8 @@ def _change(
     print(f"Successfully {done} partition reassignment{'s' * (len(targets) > 1)}{tail} {joined(targets)}")
 
 
-def _verify(client: Client, chosen: argparse.Namespace, targets: Assignment) -> None:
-    moving, current = reassignments(client), _current(client, [place.topic for place in targets])
+def _verify(client: Client, args: argparse.Namespace, targets: Assignment) -> None:
+    moving, current = reassignments(client), _current(client, [partition.topic for partition in targets])
     print("Status of partition reassignment:")
     for place, nodes in targets.items():
         if place in moving or current.get(place) == nodes:
@@ -116,19 +117,19 @@ def _verify(client: Client, chosen: argparse.Namespace, targets: Assignment) -> 
             print(f"There is no active reassignment of partition {place}, but replica set is {replicas}.")
     print()
     if not moving:
-        _clear(client, chosen, targets)
+        _clear(client, args, targets)
 
 
-def _cancel(client: Client, chosen: argparse.Namespace, targets: Assignment) -> None:
+def _cancel(client: Client, args: argparse.Namespace, targets: Assignment) -> None:
     if active := [partition for partition in reassignments(client) if partition in targets]:
         _change(client, dict.fromkeys(active), "cancelled", " for:")
     else:
         print("None of the specified partition reassignments are active.")
-    _clear(client, chosen, targets)
+    _clear(client, args, targets)
 
 
-def _clear(client: Client, chosen: argparse.Namespace, targets: Assignment) -> None:
-    if not chosen.preserve_throttles:
+def _clear(client: Client, args: argparse.Namespace, targets: Assignment) -> None:
+    if not args.preserve_throttles:
         topics, nodes = sorted({partition.topic for partition in targets}), sorted(client.nodes())
         print(f"Clearing broker-level throttles on broker{'s' * (len(nodes) > 1)} {joined(nodes)}")
         print(f"Clearing topic-level throttles on topic{'s' * (len(topics) > 1)} {joined(topics)}")
@@ -148,17 +149,17 @@ def election(argv: list[str]) -> int:
     options.values("topic path-to-json-file")
     options.values("partition", INT)
     options.flags("all-topic-partitions")
-    chosen = options.parse_args(argv)
-    if sum(map(bool, (chosen.topic, chosen.path_to_json_file, chosen.all_topic_partitions))) != 1:
+    args = options.parse_args(argv)
+    if sum(map(bool, (args.topic, args.path_to_json_file, args.all_topic_partitions))) != 1:
         raise Usage("use one of --topic, --all-topic-partitions and --path-to-json-file")
-    places = [TopicPartition(chosen.topic, required(chosen, "partition"))] if chosen.topic else None
-    if path := chosen.path_to_json_file:
+    partitions = [TopicPartition(args.topic, required(args, "partition"))] if args.topic else None
+    if path := args.path_to_json_file:
         try:
-            places = [
+            partitions = [
                 TopicPartition(topic, INT(number)) for topic, number in _rows(path, "partitions", "topic", "partition")
             ]
         except argparse.ArgumentTypeError as error:
             raise Failed(f"{path}: {error}") from None
-    with connect(chosen) as client:
-        outcomes = elect(client, places, UNCLEAN if chosen.election_type == "UNCLEAN" else PREFERRED)
-    return report_election(outcomes, chosen.election_type)
+    with connect(args) as client:
+        outcomes = elect(client, partitions, UNCLEAN if args.election_type == "UNCLEAN" else PREFERRED)
+    return report_election(outcomes, args.election_type)

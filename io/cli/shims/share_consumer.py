@@ -12,19 +12,19 @@ NAME = "console-share-consumer"
 
 
 def main(argv: list[str]) -> None:
-    chosen = _options(argv)
-    in_properties = (properties_in(chosen.command_config), dict(chosen.client_properties))
-    named = (chosen.group, *(properties.get("group.id") for properties in in_properties))
+    args = _options(argv)
+    in_properties = (properties_in(args.command_config), dict(args.client_properties))
+    named = (args.group, *(properties.get("group.id") for properties in in_properties))
     groups = {name for name in named if name is not None} or {NAME}
     if len(groups) > 1:
         raise Usage("The group ids provided in different places do not match: name the group once")
-    formatter = formatter_of(chosen, skip_errors=False)
-    order = order_of(chosen, formatter)
-    with connect(chosen, NAME) as client:
-        output = TimedOutput(order, chosen.timeout_ms, commits=False)
-        with session(client, chosen, formatter, order, output) as subscribed:
+    formatter = formatter_of(args, skip_errors=False)
+    order = order_of(args, formatter)
+    with connect(args, NAME) as client:
+        output = TimedOutput(order, args.timeout_ms, commits=False)
+        with session(client, args, formatter, order, output) as subscribed:
             if subscribed.topics:
-                read_shared(client, groups.pop(), subscribed, output, chosen.outcome, chosen.reject_message_on_error)
+                read_shared(client, groups.pop(), subscribed, output, args.outcome, args.reject_message_on_error)
 
 
 def _options(argv: list[str]) -> argparse.Namespace:

@@ -30,18 +30,18 @@ def main(argv: list[str]) -> int:
 
     As in Kafka, the exit code after such an error is 1 only for --reset-offsets.
     """
-    chosen, code = _options(argv), 0
-    act = {"describe": _describe, "delete": _delete, "delete-offsets": _forget, "reset-offsets": _reset}
-    with connect(chosen) as client:
-        wanted = chosen.action == "list" or chosen.all_groups
+    args, code = _options(argv), 0
+    act = {"describe": _describe, "delete": _delete, "delete-offsets": _delete_offsets, "reset-offsets": _reset}
+    with connect(args) as client:
+        wanted = args.action == "list" or args.all_groups
         listed = [group for group in list_groups(client) if group.type.lower() == SHARE] if wanted else []
-        if chosen.action == "list":
-            list_by_state(listed, chosen.state, STATES)
-        for name in [group.name for group in listed] if chosen.all_groups else chosen.group:
+        if args.action == "list":
+            list_by_state(listed, args.state, STATES)
+        for name in [group.name for group in listed] if args.all_groups else args.group:
             try:
-                act[chosen.action](client, chosen, name)
+                act[args.action](client, args, name)
             except (ServerError, Failed) as error:
-                code = int(chosen.action == "reset-offsets")
+                code = int(args.action == "reset-offsets")
                 print("\nError:", cause(error), file=sys.stderr if code else sys.stdout)
     return code
 
@@ -51,30 +51,30 @@ def _options(argv: list[str]) -> argparse.Namespace:
     options.actions("list describe delete delete-offsets reset-offsets")
     options.lists("topic")
     options.flags("all-topics")
-    chosen = parsed(options, argv, undecided_is_dry=False)
-    if chosen.action == "list" and (chosen.group or chosen.all_groups):
+    args = parsed(options, argv, undecided_is_dry=False)
+    if args.action == "list" and (args.group or args.all_groups):
         raise Usage("--list takes no group")
-    if chosen.action == "delete-offsets":
-        required(chosen, "topic")
-    return chosen
+    if args.action == "delete-offsets":
+        required(args, "topic")
+    return args
 
 
 def _group(client: Client, name: str) -> Group:
     return client.retry(lambda: describe_at(client.coordinator(name), {name: SHARE}).checked()[name])
 
 
-def _describe(client: Client, chosen: argparse.Namespace, name: str) -> None:
+def _describe(client: Client, args: argparse.Namespace, name: str) -> None:
     group = _group(client, name)
-    if chosen.state is None and not chosen.members:
+    if args.state is None and not args.members:
         rows = _offsets(client, name)
         if not rows:
             print(f"\nShare group '{shown(name)}' has no offset information.")
     else:
-        rows = _members(group) if chosen.members else _state(client, group)
+        rows = _members(group) if args.members else _state(client, group)
         if not group.members:
             print(f"\nShare group '{shown(name)}' has no active members.", file=sys.stderr)
     if rows:
-        head = [column for column in rows[0] if chosen.verbose or column not in VERBOSE]
+        head = [column for column in rows[0] if args.verbose or column not in VERBOSE]
         show_table(("GROUP", *head), [(name, *map(row.get, head)) for row in rows])
 
 
@@ -116,16 +116,16 @@ def _state(client: Client, group: Group) -> list[dict[str, object]]:
     return [row]
 
 
-def _forget(client: Client, chosen: argparse.Namespace, name: str) -> None:
-    errors = client.delete_share_offsets(name, chosen.topic)
+def _delete_offsets(client: Client, args: argparse.Namespace, name: str) -> None:
+    errors = client.delete_share_offsets(name, args.topic)
     rows = [(topic, f"Error: {cause(error)}" if error else "Successful") for topic, error in sorted(errors.items())]
     show_table(("TOPIC", "STATUS"), rows)
 
 
-def _reset(client: Client, chosen: argparse.Namespace, name: str) -> None:
-    reset(client, chosen, name, share=True)
+def _reset(client: Client, args: argparse.Namespace, name: str) -> None:
+    reset(client, args, name, share=True)
 
 
-def _delete(client: Client, chosen: argparse.Namespace, name: str) -> None:
+def _delete(client: Client, args: argparse.Namespace, name: str) -> None:
     _group(client, name)
     delete_group(client, name, SHARE)

@@ -19,7 +19,8 @@ VERBS = ("info", "format", "version-mapping", "feature-dependencies", "random-uu
 
 
 def main(argv: list[str]) -> int:
-    """As in Kafka, a verb or an option may be abbreviated, and `@FILE` stands for the arguments in its lines."""
+    """Run `kafka-storage.sh`. As in Kafka, a verb or an option may be abbreviated, and `@FILE` stands for the arguments
+    in the file's lines."""
     argv = [word for argument in argv for word in (_lines(argument[1:]) if argument.startswith("@") else [argument])]
     verbs = [verb for verb in VERBS if argv and verb.startswith(argv[0])]
     if len(verbs) != 1:
@@ -49,7 +50,8 @@ def _lines(path: str) -> list[str]:
 
 
 def _info(file: str) -> int:
-    """Start scripts format a directory if this fails."""
+    """Print the identity of the data directory, for the verb `info`. Returns 1 if it is missing or not formatted; start
+    scripts then format it."""
     config = configuration(file)
     path = config.log_dirs[0]
     if not os.path.isdir(path):
@@ -79,8 +81,8 @@ def _mapping(release: str) -> int:
     return 0
 
 
-def _dependencies(chosen: argparse.Namespace) -> int:
-    for name, level in map(kafka_releases.feature_level, chosen.feature):
+def _dependencies(args: argparse.Namespace) -> int:
+    for name, level in map(kafka_releases.feature_level, args.feature):
         if needed := NEEDS.get((name, level)):
             print(f"{name}={level} requires:\n    {METADATA}={needed} ({VERSIONS[needed]})")
         else:

@@ -7,7 +7,14 @@ from odradek.core.errors import ErrorCode
 from odradek.core.wire.streams import Assignment, DescribedGroup
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
-from odradek.io.cli.shims.group_tools import coordinator, delete_group, forget, list_by_state, parsed, reset
+from odradek.io.cli.shims.group_tools import (
+    coordinator,
+    delete_group,
+    delete_group_offsets,
+    list_by_state,
+    parsed,
+    reset,
+)
 from odradek.io.cli.shims.options import Options, cause, connect, joined
 from odradek.io.cli.tables import table
 from odradek.io.cli.terminal import put
@@ -38,19 +45,19 @@ def main(argv: list[str]) -> int:
 
     As in Kafka, the exit code after such an error is 1 only for --describe.
     """
-    chosen, code = _options(argv), 0
-    act = {"describe": _describe, "delete": _delete, "delete-offsets": _forget, "reset-offsets": _reset}
-    with connect(chosen) as client:
+    args, code = _options(argv), 0
+    act = {"describe": _describe, "delete": _delete, "delete-offsets": _delete_offsets, "reset-offsets": _reset}
+    with connect(args) as client:
         listed = [group for group in list_groups(client) if group.type.lower() == STREAMS]
-        if chosen.action == "list":
-            list_by_state(listed, chosen.state, STATES)
+        if args.action == "list":
+            list_by_state(listed, args.state, STATES)
             return 0
-        for name in [group.name for group in listed] if chosen.all_groups else chosen.group:
+        for name in [group.name for group in listed] if args.all_groups else args.group:
             try:
-                act[chosen.action](client, chosen, describe_streams_group(client, name))
+                act[args.action](client, args, describe_streams_group(client, name))
             except (ServerError, Failed) as error:
                 print("\nError:", cause(error))
-                code = int(chosen.action == "describe")
+                code = int(args.action == "describe")
     return code
 
 
@@ -62,23 +69,23 @@ def _options(argv: list[str]) -> argparse.Namespace:
     options.lists("delete-internal-topic")
     options.flags("delete-all-internal-topics")
     options.refuse("topology", "the description of a topology cannot be read: use Topology.describe() in Java")
-    chosen = parsed(options, argv)
-    if chosen.action == "delete-offsets" and not (chosen.topic or chosen.all_topics):
+    args = parsed(options, argv)
+    if args.action == "delete-offsets" and not (args.topic or args.all_topics):
         raise Usage("--delete-offsets needs --input-topic or --all-input-topics")
-    if chosen.delete_internal_topic and not (chosen.action == "reset-offsets" and chosen.execute):
+    if args.delete_internal_topic and not (args.action == "reset-offsets" and args.execute):
         raise Usage("--delete-internal-topic needs --reset-offsets and --execute")
-    return chosen
+    return args
 
 
-def _describe(client: Client, chosen: argparse.Namespace, group: DescribedGroup) -> None:
-    if chosen.state is not None:
+def _describe(client: Client, args: argparse.Namespace, group: DescribedGroup) -> None:
+    if args.state is not None:
         rows = _state(client, group)
     else:
-        rows = _members(group, chosen.verbose) if chosen.members else _offsets(client, group.group_id)
+        rows = _members(group, args.verbose) if args.members else _offsets(client, group.group_id)
     if not group.members:
         print(f"\nError: Streams group '{shown(group.group_id)}' has no active members.")
     if rows:
-        head = [name for name in rows[0] if chosen.verbose or name not in VERBOSE]
+        head = [name for name in rows[0] if args.verbose or name not in VERBOSE]
         put(table(("GROUP", *head), [(group.group_id, *map(row.get, head)) for row in rows]))
 
 
@@ -123,7 +130,8 @@ def _tasks(assignment: Assignment, prefix: str) -> list[str]:
 
 
 def _offsets(client: Client, name: str) -> list[dict[str, object]]:
-    """The partitions of the active tasks.  Without a committed offset, the lag is the whole log."""
+    """Build a row with the offsets and the lag of each partition of the group's active tasks. Without a committed
+    offset, the lag is the whole log."""
     partitions = sorted(
         {partition for member in describe_group(client, name).members for partition in member.assigned or ()}
     )
@@ -142,23 +150,23 @@ def _offsets(client: Client, name: str) -> list[dict[str, object]]:
     ]
 
 
-def _forget(client: Client, chosen: argparse.Namespace, group: DescribedGroup) -> None:
-    topics = chosen.topic or sorted(input_topics(group))
-    forget(client, argparse.Namespace(topic=topics), group.group_id)
+def _delete_offsets(client: Client, args: argparse.Namespace, group: DescribedGroup) -> None:
+    topics = args.topic or sorted(input_topics(group))
+    delete_group_offsets(client, argparse.Namespace(topic=topics), group.group_id)
 
 
-def _reset(client: Client, chosen: argparse.Namespace, group: DescribedGroup) -> None:
+def _reset(client: Client, args: argparse.Namespace, group: DescribedGroup) -> None:
     internal = internal_topics(group)
-    if foreign := set(chosen.delete_internal_topic) - internal:
+    if foreign := set(args.delete_internal_topic) - internal:
         raise Failed(f"{shown(joined(sorted(foreign)))}: not an internal topic of the group '{shown(group.group_id)}'")
-    reset(client, chosen, group.group_id, input_topics(group))
-    if chosen.execute:
-        _delete_topics(client, internal if chosen.delete_all_internal_topics else chosen.delete_internal_topic)
+    reset(client, args, group.group_id, input_topics(group))
+    if args.execute:
+        _delete_topics(client, internal if args.delete_all_internal_topics else args.delete_internal_topic)
 
 
-def _delete(client: Client, chosen: argparse.Namespace, group: DescribedGroup) -> None:
+def _delete(client: Client, args: argparse.Namespace, group: DescribedGroup) -> None:
     delete_group(client, group.group_id, "streams")
-    if chosen.delete_all_internal_topics and (internal := internal_topics(group)):
+    if args.delete_all_internal_topics and (internal := internal_topics(group)):
         _delete_topics(client, internal)
         name = shown(group.group_id)
         print(f"Deletion of associated internal topics of the streams groups ('{name}') was successful.")

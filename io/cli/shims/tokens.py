@@ -23,27 +23,25 @@ def main(argv: list[str]) -> None:
     options.lists("owner-principal renewer-principal", lambda text: text.strip().removeprefix("User:"))
     options.values("max-life-time-period renew-time-period expiry-time-period", LONG, -1)
     options.values("hmac", _secret)
-    chosen = options.parse_args(argv)
-    owners = chosen.owner_principal
-    with connect(chosen) as client:
-        if chosen.action == "create":
-            created = create_token(
-                client, next(iter(owners), ""), chosen.renewer_principal, chosen.max_life_time_period
-            )
+    args = options.parse_args(argv)
+    owners = args.owner_principal
+    with connect(args) as client:
+        if args.action == "create":
+            created = create_token(client, next(iter(owners), ""), args.renewer_principal, args.max_life_time_period)
             print(f"Created delegation token with tokenId : {created.id}")
             _show([created])
-        elif chosen.action == "describe":
-            found = [token for token in tokens(client) if not owners or token.owner.removeprefix("User:") in owners]
-            print(f"Total number of tokens : {len(found)}")
-            _show(found)
+        elif args.action == "describe":
+            listed = [token for token in tokens(client) if not owners or token.owner.removeprefix("User:") in owners]
+            print(f"Total number of tokens : {len(listed)}")
+            _show(listed)
         else:
-            hmac = required(chosen, "hmac")
+            hmac = required(args, "hmac")
             name = next((token.id for token in tokens(client) if token.hmac == hmac), "")
-            if chosen.action == "renew":
-                expires = renew_token(client, name, chosen.renew_time_period)
+            if args.action == "renew":
+                expires = renew_token(client, name, args.renew_time_period)
             else:
-                expires = expire_token(client, name, chosen.expiry_time_period)
-            print(f"Completed {chosen.action} operation. New expiry date : {_date(expires)}")
+                expires = expire_token(client, name, args.expiry_time_period)
+            print(f"Completed {args.action} operation. New expiry date : {_date(expires)}")
 
 
 def _secret(text: str) -> bytes:
@@ -53,9 +51,9 @@ def _secret(text: str) -> bytes:
         raise argparse.ArgumentTypeError("it is not base64") from None
 
 
-def _show(found: Iterable[Token]) -> None:
+def _show(listed: Iterable[Token]) -> None:
     rows = []
-    for token in found:
+    for token in listed:
         users = token.owner, token.requester, f"[{', '.join(token.renewers)}]"
         rows.append(
             (token.id, b64encode(token.hmac).decode(), *users, *map(_date, (token.issued, token.expires, token.ends)))

@@ -20,9 +20,9 @@ class Tool(NamedTuple):
     """A tool names the function that implements one of Kafka's scripts, and how its errors are reported."""
 
     function: str
-    """MODULE.NAME in this package."""
+    """The function that implements the tool, as MODULE.NAME in this package."""
     failure: str = ""
-    """If not empty, errors go to stdout after this text; otherwise they go to stderr."""
+    """The prefix of error messages, which then go to stdout. If it is empty, they go to stderr."""
 
 
 TOOLS = {
@@ -103,7 +103,7 @@ def _tool(argv: list[str]) -> int:
 
 
 def run_class(argv: list[str]) -> int:
-    """`kafka-run-class.sh`, for the classes of these tools."""
+    """Run `kafka-run-class.sh`, which supports only the Java classes in `CLASSES`."""
     tool = CLASSES.get(argv[0].rpartition(".")[2]) if argv else None
     if tool is None:
         raise Usage(f"there is no Java here: name one of the classes {', '.join(CLASSES)}")

@@ -8,7 +8,7 @@ from time import time
 from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
-from odradek.io.cli.places import places_named
+from odradek.io.cli.places import partitions_named
 from odradek.io.cli.shims.options import INT, LONG, VERSION_TEXT, Options, all_topics, connect, joined, required
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.txns import (
@@ -38,9 +38,9 @@ def main(argv: list[str]) -> None:
     options.values("partition broker-id max-transaction-timeout", INT)
     options.values("start-offset producer-id producer-epoch coordinator-epoch", LONG)
     options.values("duration-filter", LONG, -1)
-    chosen = options.parse_args(argv)
-    with connect(chosen) as client:
-        verbs[chosen.verb](client, chosen)
+    args = options.parse_args(argv)
+    with connect(args) as client:
+        verbs[args.verb](client, args)
 
 
 def _table(head: str, rows: Iterable[Sequence[object]]) -> None:
@@ -50,26 +50,26 @@ def _table(head: str, rows: Iterable[Sequence[object]]) -> None:
         print("".join(f"{cell:<{width}}\t" for cell, width in zip(line, widths, strict=True)))
 
 
-def _place(client: Client, chosen: argparse.Namespace) -> TopicPartition:
-    return places_named(client, [f"{required(chosen, 'topic')}:{required(chosen, 'partition')}"])[0]
+def _partition(client: Client, args: argparse.Namespace) -> TopicPartition:
+    return partitions_named(client, [f"{required(args, 'topic')}:{required(args, 'partition')}"])[0]
 
 
-def _list(client: Client, chosen: argparse.Namespace) -> None:
-    found = list_transactions(client, longer_than_ms=chosen.duration_filter, pattern=chosen.transactional_id_pattern)
-    _table("TransactionalId Coordinator ProducerId TransactionState", found)
+def _list(client: Client, args: argparse.Namespace) -> None:
+    transactions = list_transactions(client, longer_than_ms=args.duration_filter, pattern=args.transactional_id_pattern)
+    _table("TransactionalId Coordinator ProducerId TransactionState", transactions)
 
 
-def _describe(client: Client, chosen: argparse.Namespace) -> None:
-    transaction = describe_transaction(client, required(chosen, "transactional-id"))
+def _describe(client: Client, args: argparse.Namespace) -> None:
+    transaction = describe_transaction(client, required(args, "transactional-id"))
     node = next((node for node, address in client.nodes().items() if str(address) == transaction.coordinator), -1)
     duration = None if transaction.started_ms is None else int(time() * 1000) - transaction.started_ms
-    who = node, transaction.transactional_id, transaction.producer_id, transaction.producer_epoch
+    identity = node, transaction.transactional_id, transaction.producer_id, transaction.producer_epoch
     _table(
         "CoordinatorId TransactionalId ProducerId ProducerEpoch TransactionState TransactionTimeoutMs "
         "CurrentTransactionStartTimeMs TransactionDurationMs TopicPartitions",
         [
             (
-                *who,
+                *identity,
                 transaction.state,
                 transaction.timeout_ms,
                 transaction.started_ms,
@@ -80,18 +80,19 @@ def _describe(client: Client, chosen: argparse.Namespace) -> None:
     )
 
 
-def _producers(client: Client, chosen: argparse.Namespace) -> None:
+def _producers(client: Client, args: argparse.Namespace) -> None:
     head = "ProducerId ProducerEpoch LatestCoordinatorEpoch LastSequence LastTimestamp CurrentTransactionStartOffset"
-    _table(head, [producer[1:] for producer in describe_producers(client, [_place(client, chosen)])])
+    _table(head, [producer[1:] for producer in describe_producers(client, [_partition(client, args)])])
 
 
-def _hanging(client: Client, chosen: argparse.Namespace) -> None:
-    """The coordinators tell whether a transaction hangs, so --max-transaction-timeout is not needed."""
+def _hanging(client: Client, args: argparse.Namespace) -> None:
+    """Print the hanging transactions. The coordinators are queried for that, so --max-transaction-timeout is not
+    needed."""
     partitions = [
         TopicPartition(name, partition.number)
-        for name, topic in (client.topics([chosen.topic]) if chosen.topic else all_topics(client)).items()
+        for name, topic in (client.topics([args.topic]) if args.topic else all_topics(client)).items()
         for partition in topic.partitions
-        if chosen.partition in (None, partition.number) and chosen.broker_id in (None, *partition.replicas)
+        if args.partition in (None, partition.number) and args.broker_id in (None, *partition.replicas)
     ]
     now_ms = int(time() * 1000)
     rows = [
@@ -107,26 +108,27 @@ def _hanging(client: Client, chosen: argparse.Namespace) -> None:
     _table("Topic Partition ProducerId ProducerEpoch CoordinatorEpoch StartOffset LastTimestamp Duration(min)", rows)
 
 
-def _abort(client: Client, chosen: argparse.Namespace) -> None:
-    """The leader knows the epoch of the coordinator, so --coordinator-epoch is not needed."""
-    partition, start = _place(client, chosen), chosen.start_offset
-    if start is None and chosen.producer_id is not None:
-        who = chosen.producer_id, required(chosen, "producer-epoch")
-        found = [
+def _abort(client: Client, args: argparse.Namespace) -> None:
+    """Abort a hanging transaction, given by its start offset or its producer. The leader knows the coordinator's epoch,
+    so --coordinator-epoch is not needed."""
+    partition, start = _partition(client, args), args.start_offset
+    if start is None and args.producer_id is not None:
+        identity = args.producer_id, required(args, "producer-epoch")
+        producers = [
             producer
             for producer in describe_producers(client, [partition])
-            if (producer.producer_id, producer.producer_epoch) == who
+            if (producer.producer_id, producer.producer_epoch) == identity
         ]
-        if not found or found[0].start_offset is None:
-            raise Failed(f"producer {who[0]} with the epoch {who[1]} has no open transaction in {partition}")
-        start = found[0].start_offset
-    abort_hanging(client, partition, required(chosen, "start-offset") if start is None else start)
+        if not producers or producers[0].start_offset is None:
+            raise Failed(f"producer {identity[0]} with the epoch {identity[1]} has no open transaction in {partition}")
+        start = producers[0].start_offset
+    abort_hanging(client, partition, required(args, "start-offset") if start is None else start)
 
 
-def _terminate(client: Client, chosen: argparse.Namespace) -> None:
-    """As in Kafka, an unknown id is no failure."""
+def _terminate(client: Client, args: argparse.Namespace) -> None:
+    """Fence the producer of a transactional id. As in Kafka, an unknown id is no failure."""
     try:
-        fence_producer(client, chosen.transactional_id or required(chosen, "transactionalId"))
+        fence_producer(client, args.transactional_id or required(args, "transactionalId"))
     except ServerError as error:
         if error.code != ErrorCode.TRANSACTIONAL_ID_NOT_FOUND:
             raise

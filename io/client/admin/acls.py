@@ -32,11 +32,12 @@ ROLES: dict[str, dict[int, tuple[Operation, ...]]] = {
     },
     "consumer": {ResourceType.TOPIC: (Operation.READ, Operation.DESCRIBE), ResourceType.GROUP: (Operation.READ,)},
 }
-"""What `--producer` and `--consumer` of Kafka's tool grant."""
+"""The operations, by resource type, that the options `--producer` and `--consumer` of Kafka's ACL tool grant."""
 
 
 def list_acls(client: Client, wanted: AclFilter = ALL) -> list[Acl]:
-    """The entries that a filter finds, in order.  Raises SECURITY_DISABLED if the cluster has no authorizer."""
+    """Return the ACLs that match a filter, sorted. Raises `ServerError` with SECURITY_DISABLED if the cluster has no
+    authorizer."""
     response = client.retry(lambda: client.any().ask(DescribeAclsRequest(**as_fields(wanted, FILTER))))
     check(response.error_code, "ACLs", response.error_message)
     return sorted(
@@ -47,7 +48,8 @@ def list_acls(client: Client, wanted: AclFilter = ALL) -> list[Acl]:
 
 
 def create_acls(client: Client, acls: Sequence[Acl]) -> None:
-    """Create entries; those that exist stay. Raises the error of the first rejected entry; the others are created."""
+    """Create ACLs; one that exists already is no error. Raises the error of the first rejected ACL; the others are
+    still created."""
     request = CreateAclsRequest(creations=tuple(AclCreation(**as_fields(acl, CREATION)) for acl in acls))
 
     def act() -> None:

@@ -95,8 +95,9 @@ def brokers(client: Client) -> list[Node]:
 
 
 def describe_cluster(client: Client, *, with_quorum: bool = True) -> Described:
-    """Query one broker, or the active controller.  Only the quorum needs a right on the cluster, and a leader."""
-    return client.retry(lambda: _described(client, client.any(), with_quorum))
+    """Describe the nodes, the quorum and the features of the cluster, through one broker or the active controller. Only
+    the quorum's description needs a permission on the cluster, and a quorum leader."""
+    return client.retry(lambda: _describe_through(client, client.any(), with_quorum))
 
 
 def describe_as_allowed(client: Client) -> tuple[Described, list[ClientError]]:
@@ -109,7 +110,7 @@ def describe_as_allowed(client: Client) -> tuple[Described, list[ClientError]]:
         return describe_cluster(client, with_quorum=False), [error]
 
 
-def _described(client: Client, link: Link, with_quorum: bool) -> Described:
+def _describe_through(client: Client, link: Link, with_quorum: bool) -> Described:
     if not link.has(MetadataRequest):
         known, active = client.cluster(()), client.controller() if with_quorum else link
         return Described(
@@ -139,7 +140,8 @@ def _described(client: Client, link: Link, with_quorum: bool) -> Described:
 
 
 def quorum_at(link: Link) -> Quorum | None:
-    """The quorum, through this node; None if it does not describe one.  Raises `ClientError`."""
+    """Describe the quorum through this connection; None if the node does not serve DescribeQuorum. Raises
+    `ClientError`."""
     if not link.has(DescribeQuorumRequest):
         return None
     partitions = (DescribeQuorumRequestPartitionData(partition_index=0),)

@@ -68,7 +68,7 @@ def read_configs(
         results: Results[str, list[ConfigEntry]] = Results()
         for batch in batched(pending, step):
             try:
-                results |= _described(client, kind, batch, synonyms, keys)
+                results |= _describe(client, kind, batch, synonyms, keys)
             except ClientError as error:
                 results |= dict.fromkeys(batch, error)
         return results
@@ -79,17 +79,17 @@ def read_configs(
 def describe_configs(
     client: Client, kind: int, names: Iterable[str], *, synonyms: bool = False, keys: tuple[str, ...] | None = None
 ) -> dict[str, list[ConfigEntry]]:
-    """As `read_configs`, but raises the first error."""
+    """Read the settings of each resource like `read_configs`, but raise the first error."""
     return read_configs(client, kind, names, synonyms=synonyms, keys=keys).checked()
 
 
-def _described(
+def _describe(
     client: Client, kind: int, names: Sequence[str], synonyms: bool, keys: tuple[str, ...] | None
 ) -> Results[str, list[ConfigEntry]]:
     resources = [
         DescribeConfigsResource(resource_type=kind, resource_name=name, configuration_keys=keys) for name in names
     ]
-    link = _broker(client, kind, names[0]) or client.any()
+    link = _link_to_broker(client, kind, names[0]) or client.any()
     results: Results[str, list[ConfigEntry]] = Results()
     for result in link.ask(DescribeConfigsRequest(resources=tuple(resources), include_synonyms=synonyms)).results:
         error = error_of(result.error_code, _subject(kind, result.resource_name), result.error_message)
@@ -130,7 +130,7 @@ def change_configs(client: Client, kind: int, name: str, values: Mapping[str, st
     """Set single settings; None removes one.  Raises `ClientError`."""
 
     def act() -> None:
-        link = _broker(client, kind, name) or client.controller()
+        link = _link_to_broker(client, kind, name) or client.controller()
         for result in link.ask(change_request(kind, name, values)).responses:
             check(result.error_code, _subject(kind, name), result.error_message)
 
@@ -140,7 +140,8 @@ def change_configs(client: Client, kind: int, name: str, values: Mapping[str, st
 def change_request(
     kind: int, name: str, values: Mapping[str, str | None], dry: bool = False
 ) -> IncrementalAlterConfigsRequest:
-    """The request of `change_configs`.  `dry`: only check it."""
+    """Build the IncrementalAlterConfigs request that sets `values`; None removes a setting. With `dry`, the broker only
+    validates it."""
     configs = tuple(
         IncrementalAlterConfigsRequestAlterableConfig(
             name=key, config_operation=DELETE if value is None else SET, value=value
@@ -153,7 +154,7 @@ def change_request(
     return IncrementalAlterConfigsRequest(resources=(resource,), validate_only=dry)
 
 
-def _broker(client: Client, kind: int, name: str) -> Link | None:
+def _link_to_broker(client: Client, kind: int, name: str) -> Link | None:
     if kind not in (BROKER, BROKER_LOGGER) or name == ALL_BROKERS:
         return None
     live = [str(node) for node in sorted(client.cluster(()).nodes)]

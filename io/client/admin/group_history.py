@@ -25,11 +25,12 @@ ADVICE = {
     "member never synced": "it joined, and never asked for its assignment",
     "member epoch fenced": "it must give up its partitions and join again",
 }
-"""What the events mean that point to trouble in a client."""
+"""An explanation for each event that points to a problem in a client."""
 
 
 class HistoryEvent(NamedTuple):
-    """One event.  `at` is in milliseconds since 1970, by the clock of the coordinator."""
+    """A `HistoryEvent` is one event in the history of a group. `at` is in milliseconds since 1970, by the coordinator's
+    clock."""
 
     at: int
     event: str
@@ -38,7 +39,7 @@ class HistoryEvent(NamedTuple):
 
     @property
     def text(self) -> str:
-        """The details in words."""
+        """The event's explanation and details, as one line for the user."""
         details = [
             f"{name.replace('_', ' ')}: {value}" for name, value in self.details.items() if value not in (None, "")
         ]
@@ -66,7 +67,7 @@ class PartitionStandstills(NamedTuple):
 
     @property
     def place(self) -> TopicPartition:
-        """Its topic and its number."""
+        """The partition as a `TopicPartition`."""
         return TopicPartition(self.topic, self.partition)
 
 

@@ -40,11 +40,13 @@ class Member(NamedTuple):
     target: tuple[TopicPartition, ...] | None = None
     """The target assignment, in consumer groups only."""
     upgraded: bool | None = None
-    """In consumer groups only: False for a client that uses the classic protocol."""
+    """Whether the member uses the consumer protocol (KIP-848) rather than the classic one. It is set only in consumer
+    groups."""
 
 
 class Group(NamedTuple):
-    """A group.  `strategy` is the assignment strategy that its members use.  A classic group has no epochs."""
+    """A `Group` describes a group of any type. `strategy` is the assignment strategy that its members use. A classic
+    group has no epochs."""
 
     name: str
     state: str
@@ -55,14 +57,14 @@ class Group(NamedTuple):
     assignment_epoch: int | None = None
 
 
-class _Row(Protocol):
+class _DescribedGroup(Protocol):
     error_code: int
     error_message: str | None
     group_id: str
     group_state: str
 
 
-_Descriptions = Iterator[tuple[_Row, str, Iterable[Member]]]
+_Descriptions = Iterator[tuple[_DescribedGroup, str, Iterable[Member]]]
 """For each group: its entry in the response, its assignment strategy, and its members."""
 
 
@@ -88,7 +90,7 @@ def describe_at(link: Link, types: Mapping[str, str]) -> Results[str, Group]:
     return groups
 
 
-def _error(group: _Row, kind: str) -> ClientError | None:
+def _error(group: _DescribedGroup, kind: str) -> ClientError | None:
     if group.error_code == ErrorCode.UNSUPPORTED_VERSION:
         return _undescribed(group.group_id, kind, "the broker has switched this type off")
     if not group.error_code and group.group_state == DEAD:
@@ -100,7 +102,7 @@ def _undescribed(name: str, kind: str, why: object) -> Unsupported:
     return Unsupported(f"group {name} has the type {kind}, and its members are not known: {why}")
 
 
-def _classic(link: Link, names: tuple[str, ...]) -> _Descriptions:
+def _describe_classic(link: Link, names: tuple[str, ...]) -> _Descriptions:
     for group in link.ask(DescribeGroupsRequest(groups=names)).groups:
         members = [
             Member(m.member_id, m.group_instance_id, m.client_id, m.client_host, _assigned(m.member_assignment))
@@ -119,7 +121,7 @@ def _assigned(data: bytes) -> tuple[TopicPartition, ...] | None:
     return _partitions((topic.topic, topic.partitions) for topic in assignment.assigned_partitions)
 
 
-def _consumer(link: Link, names: tuple[str, ...]) -> _Descriptions:
+def _describe_consumer(link: Link, names: tuple[str, ...]) -> _Descriptions:
     """Describe consumer groups (KIP-848)."""
     from odradek.core.wire.consumer_groups import ConsumerGroupDescribeRequest  # noqa: PLC0415
 
@@ -133,7 +135,7 @@ def _consumer(link: Link, names: tuple[str, ...]) -> _Descriptions:
         yield group, group.assignor_name, members
 
 
-def _share(link: Link, names: tuple[str, ...]) -> _Descriptions:
+def _describe_share(link: Link, names: tuple[str, ...]) -> _Descriptions:
     """Describe share groups (KIP-932), in which several members may have the same partition."""
     from odradek.core.wire.share import ShareGroupDescribeRequest  # noqa: PLC0415
 
@@ -145,7 +147,7 @@ def _share(link: Link, names: tuple[str, ...]) -> _Descriptions:
         yield group, group.assignor_name, members
 
 
-def _streams(link: Link, names: tuple[str, ...]) -> _Descriptions:
+def _describe_streams(link: Link, names: tuple[str, ...]) -> _Descriptions:
     """Describe streams groups (KIP-1071). An active task reads one partition of each source topic of its
     subtopology."""
     from odradek.core.wire.streams import StreamsGroupDescribeRequest  # noqa: PLC0415
@@ -168,8 +170,8 @@ def _partitions(topics: Iterable[tuple[str, Iterable[int]]]) -> tuple[TopicParti
 
 
 _DESCRIBERS: dict[str, Callable[[Link, tuple[str, ...]], _Descriptions]] = {
-    CLASSIC: _classic,
-    CONSUMER: _consumer,
-    SHARE: _share,
-    STREAMS: _streams,
+    CLASSIC: _describe_classic,
+    CONSUMER: _describe_consumer,
+    SHARE: _describe_share,
+    STREAMS: _describe_streams,
 }

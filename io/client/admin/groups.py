@@ -47,7 +47,7 @@ T = TypeVar("T")
 Row = TypeVar("Row", bound=tuple[str, *tuple[object, ...]])
 
 INVISIBLE = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.GROUP_AUTHORIZATION_FAILED)
-"""A listed group with such an error was deleted meanwhile, or this client may not describe it."""
+"""The errors of a listed group that was deleted meanwhile, or that this client may not describe."""
 
 
 class Committed(NamedTuple):
@@ -58,7 +58,8 @@ class Committed(NamedTuple):
 
 
 class Listed(NamedTuple):
-    """A group in a list.  State and type are "" if the broker does not report them."""
+    """A `Listed` is one group of a ListGroups response. `state` and `type` are "" if the broker does not report
+    them."""
 
     name: str
     state: str
@@ -67,8 +68,9 @@ class Listed(NamedTuple):
 
 
 class Position(NamedTuple):
-    """Where a group is in a partition.  For a share group `offset` is a point before which all records are finished,
-    and `unfinished` is the number of later ones that are not, if the broker counts them."""
+    """A `Position` is the progress of a group in one partition: usually its committed offset. For a share group, all
+    records before `offset` are finished, and `unfinished` counts the later ones that are not, if the broker reports
+    that."""
 
     offset: int
     unfinished: int | None = None
@@ -92,7 +94,7 @@ def groups_by_broker(client: Client) -> Results[int, list[Listed]]:
 
 
 def list_groups(client: Client) -> list[Listed]:
-    """As `groups_by_broker`, in one list by name.  Raises the first error."""
+    """List the groups of all brokers, sorted by name. Raises the first error."""
     return merged(groups_by_broker(client).checked().values())
 
 
@@ -141,7 +143,8 @@ def states_at(link: Link, only: Collection[str] | None = None) -> Results[str, G
 
 
 def _or_listed(described: Group | ClientError, listed: Listed, link: Link) -> tuple[Group, str]:
-    """The group and its caveat. If its type cannot be described, the state is taken from the ListGroups response."""
+    """Return the described group with an empty caveat. If the group's type cannot be described, return a group with the
+    state from ListGroups, and the reason as its caveat."""
     if isinstance(described, Unsupported):
         return Group(listed.name, listed.state, "", str(link.address), ()), str(described)
     if isinstance(described, ClientError):
@@ -160,12 +163,14 @@ def _positions_at(link: Link, groups: Sequence[Listed]) -> Results[str, dict[Top
 
 
 def groups_at(link: Link, only: Collection[str] | None = None) -> dict[str, Group]:
-    """The groups of `states_at`.  Those that this client may not describe are left out; other errors are raised."""
+    """Describe the groups that one broker coordinates, or `only` these among them. Groups that this client may not
+    describe are left out; other errors are raised."""
     return {name: state.group for name, state in _visible(states_at(link, only)).items()}
 
 
 def commits_at(link: Link, groups: Sequence[str]) -> dict[str, dict[TopicPartition, Committed]]:
-    """As `committed_at`; errors are treated as in `groups_at`."""
+    """Read the committed offsets of groups that one broker coordinates. Groups that were deleted, or that this client
+    may not describe, are left out; other errors are raised."""
     return _visible(committed_at(link, groups))
 
 
@@ -184,7 +189,8 @@ def committed_at(link: Link, groups: Sequence[str]) -> Results[str, dict[TopicPa
         if link.version(OffsetFetchRequest, BY_NAME) >= 8:
             wanted = tuple(OffsetFetchRequestGroup(group_id=name, topics=None) for name in names)
             responses = {
-                row.group_id: row for row in link.ask(OffsetFetchRequest(groups=wanted), highest=BY_NAME).groups
+                response.group_id: response
+                for response in link.ask(OffsetFetchRequest(groups=wanted), highest=BY_NAME).groups
             }
         else:
             responses = {name: link.ask(OffsetFetchRequest(group_id=name, topics=None)) for name in names}
@@ -215,7 +221,7 @@ def _share_positions_at(link: Link, groups: Sequence[str]) -> Results[str, dict[
 
 def describe_group(client: Client, name: str) -> Group:
     """A group of any type with its members.  Raises `ServerError` if it does not exist."""
-    group, _, caveat = client.retry(lambda: _described(client.coordinator(name), name))
+    group, _, caveat = client.retry(lambda: _describe_any_type(client.coordinator(name), name))
     if caveat:
         raise Unsupported(caveat)
     return group
@@ -226,15 +232,16 @@ def group_state(client: Client, name: str) -> GroupState:
 
     def act() -> GroupState:
         link = client.coordinator(name)
-        group, kind, caveat = _described(link, name)
+        group, kind, caveat = _describe_any_type(link, name)
         positions = _positions_at(link, [Listed(name, group.state, kind, "")]).checked().get(name, {})
         return GroupState(group, kind, positions, caveat)
 
     return client.retry(act)
 
 
-def _described(link: Link, name: str) -> tuple[Group, str, str]:
-    """The group, its type, and its caveat.  The two usual types are tried first; the list names any other."""
+def _describe_any_type(link: Link, name: str) -> tuple[Group, str, str]:
+    """Describe one group, and return it with its type and its caveat (see `GroupState`). The types consumer and classic
+    are tried first; any other type is looked up with ListGroups."""
     for kind in (CONSUMER, CLASSIC):
         found = describe_at(link, {name: kind}).get(name) or ServerError(ErrorCode.GROUP_ID_NOT_FOUND, f"group {name}")
         if isinstance(found, Group):
@@ -301,7 +308,7 @@ def _commits(group: str, response: OffsetFetchResponse | OffsetFetchResponseGrou
 
 
 def by_topic(places: Iterable[TopicPartition]) -> list[tuple[str, tuple[int, ...]]]:
-    """(topic, its partitions in order), sorted by topic."""
+    """Group partitions by topic, into pairs of a topic and its partition numbers. Topics and numbers are sorted."""
     topics: dict[str, list[int]] = {}
     for partition in sorted(places):
         topics.setdefault(partition.topic, []).append(partition.partition)
@@ -316,7 +323,8 @@ def commit_request(
     member: str = "",
     metadata: Mapping[TopicPartition, str] | None = None,
 ) -> OffsetCommitRequest:
-    """The commit of a member, or of a client that is not one: the latter is accepted while the group has no members."""
+    """Build an OffsetCommit request. Without `generation` and `member` it is the commit of a non-member, which is
+    accepted only while the group has no members."""
     topics: dict[str, list[OffsetCommitRequestPartition]] = {}
     for at, offset in sorted(offsets.items()):
         entry = OffsetCommitRequestPartition(
@@ -327,7 +335,7 @@ def commit_request(
         group_id=group,
         generation_id_or_member_epoch=generation,
         member_id=member,
-        topics=tuple([OffsetCommitRequestTopic(name=t, partitions=tuple(rows)) for t, rows in topics.items()]),
+        topics=tuple([OffsetCommitRequestTopic(name=t, partitions=tuple(entries)) for t, entries in topics.items()]),
     )
 
 

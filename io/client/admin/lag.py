@@ -16,7 +16,8 @@ from odradek.io.client.retries import Results
 
 
 class OffsetLag(NamedTuple):
-    """A group in one partition: its committed offset, the end of the log, and the member that reads it."""
+    """An `OffsetLag` has a group's committed offset in one partition, the end of that log, and the member that reads
+    it."""
 
     offset: int | None
     end: int | None
@@ -55,8 +56,8 @@ def lag_of(group: Group, committed: Mapping[TopicPartition, int], ends: Mapping[
 def offsets_in(
     positions: Mapping[TopicPartition, Position], ends: Mapping[TopicPartition, int]
 ) -> dict[TopicPartition, int]:
-    """The offsets from which lag is counted.  A share group finishes records in any order, and its start offset is
-    stored late: it gets the offset that leaves as many records as are unfinished."""
+    """Return the offset from which lag is counted in each partition. A share group finishes records in any order, and
+    its start offset is stored late, so its offset is the log's end minus its unfinished records."""
     return {
         at: position.offset
         if position.unfinished is None or at not in ends
@@ -83,8 +84,8 @@ def log_ends(
 ) -> Results[TopicPartition, int]:
     """The ends of the logs that a group reads; partitions of deleted topics are left out.  It does not wait for a
     partition without a leader.  With `stable`, a log ends at its first open transaction."""
-    partitions = sorted({*committed, *(place for member in group.members for place in member.assigned or ())})
-    names = dict.fromkeys(place.topic for place in partitions)
+    partitions = sorted({*committed, *(partition for member in group.members for partition in member.assigned or ())})
+    names = dict.fromkeys(partition.topic for partition in partitions)
     topics = client.retry(lambda: client.cluster(names)).topics if partitions else {}
     leaders = {
         TopicPartition(name, info.number): info.leader for name, topic in topics.items() for info in topic.partitions

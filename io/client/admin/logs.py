@@ -18,7 +18,8 @@ from odradek.io.client.retries import Results
 
 
 class StoredLog(NamedTuple):
-    """One replica.  `size` is in bytes, `lag` in records; `future`: it is being moved into this directory."""
+    """A `StoredLog` is one replica in a data directory. `size` is in bytes, and `lag` in records. `future` is true
+    while the replica is being moved into this directory."""
 
     size: int
     lag: int
@@ -36,12 +37,12 @@ class LogDir(NamedTuple):
 
 
 def read_log_dirs(client: Client, nodes: Iterable[int] | None = None) -> Results[int, list[LogDir]]:
-    """The directories of these brokers (None: of all live ones)."""
+    """Describe the data directories of these brokers (None: of all live ones)."""
     return client.each_broker(_dirs_of, nodes)
 
 
 def log_dirs(client: Client, nodes: Iterable[int] | None = None) -> dict[int, list[LogDir]]:
-    """As `read_log_dirs`, but raises the first error."""
+    """Describe the data directories of brokers like `read_log_dirs`, but raise the first error."""
     return read_log_dirs(client, nodes).checked()
 
 
@@ -75,7 +76,7 @@ def replica_sizes(dirs: Mapping[int, Iterable[LogDir]]) -> dict[TopicPartition, 
 def delete_records(client: Client, before: Mapping[TopicPartition, int]) -> Results[TopicPartition, int]:
     """Delete the records below these offsets (-1: all).  Returns the new start of each log.  -1 is resolved first: a
     retry must not delete records that arrived after the first attempt."""
-    ends = list_offsets(client, {place: LATEST for place, offset in before.items() if offset == LATEST})
+    ends = list_offsets(client, {partition: LATEST for partition, offset in before.items() if offset == LATEST})
     offsets = {**before, **ends.succeeded}
 
     def row_of(name: str, index: int) -> DeleteRecordsPartition:
@@ -95,5 +96,5 @@ def delete_records(client: Client, before: Mapping[TopicPartition, int]) -> Resu
         return {at: error_of(row.error_code, f"partition {at}") or row.low_watermark for at, row in rows.items()}
 
     failed = ends.errors
-    found = client.each_leader([place for place in before if place not in failed], attempt)
-    return Results({place: failed.get(place) or found[place] for place in before})
+    results = client.each_leader([partition for partition in before if partition not in failed], attempt)
+    return Results({partition: failed.get(partition) or results[partition] for partition in before})

@@ -53,7 +53,7 @@ class MirroredTopic(NamedTuple):
 
 
 def has_mirrors(client: Client) -> bool:
-    """Whether the brokers have these APIs, and the cluster has the feature level for them."""
+    """Whether the brokers serve the APIs for mirrored topics, and the cluster has the feature level for them."""
 
     def attempt() -> bool:
         link = client.any()
@@ -82,7 +82,7 @@ def alter_mirrors(client: Client, changes: Iterable[MirrorChange]) -> Results[st
 def append_request(
     generations: Mapping[str, int], appends: Mapping[TopicPartition, MirrorAppend], timeout_ms: int = TIMEOUT_MS
 ) -> AppendMirrorsRequest:
-    """The request for one leader, with at most `PARTITIONS_MAX` partitions."""
+    """Build the AppendMirrors request for one leader. `appends` may have at most `PARTITIONS_MAX` partitions."""
     topics = tuple(
         MirrorAppendTopic(
             name=name,
@@ -101,15 +101,15 @@ def append_mirrors(
     retry, OUT_OF_ORDER_SEQUENCE_NUMBER usually means that the first attempt arrived."""
 
     def attempt(link: Link, places: list[TopicPartition]) -> dict[TopicPartition, MirrorPosition | ClientError]:
-        found: dict[TopicPartition, MirrorPosition | ClientError] = {}
+        results: dict[TopicPartition, MirrorPosition | ClientError] = {}
         for batch in batched(places, PARTITIONS_MAX):
-            request = append_request(generations, {place: appends[place] for place in batch})
+            request = append_request(generations, {partition: appends[partition] for partition in batch})
             for topic in link.ask(request, timeout_s=WAIT_S).topics:
-                for row in topic.partitions:
-                    place = TopicPartition(topic.name, row.partition_index)
-                    code = 0 if row.error_code in WITH_POSITION else row.error_code
-                    found[place] = error_of(code, f"partition {place}", row.error_message) or row
-        return found
+                for entry in topic.partitions:
+                    place = TopicPartition(topic.name, entry.partition_index)
+                    code = 0 if entry.error_code in WITH_POSITION else entry.error_code
+                    results[place] = error_of(code, f"partition {place}", entry.error_message) or entry
+        return results
 
     return client.each_leader(appends, attempt)
 
@@ -121,10 +121,10 @@ def describe_mirrors(
     and one that does not respond is left out. Where brokers differ, the earliest state counts."""
     wanted = None if names is None else tuple(names)
     if partitions:
-        responses = client.each_broker(lambda node, link: _described(link, wanted, True))
+        responses = client.each_broker(lambda node, link: _describe_pages(link, wanted, True))
         pages = [page for some in (responses.succeeded or responses.checked()).values() for page in some]
     else:
-        pages = client.retry(lambda: _described(client.any(), wanted, False))
+        pages = client.retry(lambda: _describe_pages(client.any(), wanted, False))
     topics: dict[str, MirroredTopic] = {}
     for now_ms, entry in pages:
         topic = MirroredTopic(entry.state, entry.generation, entry.source_cluster_id, entry.source_topic_id, [], now_ms)
@@ -138,13 +138,14 @@ def describe_mirrors(
 
 
 def refused_topics(client: Client) -> dict[str, str]:
-    """The topics that a running mirror cannot create here, with the reason.  Every live broker is asked."""
+    """Return the topics that a running mirror cannot create in this cluster, each with the reason. Every live broker is
+    queried."""
     responses = client.each_broker(lambda node, link: link.ask(DescribeMirrorsRequest()))
-    rows = [row for response in responses.succeeded.values() for row in response.refused_topics]
-    return dict(sorted((row.name, row.problem) for row in rows))
+    entries = [entry for response in responses.succeeded.values() for entry in response.refused_topics]
+    return dict(sorted((entry.name, entry.problem) for entry in entries))
 
 
-def _described(link: Link, names: tuple[str, ...] | None, partitions: bool) -> list[tuple[int, DescribedMirror]]:
+def _describe_pages(link: Link, names: tuple[str, ...] | None, partitions: bool) -> list[tuple[int, DescribedMirror]]:
     request = DescribeMirrorsRequest(topics=names, with_partitions=partitions)
     topics: list[tuple[int, DescribedMirror]] = []
     while True:

@@ -24,8 +24,11 @@ def list_offsets(
     """
 
     def attempt(link: Link, places: list[TopicPartition]) -> dict[TopicPartition, int | ClientError]:
-        found, errors = offsets_on(link, {place: wanted[place] for place in places}, committed)
-        return {**found, **{place: ServerError(code, f"offsets of {place}") for place, code in errors.items()}}
+        offsets, errors = offsets_on(link, {partition: wanted[partition] for partition in places}, committed)
+        return {
+            **offsets,
+            **{partition: ServerError(code, f"offsets of {partition}") for partition, code in errors.items()},
+        }
 
     return client.each_leader(wanted, attempt)
 
@@ -33,14 +36,15 @@ def list_offsets(
 def offsets_at(
     client: Client, wanted: Mapping[TopicPartition, int], *, committed: bool = False
 ) -> dict[TopicPartition, int]:
-    """As `list_offsets`, but raises the first error."""
+    """Read offsets like `list_offsets`, but raise the first error."""
     return list_offsets(client, wanted, committed=committed).checked()
 
 
 def offsets_on(
     link: Link, wanted: Mapping[TopicPartition, int], committed: bool = False
 ) -> tuple[dict[TopicPartition, int], dict[TopicPartition, int]]:
-    """As `offsets_at`, with one request to one broker: the offsets, and the error codes of the other partitions."""
+    """Send one ListOffsets request to one broker, without retries. Returns the offsets, and the error codes of the
+    partitions that failed."""
     topics: dict[str, list[ListOffsetsPartition]] = {}
     for partition, timestamp in wanted.items():
         query = ListOffsetsPartition(partition_index=partition.partition, timestamp=timestamp)

@@ -36,7 +36,7 @@ class Move(NamedTuple):
 
     @property
     def target(self) -> tuple[int, ...]:
-        """The replicas when it is complete."""
+        """The replicas that the partition has when the reassignment is complete."""
         return tuple(node for node in self.replicas if node not in self.removing)
 
 
@@ -64,12 +64,12 @@ def reassign(
         )
         response = client.controller().ask(request, timeout_s=WAIT_S)
         check(response.error_code, "the reassignment", response.error_message)
-        rows = {
-            TopicPartition(topic.name, row.partition_index): row
+        entries = {
+            TopicPartition(topic.name, entry.partition_index): entry
             for topic in response.responses
-            for row in topic.partitions
+            for entry in topic.partitions
         }
-        return {at: error_of(row.error_code, f"partition {at}", row.error_message) for at, row in rows.items()}
+        return {at: error_of(entry.error_code, f"partition {at}", entry.error_message) for at, entry in entries.items()}
 
     def applied(place: TopicPartition, error: ClientError) -> ClientError | None:
         return None if error.code == ErrorCode.NO_REASSIGNMENT_IN_PROGRESS else error
@@ -114,10 +114,14 @@ def elect(client: Client, places: Iterable[TopicPartition] | None, kind: int = P
         response = client.controller().ask(request, timeout_s=WAIT_S)
         check(response.error_code, "the election")
         results = response.replica_election_results
-        rows = {
-            TopicPartition(topic.topic, row.partition_id): row for topic in results for row in topic.partition_result
+        entries = {
+            TopicPartition(topic.topic, entry.partition_id): entry
+            for topic in results
+            for entry in topic.partition_result
         }
-        return Results({at: error_of(row.error_code, f"partition {at}", row.error_message) for at, row in rows.items()})
+        return Results(
+            {at: error_of(entry.error_code, f"partition {at}", entry.error_message) for at, entry in entries.items()}
+        )
 
     if places is None:
         return client.retry(lambda: attempt(None), retriable=ADMIN_RETRIABLE)

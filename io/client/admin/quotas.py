@@ -9,7 +9,7 @@ from odradek.io.client.errors import ADMIN_RETRIABLE, check
 
 
 def list_quotas(client: Client, having: Entity = ()) -> dict[Entity, dict[str, float]]:
-    """The quotas of all entities that have these parts."""
+    """Return the quotas of every entity that has all components in `having`, such as a certain user."""
     parts = (wire.ComponentData(entity_type=kind, match_type=int(name is None), match=name) for kind, name in having)
     request = wire.DescribeClientQuotasRequest(components=tuple(parts))
     response = client.retry(lambda: client.any().ask(request))

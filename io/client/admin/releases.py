@@ -29,7 +29,7 @@ class NodeRelease(NamedTuple):
 
 
 def releases(client: Client, cluster: Described) -> list[NodeRelease]:
-    """Query each broker, and each controller that is not a broker, in the order of ids."""
+    """Find out the release of each broker, and of each controller that is not a broker, in the order of node ids."""
     results = []
     for node, address in sorted(dict(_addresses(cluster)).items()):
         release = None

@@ -59,13 +59,18 @@ def set_share_offsets(client: Client, group: str, offsets: Mapping[TopicPartitio
     """Set the start offsets of a share group without members, and create it if necessary.  The group forgets which
     later records it has finished, and their delivery counts.  Raises the first error."""
     topics: dict[str, list[wire.AlterShareGroupOffsetsRequestPartition]] = {}
-    for place, offset in sorted(offsets.items()):
-        entry = wire.AlterShareGroupOffsetsRequestPartition(partition_index=place.partition, start_offset=offset)
-        topics.setdefault(place.topic, []).append(entry)
-    rows = [wire.AlterShareGroupOffsetsRequestTopic(topic_name=t, partitions=tuple(some)) for t, some in topics.items()]
+    for partition, offset in sorted(offsets.items()):
+        entry = wire.AlterShareGroupOffsetsRequestPartition(partition_index=partition.partition, start_offset=offset)
+        topics.setdefault(partition.topic, []).append(entry)
+    topic_entries = [
+        wire.AlterShareGroupOffsetsRequestTopic(topic_name=t, partitions=tuple(entries))
+        for t, entries in topics.items()
+    ]
 
     def act() -> None:
-        response = client.coordinator(group).ask(wire.AlterShareGroupOffsetsRequest(group_id=group, topics=tuple(rows)))
+        response = client.coordinator(group).ask(
+            wire.AlterShareGroupOffsetsRequest(group_id=group, topics=tuple(topic_entries))
+        )
         check(response.error_code, f"group {group}", response.error_message)
         for topic in response.responses:
             for result in topic.partitions:
@@ -75,12 +80,13 @@ def set_share_offsets(client: Client, group: str, offsets: Mapping[TopicPartitio
                     result.error_message,
                 )
 
-    if rows:
+    if topic_entries:
         client.retry(act)
 
 
 def delete_share_offsets(client: Client, group: str, topics: Iterable[str]) -> Results[str, None]:
-    """Delete all that a share group without members knows of these topics; returns the result of each."""
+    """Delete the offsets and the delivery state of these topics in a share group that has no members. Returns the
+    result for each topic."""
     entries = tuple(wire.DeleteShareGroupOffsetsRequestTopic(topic_name=name) for name in dict.fromkeys(topics))
 
     def act() -> Results[str, None]:

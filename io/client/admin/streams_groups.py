@@ -8,7 +8,7 @@ from odradek.io.client import Client
 from odradek.io.client.errors import check
 
 INTERNAL_ENDINGS = ("-changelog", "-repartition", "-topic")
-"""The last one is that of the topics of joins by a foreign key."""
+"""The suffixes of the internal topics of Kafka Streams. "-topic" is the suffix of the topics for foreign-key joins."""
 
 
 def describe_streams_group(client: Client, name: str) -> DescribedGroup:

@@ -20,9 +20,9 @@ TAKERS: Final = "follower.replication.throttled.replicas"
 
 
 def throttle(client: Client, targets: Mapping[TopicPartition, Sequence[int]], rate: int) -> tuple[int, ...]:
-    """Limit the brokers concerned to `rate` bytes per second, sending and receiving, for these reassignments, which may
-    have begun.  Returns these brokers.  Raises `ServerError`."""
-    topics = client.topics(dict.fromkeys(place.topic for place in targets))
+    """Limit the replication of these reassignments, which may have begun, to `rate` bytes per second on each broker
+    involved, for sending and for receiving. Returns these brokers. Raises `ServerError`."""
+    topics = client.topics(dict.fromkeys(partition.topic for partition in targets))
     moves = reassignments(client)
     senders: dict[str, list[str]] = {name: [] for name in topics}
     receivers: dict[str, list[str]] = {name: [] for name in topics}
@@ -54,7 +54,7 @@ def throttled(client: Client) -> tuple[list[str], list[int]]:
 
 
 def unthrottle(client: Client, topics: Iterable[str], nodes: Iterable[int]) -> None:
-    """Remove the limits.  Raises `ServerError`."""
+    """Remove the replication throttles from these topics and brokers. Raises `ServerError`."""
     for name in topics:
         alter_configs(client, name, {}, (SENDERS, TAKERS))
     for node in nodes:

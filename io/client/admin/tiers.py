@@ -8,7 +8,8 @@ from odradek.io.client.errors import check
 
 
 class RemotePart(NamedTuple):
-    """The records of a partition from `start` to before `end`."""
+    """A `RemotePart` is the part of a partition that is in the bucket: the offsets from `start` up to, but not
+    including, `end`."""
 
     start: int
     end: int

@@ -17,7 +17,8 @@ from odradek.io.client.errors import ClientError, check
 
 @attrs.frozen
 class Token:
-    """A token.  Times are milliseconds since 1970: it `expires` unless it is renewed, and `ends` in any case."""
+    """A `Token` is a delegation token. Times are milliseconds since 1970: it `expires` unless it is renewed, and `ends`
+    in any case."""
 
     id: str
     owner: str
@@ -38,7 +39,7 @@ class Token:
 
 
 def create_token(client: Client, owner: str = "", renewers: Iterable[str] = (), lifetime_ms: int = -1) -> Token:
-    """A new token of a user, by default of the one that is logged in."""
+    """Create a delegation token for the user `owner`, by default for the user that is logged in."""
     named = tuple(w.CreatableRenewers(principal_type="User", principal_name=name) for name in renewers)
     request = w.CreateDelegationTokenRequest(renewers=named, max_lifetime_ms=lifetime_ms)
     if owner:
@@ -80,7 +81,7 @@ def renew_token(client: Client, token_id: str, period_ms: int = -1) -> int:
 
 
 def expire_token(client: Client, token_id: str, after_ms: int = -1) -> int:
-    """Delete a token, now (-1) or later; returns when."""
+    """Make a token expire, now (-1) or after `after_ms`. Returns the expiry time, in milliseconds since 1970."""
     request = w.ExpireDelegationTokenRequest(hmac=_hmac(client, token_id), expiry_time_period_ms=after_ms)
     return _new_expiry(client, request, token_id)
 

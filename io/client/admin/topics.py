@@ -39,12 +39,12 @@ from odradek.io.client.retries import Results
 
 TIMEOUT_MS = 30_000
 WAIT_S = TIMEOUT_MS / 1000 + 5
-"""How long the response to a request with this timeout may take."""
+"""How long the client waits for the response to a request that carries `TIMEOUT_MS`."""
 
 Outcomes = Results[str, None]
 
 Eligible = dict[tuple[str, int], tuple[Sequence[int], Sequence[int]]]
-"""(topic, partition) -> (eligible leader replicas, last known ones)."""
+"""The eligible leader replicas and the last known ones (KIP-966), by topic and partition."""
 
 
 class Setting(NamedTuple):
@@ -67,7 +67,7 @@ def create_topics(
 ) -> Outcomes:
     """Create topics; -1 means the broker's default.  `dry`: only check whether they can be created.
     `assignment` has the replicas of each partition, instead of the two numbers."""
-    placed = tuple(
+    assignments = tuple(
         CreatableReplicaAssignment(partition_index=index, broker_ids=tuple(nodes))
         for index, nodes in enumerate(assignment)
     )
@@ -78,12 +78,16 @@ def create_topics(
     def attempt(pending: list[str]) -> Outcomes:
         wanted = tuple(
             CreatableTopic(
-                name=name, num_partitions=partitions, replication_factor=replicas, configs=settings, assignments=placed
+                name=name,
+                num_partitions=partitions,
+                replication_factor=replicas,
+                configs=settings,
+                assignments=assignments,
             )
             for name in pending
         )
         request = CreateTopicsRequest(topics=wanted, timeout_ms=TIMEOUT_MS, validate_only=dry)
-        return _judged(client.controller().ask(request, timeout_s=WAIT_S).topics)
+        return _outcomes(client.controller().ask(request, timeout_s=WAIT_S).topics)
 
     def applied(name: str, error: ClientError) -> ClientError | None:
         return None if error.code == ErrorCode.TOPIC_ALREADY_EXISTS and not dry and not before.get(name) else error
@@ -102,7 +106,7 @@ def delete_topics(client: Client, names: Iterable[str]) -> Outcomes:
         link = client.controller()
         if link.version(DeleteTopicsRequest) < 6:
             request = DeleteTopicsRequest(topic_names=tuple(pending), timeout_ms=TIMEOUT_MS)
-            return _judged(link.ask(request, timeout_s=WAIT_S).responses)
+            return _outcomes(link.ask(request, timeout_s=WAIT_S).responses)
         ids = {name: before[name].id for name in pending if name in tried and name in before and any(before[name].id)}
         topics = [DeleteTopicState(topic_id=ids[n]) if n in ids else DeleteTopicState(name=n) for n in pending]
         tried.update(pending)
@@ -110,7 +114,7 @@ def delete_topics(client: Client, names: Iterable[str]) -> Outcomes:
         named = {topic_id: name for name, topic_id in ids.items()}
         for result in results:
             result.name = result.name or named.get(result.topic_id)
-        return _judged(results)
+        return _outcomes(results)
 
     def applied(name: str, error: ClientError) -> ClientError | None:
         gone = error.code in (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
@@ -121,13 +125,13 @@ def delete_topics(client: Client, names: Iterable[str]) -> Outcomes:
 
 def grow_topic(client: Client, name: str, count: int, assignment: Sequence[Sequence[int]] = ()) -> ClientError | None:
     """Raise the number of partitions to `count`.  `assignment` has the replicas of the new ones."""
-    placed = tuple(CreatePartitionsAssignment(broker_ids=tuple(nodes)) for nodes in assignment)
-    topics = (CreatePartitionsTopic(name=name, count=count, assignments=placed or None),)
+    assignments = tuple(CreatePartitionsAssignment(broker_ids=tuple(nodes)) for nodes in assignment)
+    topics = (CreatePartitionsTopic(name=name, count=count, assignments=assignments or None),)
     request = CreatePartitionsRequest(topics=topics, timeout_ms=TIMEOUT_MS)
     before = _partition_counts(client, (name,)).get(name, 0)
 
     def attempt(pending: list[str]) -> Outcomes:
-        return _judged(client.controller().ask(request, timeout_s=WAIT_S).results)
+        return _outcomes(client.controller().ask(request, timeout_s=WAIT_S).results)
 
     def applied(name: str, error: ClientError) -> ClientError | None:
         grown = error.code == ErrorCode.INVALID_PARTITIONS and before < count == _partition_counts(client, [name]).get(
@@ -164,7 +168,8 @@ def alter_configs(
 def _replacement(
     client: Client, name: str, changes: Mapping[str, str], removals: Sequence[str], dry: bool
 ) -> AlterConfigsRequest:
-    """The request for brokers without KIP-339: it sets all settings at once."""
+    """Build the AlterConfigs request for a broker without IncrementalAlterConfigs (KIP-339). It replaces all settings,
+    so it includes the topic's present ones."""
     present = {setting.name: setting.value for setting in topic_configs(client, (name,))[name] if not setting.default}
     wanted = {key: value for key, value in {**present, **changes}.items() if key not in removals}
     configs = tuple([AlterConfigsRequestAlterableConfig(name=key, value=value) for key, value in wanted.items()])
@@ -179,7 +184,7 @@ def topic_configs(client: Client, names: Iterable[str]) -> dict[str, list[Settin
 
 
 def settings_of(entries: Iterable[ConfigEntry]) -> list[Setting]:
-    """Settings without their sources."""
+    """Convert config entries to `Setting`s, which lack the source of the value."""
     return [Setting(entry.name, entry.value, entry.default) for entry in entries]
 
 
@@ -205,5 +210,10 @@ def eligible_replicas(client: Client, names: Sequence[str]) -> Eligible:
         cursor = DescribeTopicPartitionsRequestCursor(topic_name=page.topic_name, partition_index=page.partition_index)
 
 
-def _judged(rows: Iterable[CreatableTopicResult | CreatePartitionsTopicResult | DeletableTopicResult]) -> Outcomes:
-    return Results({row.name or "": error_of(row.error_code, f"topic {row.name}", row.error_message) for row in rows})
+def _outcomes(results: Iterable[CreatableTopicResult | CreatePartitionsTopicResult | DeletableTopicResult]) -> Outcomes:
+    return Results(
+        {
+            result.name or "": error_of(result.error_code, f"topic {result.name}", result.error_message)
+            for result in results
+        }
+    )

@@ -27,7 +27,7 @@ STATES = ("Empty", ONGOING, "PrepareCommit", "PrepareAbort", "CompleteCommit", "
 
 
 class ListedTransaction(NamedTuple):
-    """A transactional id in a list; `coordinator` is a broker's id."""
+    """A `ListedTransaction` is one entry of a ListTransactions response. `coordinator` is a broker's id."""
 
     transactional_id: str
     coordinator: int
@@ -45,7 +45,7 @@ class Transaction(NamedTuple):
     state: str
     timeout_ms: int
     started_ms: int | None
-    """When its last transaction began; None if it had none in this epoch."""
+    """When the last transaction began, in milliseconds since 1970; None if there was none in this epoch."""
     partitions: tuple[TopicPartition, ...]
     """The partitions of its open transaction that have no marker yet."""
 
@@ -95,7 +95,7 @@ def list_transactions(
     longer_than_ms: int = -1,
     pattern: str | None = None,
 ) -> list[ListedTransaction]:
-    """As `transactions_by_broker`, in one sorted list.  Raises the first error."""
+    """List the transactional ids of all brokers that pass the filters, sorted. Raises the first error."""
     by_broker = transactions_by_broker(
         client, states=states, producer_ids=producer_ids, longer_than_ms=longer_than_ms, pattern=pattern
     )
@@ -133,7 +133,8 @@ def producers_by_partition(
 
 
 def describe_producers(client: Client, places: Iterable[TopicPartition]) -> list[PartitionProducer]:
-    """As `producers_by_partition`, in one list by partition and producer id.  Raises the first error."""
+    """List the producers that the leaders of these partitions know, sorted by partition and producer id. Raises the
+    first error."""
     return sorted(
         producer for producers in producers_by_partition(client, places).checked().values() for producer in producers
     )
@@ -171,9 +172,9 @@ def find_hanging(client: Client, places: Iterable[TopicPartition]) -> list[Parti
         return []
     listed = client.retry(partial(_listed_by_all, client, {txn.producer_id for txn in open_txns}))
     described = [describe_transaction(client, txn.transactional_id) for txn in listed]
-    known = {(place, txn.producer_id) for txn in described for place in txn.partitions}
+    known = {(partition, txn.producer_id) for txn in described for partition in txn.partitions}
     suspects = {(*txn[:2], txn.start_offset) for txn in open_txns if txn[:2] not in known}
-    again = describe_producers(client, {place for place, _, _ in suspects})
+    again = describe_producers(client, {partition for partition, _, _ in suspects})
     return [txn for txn in again if (*txn[:2], txn.start_offset) in suspects]
 
 

@@ -16,7 +16,8 @@ from odradek.io.client.errors import check
 
 
 def users(client: Client, names: Iterable[str] = ()) -> dict[str, dict[str, int]]:
-    """The iterations by mechanism of the named users, or of all.  Raises `ServerError` for an unknown one."""
+    """Return the SCRAM iteration count for each mechanism of the named users, or of all users. Raises `ServerError` for
+    an unknown user."""
     named = tuple(w.UserName(name=name) for name in dict.fromkeys(names))
     response = client.retry(lambda: client.any().ask(w.DescribeUserScramCredentialsRequest(users=named or None)))
     check(response.error_code, "users", response.error_message)
@@ -24,7 +25,9 @@ def users(client: Client, names: Iterable[str] = ()) -> dict[str, dict[str, int]
         check(result.error_code, f"user {result.user}", result.error_message)
     return {
         entry.user: {
-            BY_CODE[it.mechanism].name: it.iterations for it in entry.credential_infos if it.mechanism in BY_CODE
+            BY_CODE[info.mechanism].name: info.iterations
+            for info in entry.credential_infos
+            if info.mechanism in BY_CODE
         }
         for entry in response.results
     }
@@ -33,7 +36,7 @@ def users(client: Client, names: Iterable[str] = ()) -> dict[str, dict[str, int]
 def upsertion(
     name: str, password: str, mechanism: str, iterations: int = ITERATIONS_MIN, salt: bytes = b""
 ) -> w.ScramCredentialUpsertion:
-    """A credential, with a new salt unless one is given."""
+    """Build a SCRAM credential from a password, with a new salt unless one is given."""
     scram, salt = SCRAMS[mechanism], salt or os.urandom(SALT_BYTES)
     salted = scram.salted(password, salt, iterations)
     return w.ScramCredentialUpsertion(
@@ -51,7 +54,8 @@ def set_password(
 
 
 def import_credential(client: Client, stored: UserScramCredentialRecord) -> None:
-    """Give a user a credential as another cluster has stored it.  Only Odradek takes that."""
+    """Give a user a credential from the stored keys of another cluster, without the password. Only Odradek accepts such
+    a credential."""
     credential = w.ScramCredentialUpsertion(
         name=stored.name,
         mechanism=stored.mechanism,

@@ -152,7 +152,7 @@ class Remains:
         try:
             return self.bucket.read(name.text, max(1, self.sizes[name.subject][name]), decode)
         except Gone as gone:
-            if name.kind != description.PIECE and gone.data and gone.data == formats.sealed(gone.data[:-4]):
+            if name.kind != description.PIECE and gone.data and gone.data == formats.with_crc(gone.data[:-4]):
                 why = "its checksum is right, but this release cannot read it: use the release of the lost cluster"
                 raise Failed(f"cannot read {name.text}: {why}") from None
             raise

@@ -11,7 +11,7 @@ from functools import partial
 from odradek.core.features.tiering import description
 from odradek.core.features.tiering.description import COPY, PIECE, CopiedLog, CopiedPiece, DescriptionName
 from odradek.core.features.tiering.formats import DamagedObject
-from odradek.core.log.epochs import BEHIND_ALL
+from odradek.core.log.epochs import AFTER_ALL_OFFSETS
 from odradek.core.types import Buffer, TopicPartition
 from odradek.io.base.errors import Failed
 from odradek.io.tools.backup.bucket import Gone, Missing, Remains, in_order
@@ -80,7 +80,7 @@ class CopyReader:
             runs = [self._remains.read(name, whole_run)]
         except Gone as gone:
             self._damage.add_bad_object(name.text, gone.problem)
-            runs = [run for run in salvaged(gone.data, 0, BEHIND_ALL) if run.data]
+            runs = [run for run in salvaged(gone.data, 0, AFTER_ALL_OFFSETS) if run.data]
         size = self._remains.sizes[self._subject][name]
         return CopiedPiece(name.stamp, runs[0].first, runs[-1].end, size) if runs else None
 

@@ -14,7 +14,7 @@ from odradek.core.config.tiering import ENABLE
 from odradek.core.configs import ConfigError, parse_broker, topic_config, with_dynamic
 from odradek.core.errors import Refused
 from odradek.core.features.groups import schema
-from odradek.core.features.mirroring.client.settings import VITAL
+from odradek.core.features.mirroring.client.settings import ALWAYS_COPIED
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare, read_state_key, state_after
 from odradek.core.features.tiering.description import CopiedLog, DescribedCluster, LeaderEnds
 from odradek.core.log.producer_txns import read_marker
@@ -42,7 +42,7 @@ AHEAD_MAX = 1 << 32
 """A client may commit any number: an offset that is further beyond a log's known end says nothing about it."""
 
 POLICY = "cleanup.policy"
-KEPT_BY = (*VITAL, "local.retention.ms", "local.retention.bytes")
+KEPT_BY = (*ALWAYS_COPIED, "local.retention.ms", "local.retention.bytes")
 
 Batches = Callable[[int], Iterable[Buffer]]
 

@@ -16,7 +16,7 @@ from pathlib import Path
 from time import monotonic, time
 from typing import BinaryIO, NamedTuple
 
-from odradek.core.features.mirroring.client.settings import VITAL
+from odradek.core.features.mirroring.client.settings import ALWAYS_COPIED
 from odradek.core.records.batch import parse
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.groups import ListGroupsRequest
@@ -205,7 +205,7 @@ def _offsets_now(connected: Client) -> tuple[Offsets, set[str], list[str], list[
 
 
 def _settings(entries: Iterable[ConfigEntry]) -> dict[str, str]:
-    kept = [entry for entry in entries if entry.own or (entry.name in VITAL and not entry.default)]
+    kept = [entry for entry in entries if entry.own or (entry.name in ALWAYS_COPIED and not entry.default)]
     return {
         entry.name: entry.value for entry in kept if entry.value is not None and entry.name not in (SENDERS, TAKERS)
     }

@@ -6,7 +6,7 @@ process saw it disappear at the source.
 
 from contextlib import suppress
 
-from odradek.core.features.mirroring.client.promotion import named
+from odradek.core.features.mirroring.client.promotion import abbreviated_list
 from odradek.core.security.acl import Acl, AclFilter
 from odradek.core.security.quota import Entity
 from odradek.core.types import batched
@@ -39,7 +39,11 @@ class AccessCopier:
             self._target.delete_acls(AclFilter(*acl) for acl in sorted(gone))
         self._acls = there
         own = sorted({acl.principal for acl in here - there - gone})
-        return [f"the target has ACLs that the source does not have, for {named(own)}: they stay"] if own else []
+        return (
+            [f"the target has ACLs that the source does not have, for {abbreviated_list(own)}: they stay"]
+            if own
+            else []
+        )
 
     def quotas(self) -> list[str]:
         there, here = self._source.list_quotas(), self._target.list_quotas()
@@ -64,12 +68,16 @@ class AccessCopier:
         with suppress(ClientError):
             if acls := set(self._source.list_acls()) ^ set(self._target.list_acls()):
                 principals = sorted({acl.principal for acl in acls})
-                warnings.append(f"the ACLs of {named(principals)} differ: --acls of run and promote copies them")
+                warnings.append(
+                    f"the ACLs of {abbreviated_list(principals)} differ: --acls of run and promote copies them"
+                )
         with suppress(ClientError):
             there, here = self._source.list_quotas(), self._target.list_quotas()
             entities = [entity for entity in there | here if there.get(entity) != here.get(entity)]
             if names := [" and ".join(f"{kind} {name or '(default)'}" for kind, name in key) for key in entities]:
-                warnings.append(f"the quotas of {named(names)} differ: --quotas of run and promote copies them")
+                warnings.append(
+                    f"the quotas of {abbreviated_list(names)} differ: --quotas of run and promote copies them"
+                )
         return warnings
 
     def leftovers(self) -> list[str]:
@@ -78,11 +86,15 @@ class AccessCopier:
         warnings = []
         with suppress(ClientError):
             if users := sorted(self._source.list_users().keys() - self._target.list_users().keys()):
-                warnings.append(f"passwords cannot be copied: create {named(users)} with odradek user create")
+                warnings.append(
+                    f"passwords cannot be copied: create {abbreviated_list(users)} with odradek user create"
+                )
         with suppress(ClientError):
             if self._source.list_tokens():
                 warnings.append("delegation tokens cannot be copied: create new ones with odradek token create")
         with suppress(ClientError):
             if groups := sorted({*config_resources(self._source, GROUP)} - {*config_resources(self._target, GROUP)}):
-                warnings.append(f"the settings of groups are not copied: set those of {named(groups)} at the target")
+                warnings.append(
+                    f"the settings of groups are not copied: set those of {abbreviated_list(groups)} at the target"
+                )
         return warnings

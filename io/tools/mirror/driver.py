@@ -13,7 +13,7 @@ from queue import Empty, SimpleQueue
 from threading import Thread
 from time import monotonic_ns, time_ns
 
-from odradek.core.features.mirroring.client.interface import Ask, AskingMachine, Side
+from odradek.core.features.mirroring.client.interface import ScriptMachine, ScriptRequest, Side
 from odradek.core.types import MS, Now
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError, Unreachable, Unsupported
@@ -24,7 +24,7 @@ TICK_S = 0.25
 TRANSFER_S_MAX = 86_400.0
 """A response may take this long, if its bytes keep arriving."""
 
-Ended = tuple[Ask, object]
+Ended = tuple[ScriptRequest, object]
 """A request with its response, or with an exception."""
 
 
@@ -33,7 +33,7 @@ def clock() -> Now:
 
 
 def drive(
-    machine: AskingMachine, source: Client | None, target: Client, tick: Callable[[], None] = lambda: None
+    machine: ScriptMachine, source: Client | None, target: Client, tick: Callable[[], None] = lambda: None
 ) -> None:
     """Run the machine until it has ended.  The clients give addresses and credentials; their connections are not used.
     `tick` is called about four times a second, and at the end."""
@@ -58,7 +58,7 @@ def drive(
 
 
 def _send(
-    asks: list[Ask],
+    asks: list[ScriptRequest],
     lanes: dict[tuple[Side, int, str], "_Lane"],
     clients: dict[Side, Client | None],
     ended: SimpleQueue[Ended],
@@ -74,18 +74,18 @@ def _send(
         lanes[key].asks.put(ask)
 
 
-def _receive(machine: AskingMachine, ended: SimpleQueue[Ended], wait_ns: int) -> None:
+def _receive(machine: ScriptMachine, ended: SimpleQueue[Ended], wait_ns: int) -> None:
     """Pass on all responses that are there, after a wait for the first."""
     try:
         ask, response = ended.get(timeout=max(0, wait_ns) / 1e9)
         while True:
             if isinstance(response, ClientError):
                 why = response.reason if isinstance(response, Unreachable) else str(response)
-                machine.failed(ask, why, clock(), unsupported=isinstance(response, Unsupported))
+                machine.on_no_response(ask, why, clock(), unsupported=isinstance(response, Unsupported))
             elif isinstance(response, Exception):
                 raise response
             else:
-                machine.answered(ask, response, clock())
+                machine.on_response(ask, response, clock())
             ask, response = ended.get_nowait()
     except Empty:
         return
@@ -95,10 +95,10 @@ class _Lane:
     """One connection and its thread.  Requests that wait are sent before the next response is read."""
 
     def __init__(self, client: Client, ended: SimpleQueue[Ended]) -> None:
-        self.asks: SimpleQueue[Ask | None] = SimpleQueue()
+        self.asks: SimpleQueue[ScriptRequest | None] = SimpleQueue()
         self._client = client
         self._ended = ended
-        self._sent: deque[tuple[Ask, Link, Ticket[object]]] = deque()
+        self._sent: deque[tuple[ScriptRequest, Link, Ticket[object]]] = deque()
         self._open = True
         self._user_silence_s = client.deadline.wait_s_max
         Thread(target=self._run, name="mirror", daemon=True).start()
@@ -111,7 +111,7 @@ class _Lane:
                 else:
                     self._send(self.asks.get())
 
-    def _send(self, ask: Ask | None) -> None:
+    def _send(self, ask: ScriptRequest | None) -> None:
         if ask is None:
             self._open = False
             return
@@ -127,7 +127,7 @@ class _Lane:
             if isinstance(error, Unreachable):
                 self._fail_waiting(error)
 
-    def _limit_silence(self, ask: Ask) -> None:
+    def _limit_silence(self, ask: ScriptRequest) -> None:
         """The timeout of a request bounds for how long its broker is silent, not how long the transfer takes.  The
         user's timeout can extend that for batches, and shorten it for other requests."""
         choose = max if ask.lane in ("fetch", "append") and self._user_silence_s < inf else min

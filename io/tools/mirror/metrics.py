@@ -46,11 +46,11 @@ def figures(mirror: Mirror) -> Figures:
     for copy in mirror.copies():
         count += 1
         if why := mirror.problem_of(copy):
-            snapshot.problems.setdefault(why, []).append(copy.place)
+            snapshot.problems.setdefault(why, []).append(copy.partition)
         if copy.source_end >= 0:
             current_ms = mirror.current_ms(copy)
             age_s = None if current_ms < 0 else max(0, mirror.now.wall - current_ms) / 1000
-            snapshot.lags[copy.place] = copy.lag, 0 if copy.runs and not copy.lag else age_s
+            snapshot.lags[copy.partition] = copy.lag, 0 if copy.running and not copy.lag else age_s
     counted = (mirror.copied_bytes, mirror.copied_offsets, mirror.resets, mirror.group_writes)
     snapshot.totals.update(zip(COUNTERS, counted, strict=True))
     stopped = sum(map(len, snapshot.problems.values()))

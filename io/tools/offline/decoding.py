@@ -98,10 +98,10 @@ def _offsets(record: Record) -> Row:
         return {"type": "OffsetCommit", "key": key._asdict(), "value": commit}
     if isinstance(key, groups.GroupKey):
         return {"type": "GroupMetadata", "key": key._asdict(), "value": None if value is None else _group(value)}
-    if isinstance(key, state_records.RowKey):
-        row = None if value is None else state_records.read_row(key.kind, bytes(value))
+    if isinstance(key, state_records.RecordKey):
+        row = None if value is None else state_records.decode_record_value(key.kind, bytes(value))
         if value is None or row is not None:
-            kind = state_records.ROW_KINDS[key.kind]
+            kind = state_records.RECORD_KINDS[key.kind]
             named = {"group": key.group} | ({"name": key.name} if kind.named else {})
             name = kind.value.rpartition(".")[2].removesuffix("Value")
             return {"type": name, "key": named, "value": None if row is None else _fields(row)}

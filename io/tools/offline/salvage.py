@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple, Protocol
 
 from odradek.core.limits import MIB
-from odradek.core.log.epochs import BEHIND_ALL
+from odradek.core.log.epochs import AFTER_ALL_OFFSETS
 from odradek.core.log.inventory import base_of, revision_of
 from odradek.core.log.segment import log_file
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
@@ -113,7 +113,7 @@ def salvage(
         source, end = SegmentBytes(disk, file, sizes.get(file, 0)), base
         # A compacted file may hold the offsets of files that are still there.
         appended = (other_base for other_base, other in newest.items() if other_base > base and not revision_of(other))
-        limit = BEHIND_ALL if revision_of(file) else next(appended, BEHIND_ALL)
+        limit = AFTER_ALL_OFFSETS if revision_of(file) else next(appended, AFTER_ALL_OFFSETS)
         at = 0
         for batch in intact_batches(source, base, limit):
             if batch.at > at:

@@ -33,7 +33,8 @@ class Backlog:
         self._size = 0
 
     def add(self, check: Callable[[*Given], object], *given: *Given) -> None:
-        """Call this later, after the earlier calls of the same method.  Raises BrokenEarlier."""
+        """Defer the call `check(*given)`. It runs after the earlier deferred calls of the same method. Raises
+        BrokenEarlier."""
         self._waiting[check].append(given)
         self._size += 1
         if self._size >= CHECKS_MAX:

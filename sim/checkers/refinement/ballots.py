@@ -19,17 +19,17 @@ from odradek.core.base.notes import METADATA_LOG_CUT, QUORUM_ROLE
 from odradek.sim.checkers.refinement.past import Past
 from odradek.sim.checkers.refinement.voter import NO_ONE, Part
 from odradek.sim.checkers.refinement.walk import Seen, Walk
-from odradek.specs.tla.values import Fn, Value, apply, placed
+from odradek.specs.tla.values import Fn, Value, apply, with_value
 
 Fits = Callable[[Part], bool]
-Speaker = tuple[int, Part]
+Sender = tuple[int, Part]
 """A voter, with its state when it sent a message."""
 
 
-class Heard(NamedTuple):
+class MessageOrigin(NamedTuple):
     """This class identifies the sender of the current step's message."""
 
-    who: int
+    node_id: int
     """The node id of the sender."""
     name: str
     """The name of the sender's host."""
@@ -38,87 +38,92 @@ class Heard(NamedTuple):
 
 
 class Ballots:
-    """This class takes the actions of the voter `me`. `parts` holds the state of each voter, and `place` converts such
-    a state to the values of the walk."""
+    """This class takes the specification's actions for the voter `me`. `parts` holds the state of each voter, and
+    `to_values` converts such a state to the values of the walk."""
 
     def __init__(
-        self, walk: Walk, past: Past[Part], parts: dict[int, Part], place: Callable[[Part], Seen], me: int
+        self, walk: Walk, past: Past[Part], parts: dict[int, Part], to_values: Callable[[Part], Seen], me: int
     ) -> None:
         self.walk = walk
         self.past = past
         self.parts = parts
-        self.place = place
+        self.to_values = to_values
         self.me = me
-        self.heard: Heard | None = None
+        self.origin: MessageOrigin | None = None
         self.seen: Seen = {}
         self.step = 0
         self.votes = [self.my("vote")]
         """The voter's election states in memory since its vote file was last written."""
-        self.asked_at = 0
+        self.pre_vote_step = 0
         """The step in which the voter began to request pre-votes."""
         self.grants: dict[int, Part] = {}
         """The voters that granted a pre-vote, with their states at that time."""
-        self.told: Speaker | None = None
+        self.high_watermark_sender: Sender | None = None
         """The voter's leader, with the state in which it sent its high watermark."""
         self.cuts: list[Part] = []
         """The voter's state before each truncation. A truncation may survive a kill and still not be durable."""
         self.meanwhile: Part | None = None
-        """Its state in the middle of the last step, if it changed its role afterwards."""
+        """The voter's state in the middle of the last step, if it changed its role afterwards."""
 
     def my(self, variable: str) -> Value:
         """This voter's value of a variable, after the actions so far."""
         return apply(self.walk.state[self.walk.index[variable]], self.me)
 
-    def act(self, action: str, *witnesses: Value, heard: Iterable[Speaker] = ()) -> None:
-        """Take an action that reads these senders."""
+    def act(self, action: str, *witnesses: Value, heard: Iterable[Sender] = ()) -> None:
+        """Take an action of the specification. It reads the senders in `heard` in the states that they had when they
+        sent their messages."""
         self.walk.act(self.me, action, witnesses, **self._as_were(heard))
         vote = self.my("vote")
         if vote != self.votes[-1]:
             self.votes.append(vote)
 
-    def _as_were(self, speakers: Iterable[Speaker]) -> Seen:
-        """The variables with the earlier states of these senders."""
+    def _as_were(self, senders: Iterable[Sender]) -> Seen:
+        """Return the variables that differ if these senders are given their earlier states."""
         were: Seen = {}
-        for sender, part in speakers:
-            for variable, value in self.place(part).items() if part is not self.parts[sender] else ():
+        for sender, part in senders:
+            for variable, value in self.to_values(part).items() if part is not self.parts[sender] else ():
                 now = were.get(variable, self.walk[variable])
                 if apply(now, sender) != value:
-                    were[variable] = placed(now, sender, value)
+                    were[variable] = with_value(now, sender, value)
         return were
 
-    def speaker(self, fits: Fits, since: int = 0) -> Speaker:
-        """The sender, with its last state that fits; if none does, with its state when the frame left."""
-        heard = self.heard
+    def sender(self, fits: Fits, since: int = 0) -> Sender:
+        """Return the sender of the current message with its last state that `fits`; if none does, with its state when
+        the frame left."""
+        heard = self.origin
         assert heard is not None, f"voter {self.me} reacted to a message, but received none"
         newest = None
         for part in self.past.until(heard.name, heard.step, since):
             newest = newest or part
             if fits(part):
-                return heard.who, part
-        return heard.who, newest or Part()
+                return heard.node_id, part
+        return heard.node_id, newest or Part()
 
     # One step --------------------------------------------------------------------------------------------------------
 
-    def tell(self, step: int, now: Part, effects: Sequence[ef.Effect], heard: Heard | None, died: bool) -> None:
-        """Explain the voter's state after a step.  `died`: its process is new.  Raises Violation."""
-        self.step, self.seen, self.heard, self.meanwhile = step, self.place(now), heard, None
+    def explain(
+        self, step: int, now: Part, effects: Sequence[ef.Effect], heard: MessageOrigin | None, died: bool
+    ) -> None:
+        """Explain the voter's state after a step by actions of the specification. `died` means that its process is new.
+        Raises Violation."""
+        self.step, self.seen, self.origin, self.meanwhile = step, self.to_values(now), heard, None
         notes = [
             effect for effect in effects if type(effect) is ef.Note and effect.text in (QUORUM_ROLE, METADATA_LOG_CUT)
         ]
         roles = [note for note in notes if note.text == QUORUM_ROLE]
         self._keeps(died)
         # New records belong to the last role as leader or follower: later roles come after them.
-        begun = max(
+        last_active_role = max(
             [at for at, note in enumerate(roles, 1) if note.fields["role"] in ("Leader", "Follower")], default=0
         )
-        for note in roles[:begun]:
+        for note in roles[:last_active_role]:
             self._becomes(note)
         self._writes(now, cut=len(notes) > len(roles))
         self._counts(now)
         self._commits()
-        if roles[begun:]:  # Messages of the old role leave with the others of this step.
+        if roles[last_active_role:]:  # Messages of the old role leave with the others of this step.
             self.meanwhile = now._replace(role=self.my("role"), vote=self.my("vote"), heard=self.my("heard"))
-        for note in roles[begun:]:
+        for note in roles[last_active_role:]:
             self._becomes(note)
         if self.my("heard") and not self.seen["heard"]:
             self.act("Miss", self.me)
@@ -133,7 +138,7 @@ class Ballots:
         if file != self.my("file"):
             if file in self.votes:
                 del self.votes[: self.votes.index(file)]
-            self.walk.act(me, "Persist", (me,), vote=placed(self.walk["vote"], me, self.votes[0]))
+            self.walk.act(me, "Persist", (me,), vote=with_value(self.walk["vote"], me, self.votes[0]))
         if died:
             self._comes_back()
             self.act("Crash", me, len(self.seen["log"]))
@@ -142,35 +147,36 @@ class Ballots:
             self.act("Flush", me, self.seen["disk"])
 
     def _comes_back(self) -> None:
-        """A crash may undo a truncation that was not durable; nothing durable may be lost by that."""
+        """Restore the log from before a truncation that a crash has undone, because it was not durable. Nothing durable
+        may be lost by that."""
         mine, log, kept = self.my("log"), self.seen["log"], self.my("disk")
         if mine[: len(log)] == log or mine[:kept] != log[:kept]:
             return
-        for before in [self.place(part)["log"] for part in self.cuts]:
+        for before in [self.to_values(part)["log"] for part in self.cuts]:
             if before[: len(log)] == log:
-                self.walk.stand({"log": placed(self.walk["log"], self.me, before)})
+                self.walk.stand({"log": with_value(self.walk["log"], self.me, before)})
                 return
 
     # Roles -----------------------------------------------------------------------------------------------------------
 
     def _becomes(self, note: ef.Note) -> None:
-        """One change of role."""
+        """Explain the change of role that a note reports."""
         epoch, leader, me = note.fields["epoch"], note.fields["leader"], self.me
         match note.fields["role"]:
             case "Unattached":
                 self._unattached(epoch)
             case "Follower":
-                speaker = self.speaker(lambda one: (one.vote["epoch"], one.vote["leader"]) == (epoch, leader))
-                self.act("Attend", me, speaker[0], heard=[speaker])
+                sender = self.sender(lambda state: (state.vote["epoch"], state.vote["leader"]) == (epoch, leader))
+                self.act("Attend", me, sender[0], heard=[sender])
             case "Prospective":
                 self.act("Timeout", me)
-                self.asked_at, self.grants = self.step, {}
+                self.pre_vote_step, self.grants = self.step, {}
             case "Candidate":
                 self._grants()
                 self.act("Campaign", me, frozenset([me, *self.grants]), heard=self.grants.items())
             case "Leader":
                 own = [me] if self.my("file") == self.my("vote") else []
-                self._polls([*own, *([self.heard.who] if self.heard is not None else [])])
+                self._polls([*own, *([self.origin.node_id] if self.origin is not None else [])])
                 self.act("BecomeLeader", me)
             case "Resigned" if self.my("role") != "resigned":  # Else the log has lost its first record.
                 self.act("Resign", me)
@@ -180,27 +186,30 @@ class Ballots:
         given up its role."""
         mine, now, me = self.my("vote"), self.seen["vote"], self.me
         if epoch > mine["epoch"]:
-            speaker = self.speaker(lambda one: one.vote["epoch"] == epoch) if self.heard is not None else None
-            if speaker is not None and speaker[1].vote["epoch"] == epoch:
-                self.act("Learn", me, speaker[0], heard=[speaker])
+            sender = self.sender(lambda state: state.vote["epoch"] == epoch) if self.origin is not None else None
+            if sender is not None and sender[1].vote["epoch"] == epoch:
+                self.act("Learn", me, sender[0], heard=[sender])
             else:
                 self.act("Leave", me)
         elif now["epoch"] == epoch and now["voted"] not in (NO_ONE, mine["voted"]):
-            speaker = self.speaker(lambda one: one.role == "candidate" and one.vote["epoch"] == epoch)
-            self.act("Grant", me, speaker[0], heard=[speaker])
+            sender = self.sender(lambda state: state.role == "candidate" and state.vote["epoch"] == epoch)
+            self.act("Grant", me, sender[0], heard=[sender])
         elif self.my("role") != "unattached":
             self.act("GiveUp", me)
 
     def _granted(self, now: Part) -> None:
         """Record a pre-vote that was granted in this step."""
-        if self.heard is not None and self.heard.who in now.granted and self.heard.who not in self.grants:
+        if self.origin is not None and self.origin.node_id in now.granted and self.origin.node_id not in self.grants:
             self._grants()
 
     def _grants(self) -> None:
-        """A leader that has resigned may grant a pre-vote, and leave its epoch in the same step."""
-        if self.heard is not None:
+        """Record the sender's pre-vote, with its last state that allowed one. A leader that has resigned may grant a
+        pre-vote, and leave its epoch in the same step."""
+        if self.origin is not None:
             epoch = self.my("vote")["epoch"]
-            voter, part = self.speaker(lambda one: not one.hears_leader and one.vote["epoch"] <= epoch, self.asked_at)
+            voter, part = self.sender(
+                lambda state: not state.hears_leader and state.vote["epoch"] <= epoch, self.pre_vote_step
+            )
             self.grants.setdefault(voter, part)
 
     def _polls(self, voters: Iterable[int]) -> None:
@@ -213,17 +222,19 @@ class Ballots:
             vote = Fn({"voter": voter, "to": me, "epoch": cast[0]})
             if vote not in self.walk["sent"]:
                 has_it = (
-                    self.speaker(lambda one: (one.file["epoch"], one.file["voted"]) == cast) if voter != me else None
+                    self.sender(lambda state: (state.file["epoch"], state.file["voted"]) == cast)
+                    if voter != me
+                    else None
                 )
                 self.act("SendVote", voter, heard=[has_it] if has_it is not None else [])
             self.act("ReceiveVote", me, vote)
 
     # The log ---------------------------------------------------------------------------------------------------------
 
-    def _leader(self) -> Speaker:
+    def _leader(self) -> Sender:
         """The leader that sent this response, with its last state as leader of this epoch."""
         epoch = self.my("vote")["epoch"]
-        return self.speaker(lambda one: one.role == "leader" and one.vote["epoch"] == epoch)
+        return self.sender(lambda state: state.role == "leader" and state.vote["epoch"] == epoch)
 
     def _writes(self, now: Part, cut: bool) -> None:
         """Explain changes of the log."""
@@ -241,10 +252,10 @@ class Ballots:
             for record in log[len(mine) :]:
                 self.act("Propose", me, record["id"])
         elif len(log) > len(mine) or (self.seen["heard"] and not self.my("heard")):
-            leader = self.told = self._leader()
+            leader = self.high_watermark_sender = self._leader()
             self.act("Answer", me, leader[0], len(log) - len(mine), heard=[leader])
-        elif now.told > self.parts[me].told:
-            self.told = self._leader()
+        elif now.leader_high_watermark > self.parts[me].leader_high_watermark:
+            self.high_watermark_sender = self._leader()
 
     def _counts(self, now: Part) -> None:
         """Explain the positions of followers.  A leader that resigns in this step shows only what it committed."""
@@ -255,22 +266,22 @@ class Ballots:
             for follower, end in now.pos:
                 if follower in self.parts and apply(self.seen["pos"], follower) != apply(known, follower):
                     self._fetched(partial(eq, end))
-        elif self.heard is not None and self.seen["hw"] > self.my("hw"):
+        elif self.origin is not None and self.seen["hw"] > self.my("hw"):
             self._fetched(partial(le, now.hw))
 
     def _fetched(self, reaches: Callable[[int], bool]) -> None:
-        """The sender fetched in this epoch, from a log end that satisfies `reaches`."""
+        """Take the action Fetch for the sender, in its last state of this epoch whose log end satisfies `reaches`."""
         epoch = self.my("vote")["epoch"]
-        speaker = self.speaker(lambda one: one.fetches and one.vote["epoch"] == epoch and reaches(one.length))
-        self.act("Fetch", speaker[0], self.me, heard=[speaker])
+        sender = self.sender(lambda state: state.fetches and state.vote["epoch"] == epoch and reaches(state.length))
+        self.act("Fetch", sender[0], self.me, heard=[sender])
 
     def _commits(self) -> None:
         """Explains an advance of the high watermark."""
-        high, me = self.seen["hw"], self.me
-        if high <= self.my("hw"):
+        high_watermark, me = self.seen["hw"], self.me
+        if high_watermark <= self.my("hw"):
             return
         if self.my("role") == "leader":
-            self.act("AdvanceHw", me, high)
+            self.act("AdvanceHw", me, high_watermark)
         else:
-            assert self.told is not None, f"voter {me} commits, and no leader has told it to"
-            self.act("HearHw", me, self.told[0], high, heard=[self.told])
+            assert self.high_watermark_sender is not None, f"voter {me} commits, and no leader has told it to"
+            self.act("HearHw", me, self.high_watermark_sender[0], high_watermark, heard=[self.high_watermark_sender])

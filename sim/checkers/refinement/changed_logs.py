@@ -40,9 +40,9 @@ class LogView:
         self.active, self.quarantined, self.rebuild = log.active, log.quarantined, log.rebuild
         self.latest = log.epochs.latest
         self.producers = count(log)
-        self.high, self.epoch = (leader.high, leader.epoch) if leader is not None else (-1, -1)
+        self.high_watermark, self.epoch = (leader.high_watermark, leader.epoch) if leader is not None else (-1, -1)
         self.reached = reached(log) if log.durable < log.end or log.lagging else None
-        """How far its files are, if it has something in memory that the disk lacks."""
+        """How far the log's files reach, if the log has something in memory that the disk lacks; otherwise None."""
 
     def differs(self, log: Log) -> bool:
         """Whether the log itself has changed, apart from its leader and its producers."""
@@ -121,7 +121,10 @@ class ChangedLogs:
             if (
                 shown is None
                 or shown.differs(log)
-                or (leader is not None and (leader.high != shown.high or leader.epoch != shown.epoch))
+                or (
+                    leader is not None
+                    and (leader.high_watermark != shown.high_watermark or leader.epoch != shown.epoch)
+                )
                 or log.producers.verdicts
                 # There is a list of verdicts where a walk follows the producers.
                 or (log.producers.verdicts is not None and count(log) != shown.producers)
@@ -138,7 +141,7 @@ def is_read(frame: memoryview) -> bool:
 def count(log: Log) -> int:
     """Returns the number of producers of a log."""
     table = log.producers.table
-    return len(table._awake) + len(table._asleep)
+    return len(table._objects) + len(table._packed_states)
 
 
 def reached(log: Log) -> int:

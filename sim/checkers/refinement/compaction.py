@@ -35,7 +35,7 @@ from odradek.specs.tla.values import Fn, Value
 PLAIN: Final = -1
 ABORT_KEY: Final = bytes(4)
 ON_FILES: Final = frozenset([ef.Append, ef.Remove, ef.Clean])
-"""The effects that are labels."""
+"""The types of effects that correspond to actions of the specification."""
 
 
 @cache
@@ -45,7 +45,8 @@ def module() -> Spec:
 
 
 class Stored(NamedTuple):
-    """One record: as the module sees it, its transaction unless it is a marker, and its delete horizon."""
+    """One record: its value in the specification, the producer id of its transaction (`PLAIN` for a marker or outside
+    of one), and its delete horizon."""
 
     value: Value
     txn: int
@@ -58,49 +59,52 @@ def stored(chunks: Iterable[bytes], start: int) -> dict[int, Stored]:
     for data in chunks:
         for at, header in scan(data):
             found |= _in_batch(header, bytes(data[at : at + header.size]))
-    return {offset: one for offset, one in found.items() if offset >= start}
+    return {offset: record for offset, record in found.items() if offset >= start}
 
 
 @lru_cache(maxsize=1024)
 def _in_batch(header: Header, data: bytes) -> dict[int, Stored]:
-    """Each replica appends the same batches, and most of them are read again after each pass."""
+    """Return the records of one batch by offset. The result is cached: each replica appends the same batches, and most
+    are read again after each pass."""
     found = {}
     txn = header.producer_id if header.is_transactional else PLAIN
-    for one in records(memoryview(data)):
-        kind = "value" if one.value is not None else "tombstone"
+    for record in records(memoryview(data)):
+        kind = "value" if record.value is not None else "tombstone"
         if header.is_control:
-            kind = "abort" if one.key == ABORT_KEY else "commit"
-        value = Fn(off=one.offset, kind=kind, key="" if one.key is None else repr(one.key), txn=txn)
+            kind = "abort" if record.key == ABORT_KEY else "commit"
+        value = Fn(off=record.offset, kind=kind, key="" if record.key is None else repr(record.key), txn=txn)
         horizon = None if kind == "value" or header.delete_horizon is None else header.delete_horizon - EPOCH_WALL_MS
-        found[one.offset] = Stored(value, PLAIN if header.is_control else txn, horizon)
+        found[record.offset] = Stored(value, PLAIN if header.is_control else txn, horizon)
     return found
 
 
 def _in_files(log: Log, disk: Disk, upto: int) -> dict[int, Stored]:
-    return stored([disk.read(one.file, 0, one.size) or b"" for one in log.segments if one.base < upto], log.start)
+    return stored(
+        [disk.read(segment.file, 0, segment.size) or b"" for segment in log.segments if segment.base < upto], log.start
+    )
 
 
 def _values(found: dict[int, Stored]) -> Value:
-    return frozenset(one.value for one in found.values())
+    return frozenset(record.value for record in found.values())
 
 
 def _stamps(found: dict[int, Stored]) -> Value:
-    return frozenset((offset, one.horizon) for offset, one in found.items() if one.horizon is not None)
+    return frozenset((offset, record.horizon) for offset, record in found.items() if record.horizon is not None)
 
 
 class ReplicaWalk:
-    """One log of one machine, across its restarts."""
+    """This class checks one compacted log of one machine against the specification Compaction, across restarts."""
 
     def __init__(self, title: str, world: World, log: Log, held: dict[int, Stored], end: int) -> None:
         self.log = log
         self.held = held
-        self.start, self.end, self.high = log.start, max(end, log.start), log.start
+        self.start, self.end, self.high_watermark = log.start, max(end, log.start), log.start
         self.dirty, self.generation = log.cleaned.end, log.generation
         self.steady = True
         self.first_input = ""
         self.unrecorded: deque[str] = deque()
         """The first old file of each swap that is not durable."""
-        first = module().state(module().initial()[0], **self._seen(), history=_values(held), hw=self.high)
+        first = module().state(module().initial()[0], **self._seen(), history=_values(held), hw=self.high_watermark)
         self.walk = Walk(module(), title, first, world.count)
 
     def _seen(self) -> Seen:
@@ -110,9 +114,9 @@ class ReplicaWalk:
     def _aborted(self) -> Value:
         return frozenset(
             offset
-            for one in self.log.producers.txns.aborted(0, self.end)
-            for offset in range(one.first, one.marker)
-            if offset in self.held and self.held[offset].txn == one.producer_id and one.marker < self.end
+            for txn in self.log.producers.txns.aborted(0, self.end)
+            for offset in range(txn.first, txn.marker)
+            if offset in self.held and self.held[offset].txn == txn.producer_id and txn.marker < self.end
         )
 
     def _take(self, action: str, *witnesses: Value) -> None:
@@ -122,27 +126,27 @@ class ReplicaWalk:
         self.generation = self.log.generation
         if to < self.end:
             self._take("Truncate", to)
-            self.end, self.high = to, min(self.high, to)
-            self.held = {offset: one for offset, one in self.held.items() if offset < to}
+            self.end, self.high_watermark = to, min(self.high_watermark, to)
+            self.held = {offset: record for offset, record in self.held.items() if offset < to}
 
-    def moved(self, appended: list[bytes], high: int) -> None:
+    def moved(self, appended: list[bytes], high_watermark: int) -> None:
         log = self.log
         if log.end > self.end:
             new = stored(appended, self.start)
             self._take("Write", _values(new), log.end, _stamps(new))
             self.held |= new
             self.end = log.end
-        high = max(high, self.start)
-        if high != self.high:
-            self._take("Commit", high)
-            self.high = high
+        high_watermark = max(high_watermark, self.start)
+        if high_watermark != self.high_watermark:
+            self._take("Commit", high_watermark)
+            self.high_watermark = high_watermark
         if log.start > self.start:
             self.start = log.start
             self._take("Delete", self.start)
-            self.held = {offset: one for offset, one in self.held.items() if offset >= self.start}
-        self.steady = log.steady and log.name not in log.ledger.recorder.uncut
+            self.held = {offset: record for offset, record in self.held.items() if offset >= self.start}
+        self.steady = log.steady and log.name not in log.directory.recorder.pending_cuts
 
-    def asked(self, effect: ef.Effect) -> None:
+    def emitted(self, effect: ef.Effect) -> None:
         if type(effect) is ef.Clean:
             job = effect.job
             self._take("Begin", job.inputs[-1][1].next, job.now - EPOCH_WALL_MS, job.horizon - EPOCH_WALL_MS)
@@ -155,12 +159,16 @@ class ReplicaWalk:
         self._take("Abandon")
 
     def swapped(self, disk: Disk, upto: int) -> None:
-        """The files hold the result of a pass below `upto`.  If no action explains it, the rule that it breaks says
-        more than the guard does."""
+        """Check the swap after which the files hold the result of a compaction pass below `upto`.
+
+        If no action explains the swap, the broken invariant is reported, because it says more than the action's guard.
+        """
         before, self.dirty = self.held, self.log.cleaned.end
-        self.held = _in_files(self.log, disk, upto) | {offset: one for offset, one in before.items() if offset >= upto}
-        gone = _values({offset: one for offset, one in before.items() if offset not in self.held})
-        stamped = frozenset(offset for offset, one in self.held.items() if one != before.get(offset))
+        self.held = _in_files(self.log, disk, upto) | {
+            offset: record for offset, record in before.items() if offset >= upto
+        }
+        gone = _values({offset: record for offset, record in before.items() if offset not in self.held})
+        stamped = frozenset(offset for offset, record in self.held.items() if record != before.get(offset))
         seen = self._seen()
         try:
             self.walk.take([("Swap", (self.dirty, gone, stamped))], seen)
@@ -172,10 +180,10 @@ class ReplicaWalk:
         self.unrecorded.append(self.first_input)
 
     def recovered(self, log: Log, disk: Disk) -> None:
-        """The next process has opened the log."""
+        """Check what a crash left, when the next process has opened the log."""
         self.log, self.generation = log, log.generation
         self.held, self.end, self.dirty = _in_files(log, disk, log.end), log.end, log.cleaned.end
-        self.high = min(self.high, self.end)
+        self.high_watermark = min(self.high_watermark, self.end)
         files = [segment.file for segment in log.segments]
         kept = next((at for at, file in enumerate(self.unrecorded) if file in files), len(self.unrecorded))
         self.unrecorded.clear()
@@ -183,7 +191,7 @@ class ReplicaWalk:
 
 
 class Compacting:
-    """The tie of one run."""
+    """This class checks all compacted logs of one run against the specification Compaction."""
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -195,13 +203,13 @@ class Compacting:
         self.booting[host.name] = None
 
     def dies(self, host: Host, power: bool) -> None:
-        """A crash is labelled when the next process has read the files."""
+        """Do nothing: a crash is checked when the next process has read the files."""
 
     def wiped(self, host: Host) -> None:
         self.walks.pop(host.name, None)
 
     def ends(self) -> None:
-        """The walks have counted their actions already."""
+        """Do nothing: the walks have counted their actions already."""
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         node = host.node
@@ -218,11 +226,11 @@ class Compacting:
                 walks.pop(name, None)
             elif name in walks or log.config.compaction is not None:
                 replica = node.broker.replicas.by_log.get(name)
-                high, walk = log.start if replica is None else replica.high, walks.get(name)
+                high_watermark, walk = log.start if replica is None else replica.high_watermark, walks.get(name)
                 if quiet and walk is not None and walk.log is log and walk.generation == log.generation:
-                    walk.moved([], high)
+                    walk.moved([], high_watermark)
                 else:
-                    self._follow(host, log, high, event, effects)
+                    self._follow(host, log, high_watermark, event, effects)
         if not walks.keys() <= node.store.logs.keys():
             self.walks[host.name] = {name: walk for name, walk in walks.items() if name in node.store.logs}
         self.spent_ns += perf_counter_ns() - began
@@ -236,10 +244,14 @@ class Compacting:
             else:
                 del walks[name]
 
-    def _follow(self, host: Host, log: Log, high: int, event: ev.Event, effects: list[ef.Effect]) -> None:
+    def _follow(self, host: Host, log: Log, high_watermark: int, event: ev.Event, effects: list[ef.Effect]) -> None:
         walks, name = self.walks[host.name], log.name
-        own = [one for one in effects if type(one) is ef.Append and type(one.then) is Appended and one.then[0] == name]
-        appended = [b"".join(one.chunks) for one in own]
+        own = [
+            emitted
+            for emitted in effects
+            if type(emitted) is ef.Append and type(emitted.then) is Appended and emitted.then[0] == name
+        ]
+        appended = [b"".join(emitted.chunks) for emitted in own]
         end = int.from_bytes(appended[0][:8]) if appended else log.end
         walk = walks.get(name)
         if walk is not None and (walk.log is not log or walk.generation != log.generation):
@@ -249,18 +261,18 @@ class Compacting:
                 del walks[name]
                 walk = None
         if walk is None:
-            if log.written != end or not log.steady or log.cleaning or log.ledger.recorder.deferred.has(name):
+            if log.written != end or not log.steady or log.cleaning or log.directory.recorder.deferred.has(name):
                 return
             held = _in_files(log, host.disk, end)
             walk = walks[name] = ReplicaWalk(f"{host.name} {name}", self.world, log, held, end)
-        walk.moved(appended, high)
+        walk.moved(appended, high_watermark)
         if isinstance(event, (ev.Done, ev.Failed)) and type(event.then) is Copied and event.then.name == name:
             if isinstance(event, ev.Done) and any(
-                type(one) is ef.Note and one.text == LOG_COMPACTED for one in effects
+                type(emitted) is ef.Note and emitted.text == LOG_COMPACTED for emitted in effects
             ):
                 walk.swapped(host.disk, event.value.outputs[-1][0].next)
             else:
                 walk.abandoned()
         for effect in effects:
             if type(effect) is ef.Remove or (type(effect) is ef.Clean and effect.job.name == name):
-                walk.asked(effect)
+                walk.emitted(effect)

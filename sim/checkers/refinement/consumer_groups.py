@@ -44,17 +44,17 @@ def module() -> Spec:
     return Spec.load(Path(specs.__path__[0]) / "GroupConsumer.tla")
 
 
-def _part(place: TopicPartition | Task) -> Value:
-    name, index = place
+def _part(partition: TopicPartition | Task) -> Value:
+    name, index = partition
     return (name if isinstance(name, str) else name.hex(), index)
 
 
-def _parts(places: Iterable[TopicPartition | Task]) -> frozenset[Value]:
-    return frozenset(map(_part, places))
+def _parts(partitions: Iterable[TopicPartition | Task]) -> frozenset[Value]:
+    return frozenset(map(_part, partitions))
 
 
-def _active(duties: Mapping[Any, Any]) -> dict[Task, Any]:
-    return {task: since for (role, task), since in duties.items() if role == ACTIVE}
+def _active(tasks: Mapping[Any, Any]) -> dict[Task, Any]:
+    return {task: since for (role, task), since in tasks.items() if role == ACTIVE}
 
 
 def _held(held: Mapping[Any, int]) -> Value:
@@ -62,7 +62,7 @@ def _held(held: Mapping[Any, int]) -> Value:
 
 
 def seen(group: ConsumerGroup | StreamsGroup) -> Seen:
-    """The variables of the coordinator."""
+    """Return the values of the specification's variables that the coordinator has for this group."""
     own: Any = _active if isinstance(group, StreamsGroup) else dict
     members = {
         member.id: Fn(

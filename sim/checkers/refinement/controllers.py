@@ -26,14 +26,14 @@ from typing import Any, Final
 from odradek import specs
 from odradek.core.quorum.image import Image, PartitionImage
 from odradek.core.quorum.in_sync import ANY_EPOCH
-from odradek.core.quorum.partitions import Terms
+from odradek.core.quorum.partitions import ElectionSettings
 from odradek.core.quorum.view import DecisionAction
 from odradek.sim.checkers.refinement.decisions import End, Known, Start
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.world import Violation
 from odradek.specs.checker.config import read_config
 from odradek.specs.checker.spec import Spec
-from odradek.specs.tla.values import Fn, Value, apply, boolean, function, placed
+from odradek.specs.tla.values import Fn, Value, apply, boolean, function, with_value
 
 NO_ONE: Final = -1
 
@@ -54,7 +54,10 @@ def module(brokers: frozenset[int], min_isr: int, unclean: bool) -> Spec:
 def registrations(image: Image, brokers: Collection[int]) -> dict[str, Value]:
     """Returns the brokers' epochs, and the brokers that are fenced or shutting down. A broker that has never registered
     counts as fenced."""
-    known = [(one.node_id, one.epoch, one.fenced, one.in_controlled_shutdown) for one in image.brokers.values()]
+    known = [
+        (broker.node_id, broker.epoch, broker.fenced, broker.in_controlled_shutdown)
+        for broker in image.brokers.values()
+    ]
     return dict(_registrations(tuple(known), frozenset(brokers)))
 
 
@@ -71,7 +74,7 @@ def _registrations(known: tuple[tuple[int, int, bool, bool], ...], brokers: froz
 
 
 def shown(image: Image, brokers: Collection[int], partition: PartitionImage) -> dict[str, Value]:
-    """What the log says of the brokers and of a partition."""
+    """Return the values of the specification's variables for the brokers and for one partition in a metadata image."""
     return registrations(image, brokers) | {
         "replicas": frozenset(partition.replicas),
         "adding": frozenset(partition.adding),
@@ -107,18 +110,20 @@ class Decided:
         """The end offset of each decision."""
         spec = self._module(start.terms)
         first = shown(start.image, self.brokers, start.partition)
-        since = {one: apply(first["reg"], one) if one in first["isr"] else 0 for one in self.brokers}
-        leads = [(first["epoch"], one, known.life) for one, known in start.brokers.items() if one == first["leader"]]
+        since = {broker: apply(first["reg"], broker) if broker in first["isr"] else 0 for broker in self.brokers}
+        leads = [
+            (first["epoch"], leader, known.life) for leader, known in start.brokers.items() if leader == first["leader"]
+        ]
         state = spec.state(
             log=(Fn({**first, "since": function(since)}),),
             high=1,
-            life=function({one: known.life for one, known in start.brokers.items()}),
+            life=function({broker: known.life for broker, known in start.brokers.items()}),
             seen=function(dict.fromkeys(start.brokers, 1)),
-            led=frozenset([one for one in leads if one[2]]),
+            led=frozenset([entry for entry in leads if entry[2]]),
         )
         self.walk = Walk(spec, start.name, state, count)
 
-    def _module(self, terms: Terms) -> Spec:
+    def _module(self, terms: ElectionSettings) -> Spec:
         return module(self.brokers, terms.min_insync, terms.unclean)
 
     def decided(self, label: DecisionAction, upto: int, image: Image, partition: PartitionImage) -> None:
@@ -156,18 +161,19 @@ class Decided:
             del self.ends[count:]
             self.walk.take([("Failover", (count,))], {})
 
-    def learned(self, broker: int, now: Known, high: int) -> None:
-        """A broker has applied more.  `high`: the end of what is committed."""
+    def learned(self, broker: int, now: Known, high_watermark: int) -> None:
+        """Take the actions by which a broker has applied more metadata. `high_watermark` is the end of the committed
+        metadata."""
         walk, first = self.walk, self.walk["log"][0]
         if now.life and not apply(walk["life"], broker) and now.life == apply(first["reg"], broker):
             # It registered before the partition was created, and has applied both by now.
             led = [(first["epoch"], broker, now.life)] if first["leader"] == broker else []
-            walk.stand({"life": placed(walk["life"], broker, now.life), "led": walk["led"].union(led)})
-        committed = self._count(high) - walk["high"]
+            walk.stand({"life": with_value(walk["life"], broker, now.life), "led": walk["led"].union(led)})
+        committed = self._count(high_watermark) - walk["high"]
         applied = self._count(now.applied) - apply(walk["seen"], broker)
         steps: list[tuple[str, tuple[Any, ...]]] = [("Commit", ())] * committed + [("Learn", (broker,))] * applied
         if steps:
-            walk.take(steps, {"life": placed(walk["life"], broker, now.life)})
+            walk.take(steps, {"life": with_value(walk["life"], broker, now.life)})
 
     def _count(self, upto: int) -> int:
         """How many decisions lie below an offset; the first one always counts."""
@@ -187,17 +193,17 @@ class Decided:
             what = f"broker {broker} (broker epoch {life}) leads epoch {epoch} before it has applied its election"
             raise Violation("StepAllowed", f"{self.walk.name}: {what}")
 
-    def asks(self, terms: Terms) -> None:
+    def settings_changed(self, terms: ElectionSettings) -> None:
         """The settings of the topic changed."""
         spec = self._module(terms)
         if spec is not self.walk.spec:
             self.walk = Walk(spec, self.walk.name, self.walk.state, self.count)
 
     def _forget(self) -> None:
-        """Leave out what every broker has applied.  This is not a step."""
+        """Drop from the walk the decisions that every broker has applied. This is not a step of the specification."""
         walk = self.walk
-        log, high, seen, last = walk["log"], walk["high"], walk["seen"], walk["log"][-1]
-        first = min(high, *[apply(seen, one) for one in self.brokers])
+        log, high_watermark, seen, last = walk["log"], walk["high"], walk["seen"], walk["log"][-1]
+        first = min(high_watermark, *[apply(seen, broker) for broker in self.brokers])
         while first > 1 and not (last["leaving"] - last["fenced"]).isdisjoint(log[first - 1]["leaving"]):
             first -= 1  # Go reads the decision with which the shutdown began.
         gone = first - 1
@@ -206,8 +212,8 @@ class Decided:
             walk.stand(
                 {
                     "log": log[gone:],
-                    "high": high - gone,
-                    "seen": function({one: apply(seen, one) - gone for one in self.brokers}),
-                    "led": frozenset([one for one in walk["led"] if one[0] >= log[gone]["epoch"]]),
+                    "high": high_watermark - gone,
+                    "seen": function({broker: apply(seen, broker) - gone for broker in self.brokers}),
+                    "led": frozenset([entry for entry in walk["led"] if entry[0] >= log[gone]["epoch"]]),
                 }
             )

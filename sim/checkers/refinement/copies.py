@@ -26,7 +26,7 @@ BATCHES_KEPT: Final = 6
 
 @lru_cache(maxsize=4096)
 def record(epoch: int, what: str) -> Value:
-    """One shared object for each batch, so that comparisons are fast."""
+    """Return the specification's value for a batch. Equal batches share one object, so that comparisons are fast."""
     return Fn({"epoch": epoch, "id": what})
 
 
@@ -110,7 +110,7 @@ class Copy:
         self.written, self.disk = log.written, log.durable if log.durable > self.synced else self.synced
 
     def dies(self, power: bool) -> None:
-        """The process is gone: what is written stays, or what is durable."""
+        """Record the end of the process. The written batches survive a kill, and only the durable ones a power cut."""
         self.written = self.disk if power else self.written
         self.alive = False
 

@@ -10,7 +10,7 @@ entry of `UNSEEN` names an existing action or branch.
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from odradek.core.quorum.partitions import Terms
+from odradek.core.quorum.partitions import ElectionSettings
 from odradek.sim.checkers.refinement import (
     controllers,
     eligible,
@@ -127,7 +127,7 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
 }
 
 
-class Share(NamedTuple):
+class ModuleCoverage(NamedTuple):
     """This class holds the coverage of one module."""
 
     module: str
@@ -143,14 +143,14 @@ class Share(NamedTuple):
 
 
 def tied(nodes: int = 1) -> tuple[Spec, ...]:
-    """The modules that runs of so many nodes walk through."""
+    """Return the specifications against which runs with this number of nodes are checked."""
     if nodes == 1:
         return logs.module(True), producers.module(), groups.module()
     brokers = frozenset(range(1, nodes + 1))
     return (
         partitions.module(brokers, sync=True, min_isr=MIN_ISR),
         controllers.module(brokers, MIN_ISR, False),
-        eligible.module(brokers, Terms(MIN_ISR, False, True)),
+        eligible.module(brokers, ElectionSettings(MIN_ISR, False, True)),
         voters.module(brokers),
         reconfig.module(frozenset(), frozenset()),
         snapshots.module(frozenset()),
@@ -170,7 +170,7 @@ def expected(spec: Spec) -> tuple[str, ...]:
 
 
 def branches(spec: Spec) -> tuple[str, ...]:
-    """The branches of these actions that enough runs must pass."""
+    """Return the branches of a specification's expected actions that enough runs must pass."""
     for name in expected(spec):
         spec.steps.generator(spec.operator(name))
     source_ranges = [action.definition.at for action in spec.actions()]
@@ -181,12 +181,12 @@ def branches(spec: Spec) -> tuple[str, ...]:
     return tuple([name for name in dict.fromkeys(names) if name not in UNSEEN[spec.modules.root.name]])
 
 
-def shares(tallies: Mapping[str, int], nodes: int = 1) -> list[Share]:
+def shares(tallies: Mapping[str, int], nodes: int = 1) -> list[ModuleCoverage]:
     """Returns the coverage of each module. `tallies` may be the sum over many runs with this number of nodes."""
     coverage = []
     for spec in (*tied(nodes), *(of_transactions() if tallies.get("spec TxnPartition.Load") else ())):
         name = spec.modules.root.name
         wanted = expected(spec) + branches(spec)
         fired = tuple([point for point in wanted if tallies.get(f"spec {name}.{point}")])
-        coverage.append(Share(name, fired, tuple([point for point in wanted if point not in fired])))
+        coverage.append(ModuleCoverage(name, fired, tuple([point for point in wanted if point not in fired])))
     return coverage

@@ -24,8 +24,8 @@ Others = Mapping[str, View]
 """Replicas with the states in which they sent their messages."""
 
 
-class Crowd:
-    """A crowd holds the views of all replicas, and their common walk through a specification."""
+class ReplicaViews:
+    """This class holds the views of all replicas, and their common walk through a specification."""
 
     def __init__(
         self, spec: Spec, name: str, sets: Collection[str], ghosts: Collection[str], count: Callable[[str], None]
@@ -52,7 +52,7 @@ class Crowd:
         return values
 
     def among(self, others: Others) -> State:
-        """The state with these earlier views."""
+        """Return the state of the specification in which the replicas in `others` have the given earlier views."""
         state = list(self.walk.state)
         views = {**self.views, **others}
         for variable in self.shown:
@@ -87,8 +87,8 @@ class Crowd:
         self.walk.state = tuple(state)
 
     def settle(self, name: str, shows: View, before: State) -> None:
-        """After its actions a replica shows this; `before` is the state before them.  Raises Violation if the actions
-        led elsewhere, or a rule does not hold."""
+        """Check that the actions of replica `name` have led to its observed view `shows`. `before` is the state before
+        the actions. Raises Violation if they led elsewhere, or if a rule does not hold."""
         for variable, value in shows.items():
             wanted = self.views[name][variable]
             if wanted != value:
@@ -102,7 +102,7 @@ class Crowd:
 class Replica:
     """This class takes the actions of one replica while its step is being explained."""
 
-    def __init__(self, crowd: Crowd, name: str) -> None:
+    def __init__(self, crowd: ReplicaViews, name: str) -> None:
         self.crowd = crowd
         self.name = name
 
@@ -112,25 +112,28 @@ class Replica:
         return self.crowd.views[self.name]
 
     def does(self, action: str, *witnesses: Any, others: Others | None = None) -> None:
-        """Take an action with this replica as its first witness (see `Crowd.does`)."""
+        """Take an action with this replica as its first witness (see `ReplicaViews.does`)."""
         if action in ("Diverge", "Undo"):
             self.crowd.uncut.setdefault(self.name, []).append(self.here["log"])
         self.crowd.does(self.name, action, (self.name, *witnesses), others)
 
     def recovers(self, log: Value, agreed: Callable[[Value, Value], int]) -> None:
-        """A new process found this log.  If a truncation was not durable, the replica is as it was before it; nothing
-        durable may be lost by that.  A truncation may outlive a kill, and still not be durable.  `agreed` returns the
-        position up to which two logs are equal."""
+        """Restore the replica's log from before a truncation, if the `log` that a new process found shows that the
+        truncation was not durable.
+
+        Nothing durable may be lost by that.  A truncation may outlive a kill, and still not be durable.  `agreed`
+        returns the position up to which two logs are equal.
+        """
         end = agreed(log, log)
         for before in self.crowd.uncut.get(self.name, []):
             if self.here["disk"] <= agreed(self.here["log"], log) < end == agreed(before, log):
                 self.crowd.views[self.name] = self.here | {"log": before}
 
 
-def common(one: Sequence[Value], other: Sequence[Value]) -> int:
+def common(first: Sequence[Value], other: Sequence[Value]) -> int:
     """Returns the length of the common prefix of two sequences."""
     length = 0
-    for left, right in zip(one, other, strict=False):
+    for left, right in zip(first, other, strict=False):
         if left != right:
             break
         length += 1

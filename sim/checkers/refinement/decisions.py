@@ -22,7 +22,7 @@ from odradek.core.node import Node
 from odradek.core.quorum import records as r
 from odradek.core.quorum.controller import Controller
 from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image, PartitionImage, TopicImage
-from odradek.core.quorum.partitions import Terms, terms_of
+from odradek.core.quorum.partitions import ElectionSettings, terms_of
 from odradek.core.quorum.view import DecisionAction
 from odradek.core.replica.leader import Leader
 from odradek.core.types import NodeId, TopicPartition
@@ -66,8 +66,8 @@ class Case(Protocol):
     def undone(self, upto: int) -> None:
         """The decisions after offset `upto` were lost."""
 
-    def learned(self, broker: int, now: Known, high: int) -> None:
-        """A broker has applied more.  `high`: the end of what is committed."""
+    def learned(self, broker: int, now: Known, high_watermark: int) -> None:
+        """A broker has applied more metadata. `high_watermark` is the end of the committed metadata."""
 
     def ended(self, broker: int, end: End) -> None:
         """The process of a broker ended; or it had ended, and now its machine loses power."""
@@ -78,7 +78,7 @@ class Case(Protocol):
     def leads(self, broker: int, epoch: int, life: int) -> None:
         """A broker acts as the partition's leader."""
 
-    def asks(self, terms: Terms) -> None:
+    def settings_changed(self, terms: ElectionSettings) -> None:
         """The settings of the topic changed."""
 
 
@@ -86,7 +86,7 @@ class Start(NamedTuple):
     """This is the state of a partition and the brokers when the partition is created."""
 
     name: str
-    terms: Terms
+    terms: ElectionSettings
     upto: int
     image: Image
     partition: PartitionImage
@@ -94,7 +94,7 @@ class Start(NamedTuple):
 
 
 class File(NamedTuple):
-    """This class holds the cases of one partition. It is not a file on a disk."""
+    """This class holds the cases that check one partition."""
 
     cases: tuple[Case, ...]
     begins: int
@@ -115,14 +115,14 @@ class Decisions:
         self.image = self.first
         """The image after the decisions of the log."""
         self.config: BrokerConfig | None = None
-        self.files: dict[TopicPartition, File] = {}
+        self.partitions: dict[TopicPartition, File] = {}
         self.ended: dict[TopicPartition, int] = {}
         """For each partition of a deleted topic, the end offset of the deletion."""
         self.brokers = dict.fromkeys(sorted(brokers), Known())
         self.hosts: dict[str, int] = {}
         self.joined: set[int] = set()
         """The brokers whose process has come far enough to take records."""
-        self.high = 0
+        self.high_watermark = 0
         self.epoch = 0
         self.controller: Controller | None = None
         self.on_state: Callable[[TopicPartition, PartitionImage], None] = lambda partition, state: None
@@ -168,8 +168,8 @@ class Decisions:
             if not self.log and not metadata.applied and (metadata.image.features or not self.first.cluster_id):
                 self.first, self.image = metadata.image.copy(), metadata.image.copy()
         known = self.brokers[node.broker.config.node_id]
-        news = metadata.applied > known.applied or (not known.life and self._life(node))
-        if not news and not metadata.written and metadata.controller in (None, self.controller):
+        has_learned = metadata.applied > known.applied or (not known.life and self._life(node))
+        if not has_learned and not metadata.written and metadata.controller in (None, self.controller):
             return
         began = perf_counter_ns()
         if metadata.controller not in (None, self.controller):
@@ -177,7 +177,7 @@ class Decisions:
         for decision in metadata.written:
             self.written[metadata.log.epochs.at(decision.upto - 1), decision.upto] = decision
         metadata.written.clear()
-        if news:
+        if has_learned:
             self._learns(node, metadata)
         if metadata.controller is not None and metadata.raft is not None and metadata.raft.epoch >= self.epoch:
             self.controller, self.epoch = metadata.controller, metadata.raft.epoch
@@ -195,45 +195,48 @@ class Decisions:
         """
         assert metadata.raft is not None
         end, epoch = metadata.log.end, metadata.raft.epoch
-        for place in [place for place in self.written if place[0] == epoch and place[1] > end]:
-            del self.written[place]
+        for decision_id in [
+            decision_id for decision_id in self.written if decision_id[0] == epoch and decision_id[1] > end
+        ]:
+            del self.written[decision_id]
 
     # Brokers ---------------------------------------------------------------------------------------------------------
 
     def _life(self, node: Node) -> int:
-        """The epoch of this process, as the metadata that it has applied say."""
+        """Return the broker epoch of the node's process according to the metadata that it has applied; 0 if it is not
+        registered there."""
         broker = node.broker.metadata.image.brokers.get(NodeId(node.broker.config.node_id))
         return broker.epoch if broker is not None and broker.incarnation == node.life.incarnation else 0
 
     def _learns(self, node: Node, metadata: MetadataLog) -> None:
-        """A broker has applied more, which must therefore be committed."""
+        """Process the metadata that a broker has newly applied, which must therefore be committed."""
         broker, applied = node.broker.config.node_id, metadata.applied
-        if applied > self.high:
+        if applied > self.high_watermark:
             self._follow(metadata, applied, whole=False)
-            self.high = applied
+            self.high_watermark = applied
             self._close()
         before = self.brokers[broker]
         now = before._replace(life=before.life or self._life(node), applied=max(before.applied, applied))
         self.brokers[broker] = now
         for case in self._cases():
-            case.learned(broker, now, self.high)
+            case.learned(broker, now, self.high_watermark)
         for replica in node.broker.replicas.by_log.values():
-            if isinstance(replica, Leader) and replica.partition in self.files:
-                for case in self.files[replica.partition].cases:
+            if isinstance(replica, Leader) and replica.partition in self.partitions:
+                for case in self.partitions[replica.partition].cases:
                     case.leads(broker, replica.epoch, node.broker.epoch)
 
     # The log ---------------------------------------------------------------------------------------------------------
 
     def _follow(self, metadata: MetadataLog, end: int, whole: bool) -> None:
         """Follow this node's log up to `end`.  With `whole`, later decisions are undone."""
-        settled = [place for place in self.log if place[1] <= self.high]
+        settled = [decision_id for decision_id in self.log if decision_id[1] <= self.high_watermark]
         epochs = metadata.log.epochs
         uncommitted = [
             position
             for position in self.written
-            if self.high < position[1] <= end and epochs.at(position[1] - 1) == position[0]
+            if self.high_watermark < position[1] <= end and epochs.at(position[1] - 1) == position[0]
         ]
-        wanted = settled + sorted(uncommitted, key=lambda place: place[1])
+        wanted = settled + sorted(uncommitted, key=lambda decision_id: decision_id[1])
         same = len(settled)
         while same < min(len(wanted), len(self.log)) and wanted[same] == self.log[same]:
             same += 1
@@ -252,7 +255,7 @@ class Decisions:
             for record in self.written[key].records:
                 self.image.apply(record)
         upto = self.log[-1][1] if self.log else 0
-        self.files = {partition: file for partition, file in self.files.items() if file.begins <= upto}
+        self.partitions = {partition: file for partition, file in self.partitions.items() if file.begins <= upto}
         self.ended = {partition: end for partition, end in self.ended.items() if end <= upto}
         self._settings()
         for case in self._cases():
@@ -260,12 +263,12 @@ class Decisions:
 
     def _close(self) -> None:
         """Forget the topics whose deletion is committed."""
-        for partition in [partition for partition, end in self.ended.items() if end <= self.high]:
-            del self.ended[partition], self.files[partition]
+        for partition in [partition for partition, end in self.ended.items() if end <= self.high_watermark]:
+            del self.ended[partition], self.partitions[partition]
 
     def _cases(self) -> Iterator[Case]:
         """All cases, including deleted partitions: another controller may bring them back."""
-        for file in self.files.values():
+        for file in self.partitions.values():
             yield from file.cases
 
     def _decide(self, written: WrittenDecision) -> None:
@@ -287,15 +290,15 @@ class Decisions:
                 self.ended |= {TopicPartition(topic.topic_id, number): upto for number in range(len(topic.partitions))}
         if any(isinstance(record, r.ConfigRecord) for record in written.records):
             self._settings()
-        for partition in self.files if None in labels else touched:
-            if partition in self.ended or self.files[partition].begins == upto:
+        for partition in self.partitions if None in labels else touched:
+            if partition in self.ended or self.partitions[partition].begins == upto:
                 continue
             label = labels.get(partition) or labels.get(None)
             if label is None:
                 raise Violation("StepAllowed", f"{partition} changes by a decision without a label: {written}")
             state = self.image.partition(partition)
             assert state is not None
-            for case in self.files[partition].cases:
+            for case in self.partitions[partition].cases:
                 case.decided(label, upto, self.image, state)
 
     def _begin(self, topic: TopicImage, number: int, upto: int) -> None:
@@ -305,20 +308,20 @@ class Decisions:
         cases = tuple([opens(start) for opens in self.opens])
         for case in cases:
             self.branches.follow(case.walk.spec)
-        self.files[TopicPartition(topic.topic_id, number)] = File(cases, upto)
+        self.partitions[TopicPartition(topic.topic_id, number)] = File(cases, upto)
 
-    def _terms(self, topic: TopicImage) -> Terms:
+    def _terms(self, topic: TopicImage) -> ElectionSettings:
         assert self.config is not None
         config = with_dynamic(self.config, self.image.settings(BROKER_RESOURCE, ""), {})
         return terms_of(self.image.settings(TOPIC_RESOURCE, topic.name), config)
 
     def _settings(self) -> None:
-        """Some settings changed."""
+        """Pass the current settings of each topic to the cases of its partitions."""
         for topic in self.image.topics.values():
             terms = self._terms(topic)
             for number in range(len(topic.partitions)):
-                for case in self.files[TopicPartition(topic.topic_id, number)].cases:
-                    case.asks(terms)
+                for case in self.partitions[TopicPartition(topic.topic_id, number)].cases:
+                    case.settings_changed(terms)
                     self.branches.follow(case.walk.spec)
 
 

@@ -28,7 +28,7 @@ from typing import Any, Final
 
 from odradek import specs
 from odradek.core.quorum.image import Image, PartitionImage
-from odradek.core.quorum.partitions import Terms
+from odradek.core.quorum.partitions import ElectionSettings
 from odradek.core.quorum.view import DecisionAction
 from odradek.sim.checkers.refinement.controllers import NO_ONE, registrations
 from odradek.sim.checkers.refinement.decisions import End, Known, Start
@@ -47,7 +47,7 @@ CARRIED: Final = ("epoch", "risky")
 
 
 @lru_cache(maxsize=16)
-def module(brokers: frozenset[int], terms: Terms) -> Spec:
+def module(brokers: frozenset[int], terms: ElectionSettings) -> Spec:
     """The specification for some brokers and settings; its coverage counts over all runs of this process."""
     given = {"Replicas": set(brokers), "None": NO_ONE, "Sync": terms.synced}
     given |= {"MinIsr": terms.min_insync, "Unclean": terms.unclean}
@@ -171,7 +171,8 @@ class Eligible:
         return [("Kill", (broker,))]
 
     def _gone(self, broker: int) -> list[Step]:
-        """A process may have been registered after it ended.  Its end then comes before the next registration."""
+        """Return the actions that end a broker's previous process before its next registration, if it still counts as
+        up. A process may have been registered after it ended."""
         return self._end(broker) if broker in self.walk["up"] else []
 
     def _end(self, broker: int) -> list[Step]:
@@ -189,9 +190,9 @@ class Eligible:
         sure = (walk["sure"] - lost) | (was["sure"] & lost)
         walk.stand({"ctl": was["ctl"], "fenced": was["fenced"], "up": walk["up"] - lost, "sure": sure})
 
-    def learned(self, broker: int, now: Known, high: int) -> None:
+    def learned(self, broker: int, now: Known, high_watermark: int) -> None:
         """Forgets the states before the last committed one. The specification Controller checks what brokers know."""
-        while len(self.past) > 1 and self.past[1][0] <= high:
+        while len(self.past) > 1 and self.past[1][0] <= high_watermark:
             del self.past[0]
 
     def ended(self, broker: int, end: End) -> None:
@@ -210,8 +211,9 @@ class Eligible:
     def leads(self, broker: int, epoch: int, life: int) -> None:
         """Does nothing: the specification Controller checks this."""
 
-    def asks(self, terms: Terms) -> None:
-        """The settings of the topic changed.  A higher `MinIsr` adds no candidates: they count as crashed."""
+    def settings_changed(self, terms: ElectionSettings) -> None:
+        """Switch to the specification for the topic's new settings. A higher `MinIsr` adds no candidates, so the
+        missing ones count as crashed."""
         spec, state = module(self.brokers, terms), self.walk.state
         raised, self.min_insync = terms.min_insync - self.min_insync, terms.min_insync
         if raised > 0:

@@ -26,7 +26,7 @@ from odradek.core.features.groups.shard import Shard
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.checkers.refinement.walk_trace import Label
-from odradek.sim.clients import words
+from odradek.sim.clients import messages
 from odradek.sim.world import Violation
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.values import Fn, Value, boolean, from_python, function, show
@@ -61,7 +61,7 @@ def parts(assignment: bytes) -> Value:
 @lru_cache(maxsize=256)
 def _read_parts(assignment: bytes) -> Value:
     try:
-        return frozenset([tuple(partition) for partition in words.assigned(assignment)])
+        return frozenset([tuple(partition) for partition in messages.assigned(assignment)])
     except Exception:  # a hostile client may say anything
         return frozenset([("unreadable", assignment.hex())])
 
@@ -152,13 +152,14 @@ class GroupWalk:
         """The in-flight responses to commits that were followed by a commit of a lower offset. They guarantee
         nothing."""
 
-    def go(self, labels: list[Label], ends: list[int], high: int, shard: Shard) -> None:
-        """These actions were taken; the records they wrote end at `ends`; `high` is the high watermark."""
+    def go(self, labels: list[Label], ends: list[int], high_watermark: int, shard: Shard) -> None:
+        """Take the actions `labels`, whose records end at the offsets `ends`, and commit the records below
+        `high_watermark`."""
         self.ends += ends
         refused = sum(int(given[0]) for action, given in labels if action == "Refused")
         if refused:
             del self.ends[-refused:]
-        done = sum(1 for end in self.ends if end <= high)
+        done = sum(1 for end in self.ends if end <= high_watermark)
         del self.ends[:done]
         if done:
             self.loaded = None
@@ -195,7 +196,8 @@ class GroupWalk:
         self.outlived |= {Fn({**response, "upto": 0}) for response in responses if response["upto"] <= records}
 
     def _with_drops(self, labels: list[Label], shard: Shard) -> list[Label]:
-        """The shard does not label that it removes a void group from memory: before these actions, or after them."""
+        """Add the action Drop before or after `labels`, where the shard has removed a void group from memory. The shard
+        has no label for that."""
         before, self.last = self.last, classic(shard, self.group)
         if self.last is not before and self.walk["gen"] and self.walk.could("Drop", ()):
             labels = [("Drop", ()), *labels]
@@ -228,7 +230,7 @@ class GroupWalk:
         if response not in self.outlived or self.walk.could(action, (response,)):
             self.walk.take([(action, (response,))], {})
 
-    def failed_over(self, shard: Shard, high: int) -> None:
+    def failed_over(self, shard: Shard, high_watermark: int) -> None:
         """Checks what a new shard has loaded from the log. The records that have survived must be a prefix of the
         tail."""
         base, loaded, ends = self.loaded or (self.walk["base"], (), [])
@@ -243,14 +245,14 @@ class GroupWalk:
         if lost:
             self.walk.stand({"base": base, "tail": tail})
         self.loaded, self.ends = Loaded(base, tail[:kept], [*ends, *self.ends][:kept]), []
-        self.settle(high)
+        self.settle(high_watermark)
         self.walk.take([("Failover", (kept if lost else kept - len(loaded),)), ("Load", ())], self._seen(shard))
 
-    def settle(self, high: int) -> None:
-        """The loaded records below the high watermark cannot be lost any more."""
+    def settle(self, high_watermark: int) -> None:
+        """Treat the loaded records below the high watermark as committed: they cannot be lost any more."""
         if self.loaded is not None:
             base, tail, ends = self.loaded
-            done = sum(end <= high for end in ends)
+            done = sum(end <= high_watermark for end in ends)
             self.loaded = Loaded(self._fold(base, tail[:done]), tail[done:], ends[done:]) if ends[done:] else None
 
     def _fold(self, base: Value, tail: Value) -> Value:
@@ -269,17 +271,22 @@ class ShardWalk:
         self.shard: Shard | None = None
         self.serving = False
         self.end = 0
-        self.high = -1
+        self.high_watermark = -1
 
     def same(self, host: ShardHost[Shard]) -> bool:
         """Whether nothing has happened since the last step."""
         shard, leader = host.shard, host.leader
-        return shard is self.shard and not shard.labels and leader.high == self.high and leader.log.end == self.end
+        return (
+            shard is self.shard
+            and not shard.labels
+            and leader.high_watermark == self.high_watermark
+            and leader.log.end == self.end
+        )
 
     def stepped(self, host: ShardHost[Shard]) -> None:
         """The node took a step."""
         shard = host.shard
-        self.high = host.leader.high
+        self.high_watermark = host.leader.high_watermark
         if shard is not self.shard:
             if host is self.host:
                 for walk in self.groups.values():
@@ -295,11 +302,11 @@ class ShardWalk:
         if not self.serving:
             self.serving = True
             for walk in self.groups.values():
-                walk.failed_over(shard, self.high)
+                walk.failed_over(shard, self.high_watermark)
         elif shard.labels:
             self._labelled(shard, host)
         else:
-            self._committed(shard, host.leader.high)
+            self._committed(shard, host.leader.high_watermark)
         self.end = host.leader.log.end
         shard.labels.clear()
 
@@ -311,7 +318,7 @@ class ShardWalk:
         for label in shard.labels:
             if label.action in ("TxnCommit", "Marker", "Row"):
                 end += len(label.witnesses[2]) if label.action == "TxnCommit" else 1
-            if label.action in NOT_MODELLED or label.group in shard.ledger.rows:
+            if label.action in NOT_MODELLED or label.group in shard.ledger.records:
                 self.left_alone[label.group] = None
                 self.groups.pop(label.group, None)
             for action in actions(label):
@@ -325,11 +332,11 @@ class ShardWalk:
             walk = self.groups.get(group)
             if walk is None:
                 walk = self.groups[group] = GroupWalk(group, f"{self.title} group {group}", self.count)
-            walk.go(labels, ends.get(group, []), host.leader.high, shard)
-        self._committed(shard, host.leader.high)
+            walk.go(labels, ends.get(group, []), host.leader.high_watermark, shard)
+        self._committed(shard, host.leader.high_watermark)
 
-    def _committed(self, shard: Shard, high: int) -> None:
+    def _committed(self, shard: Shard, high_watermark: int) -> None:
         for walk in self.groups.values():
-            walk.settle(high)
-            if walk.ends and walk.ends[0] <= high:
-                walk.go([], [], high, shard)
+            walk.settle(high_watermark)
+            if walk.ends and walk.ends[0] <= high_watermark:
+                walk.go([], [], high_watermark, shard)

@@ -27,7 +27,8 @@ APART: Final = 1 << 28
 
 
 def countable(line: str, around: bool) -> str:
-    """A line of a trace as TLC can read it.  `around`: its numbers may be sequence numbers.  Raises TraceError."""
+    """Rewrite a line of a trace so that its numbers fit TLC's integers. With `around`, they may be sequence numbers
+    near 2^31. Raises TraceError."""
     return json.dumps(json.loads(line, parse_int=_around if around else _plain))
 
 

@@ -6,7 +6,7 @@ Invariant: it reads the node, its effects and the files after a crash; the ghost
 
     mem          what `Append` effects asked for, below `log.end`, in segments that the log has
     cache, disk  of these, what lies before `written.position` and before `covered` of its segment
-    hw           `Leader.high`;   leaderEpoch  `Leader.epoch`
+    hw           `Leader.high_watermark`;   leaderEpoch  `Leader.epoch`
     start, written, durable, active, epochCache   the attributes of those names
     stale, diskStart, proven, cleanMark, trusted  cannot be seen: the actions alone move them
 
@@ -34,7 +34,7 @@ from odradek.core.records.batch import Header, scan
 from odradek.core.types import made
 from odradek.sim.checkers.files import parsed_file
 from odradek.sim.checkers.model import NamedPartition
-from odradek.sim.checkers.refinement.stages import Piece, Places, Stages
+from odradek.sim.checkers.refinement.stages import Piece, SegmentMarks, Stages
 from odradek.sim.checkers.refinement.walk import Seen, Walk, whole
 from odradek.sim.checkers.refinement.walk_trace import Label
 from odradek.sim.world.disk import Disk
@@ -45,11 +45,11 @@ BATCHES_MAX: Final = 24
 """When a walk has more batches than this, old segments are taken out of it."""
 
 BATCHES_KEPT: Final = 8
-"""How many it has then at least."""
+"""The least number of batches that stay in a walk when old segments are taken out."""
 
 
 class Acked(NamedTuple):
-    """Offsets of one log that clients were told of."""
+    """The offsets of one log that were acknowledged to clients."""
 
     offsets: frozenset[int]
 
@@ -63,7 +63,8 @@ def module(sync: bool) -> Spec:
 
 @lru_cache(maxsize=2048)
 def piece(header: Header, segment: int, ends_at: int) -> Piece:
-    """A batch that is read again after a crash is the same object, so that comparisons are fast."""
+    """Return the `Piece` for a batch. It is cached, so that a batch that is read again after a crash is the same
+    object, and comparisons are fast."""
     batch = Fn(
         {
             "base": header.base_offset,
@@ -77,8 +78,8 @@ def piece(header: Header, segment: int, ends_at: int) -> Piece:
     return made(Piece, (batch, header.base_offset, header.next_offset, segment, ends_at, header))
 
 
-def asked(effects: list[ef.Effect], logs: Container[str] | None = None) -> dict[str, list[Piece]]:
-    """What a step's effects append to these logs, or to any; by log."""
+def appended_pieces(effects: list[ef.Effect], logs: Container[str] | None = None) -> dict[str, list[Piece]]:
+    """Return the batches that the effects of a step append, by log. `logs` limits the result to those logs."""
     found: dict[str, list[Piece]] = {}
     for effect in effects:
         if type(effect) is ef.Append and type(effect.then) is Appended and (logs is None or effect.then.name in logs):
@@ -91,16 +92,15 @@ def asked(effects: list[ef.Effect], logs: Container[str] | None = None) -> dict[
 
 
 def held(log: Log, disk: Disk, floor: int, upto: int) -> list[Piece]:
-    """What the files of a log hold below an offset, from the segment at `floor` on, read by other means than the
-    node's own.
-    """
+    """Return the batches in a log's files below the offset `upto`, from the segment at `floor` on. The files are read
+    independently of the node."""
     found: list[Piece] = []
-    for segment in [one for one in log.segments if one.base >= floor]:
+    for segment in [segment for segment in log.segments if segment.base >= floor]:
         file = disk.files.get(segment.file)
         if file is None or not file.cache:
             continue
         read = parsed_file(file)
-        for header, (end, position) in zip(read.headers, read.places, strict=True):
+        for header, (end, position) in zip(read.headers, read.batch_ends, strict=True):
             if end > upto:
                 return found
             found.append(piece(header, segment.base, position))
@@ -113,29 +113,29 @@ class Leads(Protocol):
     """The leader of a log: its high watermark and its epoch."""
 
     @property
-    def high(self) -> int: ...
+    def high_watermark(self) -> int: ...
     @property
     def epoch(self) -> int: ...
 
 
-class Standing(NamedTuple):
-    """The metadata log on its leader.  Its high watermark here is what this disk holds durably; KRaft describes
-    majorities."""
+class MetadataLeader(NamedTuple):
+    """The high watermark and epoch of the metadata log on its leader. The high watermark here is what this disk holds
+    durably; KRaft describes majorities."""
 
-    high: int
+    high_watermark: int
     epoch: int
 
 
-def leading_quorum(node: Node) -> Standing | None:
-    """Where the metadata log stands while this node leads the quorum."""
+def leading_quorum(node: Node) -> MetadataLeader | None:
+    """Return the durable end and the epoch of the metadata log if this node leads the quorum, and otherwise None."""
     raft = node.broker.metadata.raft
     if raft is None or not isinstance(raft.role, QuorumLeader):
         return None
-    return Standing(node.broker.metadata.log.durable, raft.epoch)
+    return MetadataLeader(node.broker.metadata.log.durable, raft.epoch)
 
 
 class LogWalk:
-    """One log, across restarts of its host."""
+    """This class checks one log against the specification LogStorage, across restarts of its host."""
 
     def __init__(self, name: str, title: str, count: Callable[[str], None]) -> None:
         self.name = name
@@ -147,11 +147,11 @@ class LogWalk:
         """For each death since the log was last seen: whether power was cut."""
         self.acked: frozenset[int] = frozenset()
         self.generation = 0
-        self.place: NamedPartition | None = None
+        self.partition: NamedPartition | None = None
         self.floor = 0
-        """Where the segment begins that is the walk's first."""
+        """The base offset of the first segment that the walk still has."""
         self.epochs: tuple[Any, Value] = ((), ())
-        """The epochs that were mapped last with their floor, and what they became."""
+        """A cache: the leader epochs and the floor that were mapped last, and the resulting value of `epochCache`."""
         self.sync = True
 
     @property
@@ -160,9 +160,9 @@ class LogWalk:
 
     # Restarts --------------------------------------------------------------------------------------------------------
 
-    def begin(self, log: Log, place: NamedPartition | None) -> None:
-        """A log that has just been made: it is empty.  `place`: the partition that clients know it by."""
-        self.place = place
+    def begin(self, log: Log, partition: NamedPartition | None) -> None:
+        """Begin the walk of a newly created, empty log. `partition` is the name by which clients know it."""
+        self.partition = partition
         self.sync = log.config.durability is Durability.SYNC
         spec = module(self.sync)
         self.walk = Walk(spec, self.title, spec.initial()[0], self.count)
@@ -171,7 +171,7 @@ class LogWalk:
         self.generation = log.generation
 
     def died(self, power: bool, acked: frozenset[int]) -> None:
-        """The process is gone; clients were told of these offsets by now."""
+        """Record the death of the process. `acked` are the offsets that were acknowledged to clients by then."""
         self.deaths.append(power)
         self.acked |= acked
 
@@ -201,10 +201,10 @@ class LogWalk:
         self.count("spec recoveries allowed")
 
     def _acks(self, walk: Walk) -> list[Label]:
-        high = walk["hw"]
-        below = [b for b in walk["mem"] if b["next"] <= high]
-        told = [b for b in below if not self.acked.isdisjoint(range(b["base"], b["next"]))]
-        return [("Ack", (frozenset(told),))] if told and walk["phase"] in ("up", "closing") else []
+        high_watermark = walk["hw"]
+        below = [b for b in walk["mem"] if b["next"] <= high_watermark]
+        acknowledged = [b for b in below if not self.acked.isdisjoint(range(b["base"], b["next"]))]
+        return [("Ack", (frozenset(acknowledged),))] if acknowledged and walk["phase"] in ("up", "closing") else []
 
     def _crash(self, walk: Walk, log: Log, read: frozenset[Value], clean: bool) -> list[Label]:
         labels: list[Label] = []
@@ -234,7 +234,7 @@ class LogWalk:
     def stepped(
         self, node: Node, log: Log, leader: Leads | None, event: ev.Event, new: list[Piece], removed: list[int]
     ) -> None:
-        """The node took a step: label what became of this log, and go on."""
+        """Take the actions that explain what a step of the node did to this log, and compare the result."""
         walk = self.walk
         assert walk is not None
         if log.quarantined:
@@ -255,15 +255,16 @@ class LogWalk:
         if len(stages.pieces) > BATCHES_MAX and (len(marks) > 1 or min(marks) > walk["start"]):
             self._shorten(walk, log, leader)
 
-    def _marks(self, log: Log) -> Places:
+    def _marks(self, log: Log) -> SegmentMarks:
         marks = {}
-        for one in log.segments:
-            if one.base >= self.floor:
-                marks[one.base] = one.written.position, one.covered
+        for segment in log.segments:
+            if segment.base >= self.floor:
+                marks[segment.base] = segment.written.position, segment.covered
         return marks
 
     def _in_segments(self, variable: str, value: Value) -> Value:
-        """The files of a segment that the log has dropped cannot be seen."""
+        """Return the observable part of a variable: the batches of a segment that the log has dropped cannot be seen in
+        the files."""
         if variable not in ("cache", "disk"):
             return value
         return value.difference([b for b in value - self.stages.cache if b["seg"] not in self.stages.marks])
@@ -317,8 +318,8 @@ class LogWalk:
         fresh = frozenset(synced) - walk["disk"] if synced else frozenset()
         if fresh or log.durable > walk["durable"]:
             labels.append(("Flush", (fresh, max(log.durable, self.floor))))  # As in `_seen`.
-        if leader is not None and leader.high > walk["hw"]:
-            labels.append(("AdvanceHw", (leader.high,)))
+        if leader is not None and leader.high_watermark > walk["hw"]:
+            labels.append(("AdvanceHw", (leader.high_watermark,)))
         if node.store.committer.refusal and node.stage in (Stage.STOPPING, Stage.HALTED) and walk["phase"] == "up":
             labels.append(("Stop", ()))
         base = log.active.base if log.active is not None else log.end
@@ -360,7 +361,7 @@ class LogWalk:
             "epochCache": self.epochs[1],
         }
         if leader is not None:
-            seen["hw"] = leader.high if leader.high > floor else floor
+            seen["hw"] = leader.high_watermark if leader.high_watermark > floor else floor
             seen["leaderEpoch"] = leader.epoch
         return seen
 
@@ -372,8 +373,11 @@ class LogWalk:
 
 
 def _removals(walk: Walk, log: Log, removed: list[int]) -> list[Label]:
-    """A removal shows that the journal has a start after that segment.  The log may have moved on to a later start,
-    which a crash takes back.  Segments behind the end went with a cut."""
+    """Return the actions for the removal of segment files.
+
+    A removal shows that the journal has a log start after that segment.  The log may have moved on to a later start,
+    which a crash takes back.  Segments beyond the end went with a truncation.
+    """
     ends = {b["seg"]: b["next"] for b in sorted(walk["cache"], key=lambda b: b["next"])}
     gone = [segment for segment in removed if segment < log.start and segment in ends]
     recorded = min(log.start, max([ends[segment] for segment in gone], default=0))
@@ -397,7 +401,7 @@ def _covered(log: Log, item: Piece) -> int:
     return segment.covered if segment is not None else 0
 
 
-def given_up(effects: Iterable[ef.Effect]) -> dict[str, list[int]]:
+def removed_segments(effects: Iterable[ef.Effect]) -> dict[str, list[int]]:
     """Bases of the segment files that a step removes, by log."""
     found: dict[str, list[int]] = {}
     for effect in effects:

@@ -71,21 +71,21 @@ class CommittedReader:
         self.resets = resets
         self.next = log.start
         self._generation = log.generation
-        self._place = ("", -1, 0)
+        self._position = ("", -1, 0)
 
-    def fresh(self, host: Host, first: int, high: int) -> Iterator[tuple[Header, list[Record]]]:
-        """The committed batches that end after `first`, and after those that were read.  The step that commits a
-        batch may also move the log start beyond it."""
+    def fresh(self, host: Host, first: int, high_watermark: int) -> Iterator[tuple[Header, list[Record]]]:
+        """Yield the committed batches that end after `first` and have not been read yet. The step that commits a batch
+        may also move the log start beyond it."""
         self.next = max(self.next, first)
         if self._generation != self.log.generation:  # It may have been emptied, and its old files say nothing.
             self._generation, self.next = self.log.generation, max(self.next, self.log.start)
-        while self.next < high and (file := self._file(host)) is not None:
+        while self.next < high_watermark and (file := self._file(host)) is not None:
             data = host.disk.files[file].cache or b""
-            at = self._place[2] if self._place[:2] == (file, self.log.generation) else 0
+            at = self._position[2] if self._position[:2] == (file, self.log.generation) else 0
             header = parse(data, at)
-            if header.next_offset > high:
+            if header.next_offset > high_watermark:
                 return
-            self._place = (file, self.log.generation, at + header.size)
+            self._position = (file, self.log.generation, at + header.size)
             if header.next_offset > self.next:
                 self.next = header.next_offset
                 yield header, list(records(bytes(data[at : at + header.size]))) if header.size > HEADER_BYTES else []
@@ -104,12 +104,12 @@ class CommittedReader:
 class MirroredPartition:
     """This class checks one mirrored partition against the specification."""
 
-    def __init__(self, world: World, place: NamedPartition, compacts: bool, timely: bool) -> None:
+    def __init__(self, world: World, partition: NamedPartition, compacts: bool, timely: bool) -> None:
         values: dict[str, Value] = dict.fromkeys(module().variables, EMPTY)
         values |= dict.fromkeys(("srcStart", "srcEnd", "end", "resets", "copied"), 0)
         values |= {"compacts": boolean(compacts), "timely": boolean(timely), "late": boolean(False)}
         state = tuple([(values | {"state": "mirroring"})[name] for name in module().variables])
-        self.walk = Walk(module(), f"the copy of {place}", state, world.count)
+        self.walk = Walk(module(), f"the copy of {partition}", state, world.count)
         self.timely = timely
         self.source_end = self.end = 0
         self.resets = -1
@@ -122,8 +122,8 @@ class MirroredPartition:
         """For a log start of the source, the lowest one that a leader of the source has had after it."""
 
     def source_starts_at(self, start: int) -> None:
-        """A leader of the source has this log start now.  Each replica deletes by itself, so it may be an earlier one
-        than that of the leader before."""
+        """Record the log start of a leader of the source. Each replica deletes by itself, so it may be lower than that
+        of the previous leader."""
         highest = self._highest_source_start = max(self._highest_source_start, start)
         if start < self._starts_moved_back.get(highest, highest):
             self._starts_moved_back[highest] = start
@@ -154,12 +154,14 @@ class MirroredPartition:
             self.state = wire.PROMOTED
             self.walk.take([("Seal", ())], {})
 
-    def committed(self, who: str, header: Header, found: list[Record]) -> None:
+    def committed(self, node: str, header: Header, found: list[Record]) -> None:
         """A replica of the target has committed a batch."""
         values = {record.offset: described(record, header) for record in found}
         if header.next_offset <= self.end:
             if any(self.stored.get(offset) != value for offset, value in values.items()):
-                raise Violation("CommittedStable", f"{self.walk.name}: {who} has other records at {header.base_offset}")
+                raise Violation(
+                    "CommittedStable", f"{self.walk.name}: {node} has other records at {header.base_offset}"
+                )
             return
         self.stored |= values
         self.end = header.next_offset
@@ -187,13 +189,13 @@ class Mirrored:
         self.partitions = partitions
         self.targets = targets
         self.readers: dict[tuple[str, NamedPartition], CommittedReader] = {}
-        self.highs: dict[str, dict[object, tuple[int, int]]] = {}
+        self.last_bounds: dict[str, dict[object, tuple[int, int]]] = {}
         """By node: the high watermark and log start of each replica of its process, when it was last read."""
         self.applied = -1
         self.spent_ns = 0
 
     def began(self, host: Host) -> None:
-        self.highs[host.name] = {}
+        self.last_bounds[host.name] = {}
 
     def dies(self, host: Host, power: bool) -> None: ...
 
@@ -203,31 +205,31 @@ class Mirrored:
         if host.node is None:
             return
         broker, began = host.node.broker, perf_counter_ns()
-        is_target, highs = host.name in self.targets, self.highs[host.name]
+        is_target, last_bounds = host.name in self.targets, self.last_bounds[host.name]
         if is_target and hasattr(broker, "metadata") and broker.metadata.applied > self.applied:
             self.applied = broker.metadata.applied
             self._decided(broker.metadata.image)
         commits = broker.ready or host.node.stage in (Stage.STOPPING, Stage.HALTED)  # Waiting fetches get the records.
         for replica in broker.replicas.by_log.values() if commits else ():
-            bounds = replica.high, replica.log.earliest
-            if highs.get(replica) == bounds:
+            bounds = replica.high_watermark, replica.log.earliest
+            if last_bounds.get(replica) == bounds:
                 continue
-            highs[replica] = bounds
-            place, log = (replica.name, replica.partition.partition), replica.log
-            mirrored = self.partitions.get(place)
+            last_bounds[replica] = bounds
+            partition, log = (replica.name, replica.partition.partition), replica.log
+            mirrored = self.partitions.get(partition)
             if mirrored is None or log.quarantined:
                 continue
             resets = broker.metadata.image.mirrors.partition(replica.partition).resets if is_target else 0
-            reader = self.readers.get((host.name, place))
+            reader = self.readers.get((host.name, partition))
             if reader is None or reader.log is not log or reader.resets != resets:
-                reader = self.readers[host.name, place] = CommittedReader(log, resets)
+                reader = self.readers[host.name, partition] = CommittedReader(log, resets)
             if not is_target:
                 if isinstance(replica, Leader):
                     mirrored.source_starts_at(log.earliest)
-                for header, batch_records in reader.fresh(host, mirrored.source_end, replica.high):
+                for header, batch_records in reader.fresh(host, mirrored.source_end, replica.high_watermark):
                     mirrored.written(header, batch_records)
             elif resets == mirrored.resets:
-                for header, batch_records in reader.fresh(host, 0, replica.high):
+                for header, batch_records in reader.fresh(host, 0, replica.high_watermark):
                     mirrored.committed(host.name, header, batch_records)
         self.spent_ns += perf_counter_ns() - began
 

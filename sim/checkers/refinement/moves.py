@@ -18,10 +18,10 @@ from odradek.sim.checkers.refinement.replicas import NO_ONE, UNHEARD, Part
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.world import Violation
 from odradek.specs.checker.spec import Spec, State
-from odradek.specs.tla.values import Fn, Value, placed, show
+from odradek.specs.tla.values import Fn, Value, show, with_value
 
 TOO_MANY: Final = 1000
-"""A count of losses that allows no further one."""
+"""A value for the specification's count of losses that is so high that it allows no further loss."""
 
 OWN: Final = tuple([name for name in Part._fields if name != "reg"])
 """The variables in which only a replica changes its own entry. `reg` belongs to the controller."""
@@ -36,12 +36,12 @@ class Layout:
 
     def __init__(self, spec: Spec) -> None:
         self.columns: Callable[[State], State] = itemgetter(*[spec.index[name] for name in Part._fields])
-        places = spec.index | {name: at for at, name in enumerate(["ask", *Part._fields], len(spec.variables))}
-        self._pick: Callable[[State], State] = itemgetter(*places.values())
+        indexes = spec.index | {name: at for at, name in enumerate(["ask", *Part._fields], len(spec.variables))}
+        self._pick: Callable[[State], State] = itemgetter(*indexes.values())
 
-    def state(self, base: State, parts: Sequence[Part], ask: Value) -> State:
-        """`base` with these replicas and this AlterPartition."""
-        return self._pick((*base, ask, *zip(*parts)))  # noqa: B905
+    def state(self, base: State, parts: Sequence[Part], isr_request: Value) -> State:
+        """Return the state `base` with these parts of the replicas, and with this AlterPartition request."""
+        return self._pick((*base, isr_request, *zip(*parts)))  # noqa: B905
 
 
 layout = lru_cache(maxsize=16)(Layout)
@@ -50,7 +50,7 @@ layout = lru_cache(maxsize=16)(Layout)
 class Moves:
     """This class takes the actions of one step of the replica on node `here`."""
 
-    def __init__(self, walk: Walk, here: int, parts: list[Part], message: Parts, ask: Value) -> None:
+    def __init__(self, walk: Walk, here: int, parts: list[Part], message: Parts, isr_request: Value) -> None:
         self.walk = walk
         self.here = here
         self.parts = parts
@@ -60,7 +60,7 @@ class Moves:
         self.layout = layout(walk.spec)
         self.message = message
         """The sender of the step's message, with its state at the time of sending."""
-        self.ask = ask
+        self.isr_request = isr_request
         """This node's last AlterPartition request."""
 
     @property
@@ -70,7 +70,8 @@ class Moves:
     # Taking an action ------------------------------------------------------------------------------------------------
 
     def take(self, action: str, *witnesses: Any, others: Parts | None = None, **known: Value) -> State:
-        """Take this action.  `others`: replicas with earlier states; `known`: variables with other values."""
+        """Take an action, and return the state after it. `others` gives replicas with earlier states, and `known`
+        variables with other values."""
         after = self.walk.after(self.here, OWN, action, witnesses, self._where(others, known))
         self.part = made(Part, map(itemgetter(self.here - 1), self.layout.columns(after)))
         return after
@@ -80,29 +81,33 @@ class Moves:
         for node, part in others.items() if others else ():
             parts[node - 1] = part
         parts[self.here - 1] = self.part
-        state = self.layout.state(self.walk.state, parts, self.ask)
+        state = self.layout.state(self.walk.state, parts, self.isr_request)
         return self.walk.spec.state(state, **known) if known else state
 
     # Restarts --------------------------------------------------------------------------------------------------------
 
     def dies(self, left: int, may_lose: bool) -> None:
-        """It crashed, and `left` records survived.  `may_lose`: promised records may be lost, too, if the durability
-        allows it.  The module allows no loss at all with a MinIsr of 1; `PartitionWalk` weighs losses itself."""
+        """Explain a crash after which the replica has `left` records.
+
+        With `may_lose`, acknowledged records may be lost too, if the durability allows it.  The specification allows no
+        loss at all with a MinIsr of 1; `PartitionWalk` judges losses itself.
+        """
         allowed = -1 if self.walk.spec.config.constants["MinIsr"] == 1 else 0
         losses = allowed if may_lose else TOO_MANY
         self.take("Crash", self.here, left, count=Fn({**self.walk["count"], "losses": losses}))
 
-    def is_let_in(self, epoch: Value) -> None:
-        """Its broker registered, which is a step of the controller.  The broker epoch must be a new one."""
+    def registers(self, epoch: Value) -> None:
+        """Explain that the replica's broker has registered, which is a step of the controller. The broker epoch must be
+        a new one."""
         if epoch <= self.part.reg:
             raise self._wrong(f"{self.here} acts as the process of epoch {epoch}, after that of {self.part.reg}")
         self.part = self.part._replace(phase="up", reg=epoch)
 
-    def learns(self, ctl: Value, high: int) -> None:
+    def learns(self, ctl: Value, high_watermark: int) -> None:
         """Explains that the replica has learned a decision of the controller. A new role may begin with a lower high
         watermark."""
-        if high < self.part.hw:
-            self.take("Doubt", self.here, high)
+        if high_watermark < self.part.hw:
+            self.take("Doubt", self.here, high_watermark)
         self.take("LearnLeader" if ctl["leader"] == self.here else "LearnFollower", self.here, ctl=ctl)
 
     # Leading ---------------------------------------------------------------------------------------------------------
@@ -120,7 +125,7 @@ class Moves:
             known = self.part.pos[node - 1]
             if heard == UNHEARD != known:
                 # It was not a replica for a while.  The module does not describe reassignments.
-                self.part = self.part._replace(pos=placed(self.part.pos, node, UNHEARD))
+                self.part = self.part._replace(pos=with_value(self.part.pos, node, UNHEARD))
             elif heard != known:
                 self._hears(node)
 
@@ -133,25 +138,27 @@ class Moves:
         delayed = self.take("Delay", node, self.here, others=self.message)
         self.take("FetchLate", late=delayed[self.walk.spec.index["late"]])
 
-    def commits(self, high: int) -> None:
-        """Advances the high watermark to `high`, if it is lower."""
-        if high > self.part.hw:
-            self.take("AdvanceHw", self.here, high)
+    def commits(self, high_watermark: int) -> None:
+        """Advance the high watermark to `high_watermark`, if it is lower."""
+        if high_watermark > self.part.hw:
+            self.take("AdvanceHw", self.here, high_watermark)
 
-    def may_commit(self, high: int) -> None:
-        """Advances the high watermark to `high` only if the specification allows that at this point."""
-        if high > self.part.hw and self.walk.spec.successors(self._where(), "AdvanceHw", (self.here, high)):
-            self.commits(high)
+    def may_commit(self, high_watermark: int) -> None:
+        """Advance the high watermark to `high_watermark` only if the specification allows that at this point."""
+        if high_watermark > self.part.hw and self.walk.spec.successors(
+            self._where(), "AdvanceHw", (self.here, high_watermark)
+        ):
+            self.commits(high_watermark)
 
     def is_refused(self, pend: Value) -> None:
         """Explains that the pending AlterPartition was rejected, if the pending ISR is no longer `pend`."""
         if self.part.pend and pend != self.part.pend:
             self.take("RefuseAlter")
 
-    def asks(self, pend: Value) -> None:
+    def proposes_isr(self, pend: Value) -> None:
         """Explains that the leader has requested the ISR `pend`."""
         if pend != self.part.pend:
-            self.ask = self.take("ProposeIsr", self.here, pend)[self.walk.spec.index["ask"]]
+            self.isr_request = self.take("ProposeIsr", self.here, pend)[self.walk.spec.index["ask"]]
 
     # Following -------------------------------------------------------------------------------------------------------
 
@@ -178,7 +185,7 @@ class Moves:
     # Both ------------------------------------------------------------------------------------------------------------
 
     def flushes(self, disk: int) -> None:
-        """This many batches are as durable as the topic requires."""
+        """Explain that the first `disk` batches are now as durable as the topic requires."""
         if disk > self.part.disk:
             self.take("Flush", self.here, disk)
 

@@ -30,7 +30,7 @@ from typing import Final, NamedTuple
 
 from odradek import specs
 from odradek.core.quorum.image import PartitionImage
-from odradek.sim.checkers.model import Kept
+from odradek.sim.checkers.model import PartitionKnowledge
 from odradek.sim.checkers.refinement.copies import BATCHES_KEPT, BATCHES_MAX, Batches, alike
 from odradek.sim.checkers.refinement.moves import Moves, layout
 from odradek.sim.checkers.refinement.past import Past
@@ -86,7 +86,7 @@ class PartitionWalk:
     """This class checks one partition on all nodes, whose ids are 1..n."""
 
     def __init__(
-        self, name: str, nodes: Collection[int], terms: Terms, kept: Kept, count: Callable[[str], None]
+        self, name: str, nodes: Collection[int], terms: Terms, kept: PartitionKnowledge, count: Callable[[str], None]
     ) -> None:
         spec = module(frozenset(nodes), terms.sync, terms.min_isr)
         self.terms = terms
@@ -96,10 +96,10 @@ class PartitionWalk:
         self.nodes = tuple(self.roles)
         self.past: Past[Shown] = Past()
         self.kept = kept
-        self.begun = False
+        self.has_begun = False
         self.first = 0
         """The number of batches that are left out at the start of the logs."""
-        self.told = 0
+        self.received_end = 0
         """The offset after the last record that a client has read, or has seen acknowledged."""
         self.counted = (0, 0)
         self.forgiven = 0
@@ -107,7 +107,8 @@ class PartitionWalk:
         self.committed = Batches()
         """The batches that some replica has had below its high watermark."""
         self.reached: deque[tuple[int, int, Shown]] = deque()
-        """(Number of committed batches, the first node that showed it, its state), from what clients received on."""
+        """For each advance of the committed prefix: the number of committed batches, the first node that showed it, and
+        that node's state. Entries below what clients have received are dropped."""
         self.unclean = False
         """Whether records may be lost: too many machines lost power with durability `replicated`, or an election was
         unclean."""
@@ -115,7 +116,7 @@ class PartitionWalk:
         """Replicas that may lack records after a power cut or a disk failure, with their broker epochs at that time.
         They stay here until they have everything that clients received."""
         self.eligible: frozenset[int] = frozenset(nodes)
-        self.asks: dict[int, Value] = {}
+        self.isr_requests: dict[int, Value] = {}
         """The last AlterPartition of each leader."""
         self.controls: dict[int, Value] = {}
         """What the controller decided, by partition epoch."""
@@ -123,18 +124,18 @@ class PartitionWalk:
         """The metadata that was mapped last, and its `reserve`."""
 
     def mapped(self, now: Committed) -> Seen:
-        """The variables, as the nodes are now."""
-        ask: Value = self.asks.get(now.ctl["leader"], NO_REQUEST)
+        """Return the values of the specification's variables for the current state of the nodes."""
+        isr_request: Value = self.isr_requests.get(now.ctl["leader"], NO_REQUEST)
         if now is not self.decided[0]:
             reserve = Fn({"elr": now.eligible - now.ctl["isr"], "last": frozenset()})
             self.decided = now, reserve
-        phase, known, start, pos, pend, high, log, disk, _ = zip(*self._parts(self.first))  # noqa: B905
+        phase, known, start, pos, pend, high_watermark, log, disk, _ = zip(*self._parts(self.first))  # noqa: B905
         return {
             "phase": phase, "seen": known, "start": start, "pos": pos, "pend": pend,
-            "hw": high, "log": log, "disk": disk,
+            "hw": high_watermark, "log": log, "disk": disk,
             "ctl": now.ctl, "reserve": self.decided[1], "reg": now.reg, "fenced": now.fenced,
-            "ask": ask if ask and ask["pepoch"] == now.ctl["pepoch"] else NO_REQUEST,
-            "told": tuple(self.committed.values[self.first : self._told_batches()]),
+            "ask": isr_request if isr_request and isr_request["pepoch"] == now.ctl["pepoch"] else NO_REQUEST,
+            "told": tuple(self.committed.values[self.first : self._received_batches()]),
             "count": COUNTS[self.unclean],
         }  # fmt: skip
 
@@ -142,24 +143,25 @@ class PartitionWalk:
         return [role.shown.part(first, self.nodes) for role in self.roles.values()]
 
     def go(self, now: Committed) -> None:
-        """Something changed: judge the new state, and the pair of states."""
+        """Check the partition after a change: the invariants on the new state, and the action properties on the pair of
+        states."""
         self._weigh_losses(now)
         self._commit()
-        told = self._hear()
+        received = self._update_received()
         lengths = sorted([role.shown.length for role in self.roles.values() if role.shown is not ABSENT]) or [0]
         if lengths[0] < self.first:
             self._begin_at(0, now)
-        if self.begun:
-            if told and not self.unclean:
-                self._tell()
+        if self.has_begun:
+            if received and not self.unclean:
+                self._check_received()
             self.walk.show(self.mapped(now))
         else:
-            self.begun = True
+            self.has_begun = True
             self.walk.stand(self.mapped(now))
         if lengths[-1] - self.first > BATCHES_MAX:
             logs = [role.shown for role in self.roles.values() if role.shown is not ABSENT]
             same = alike([shown.batches[: shown.length] for shown in logs])
-            self._begin_at(max(0, min(self._told_batches(), same) - BATCHES_KEPT), now)
+            self._begin_at(max(0, min(self._received_batches(), same) - BATCHES_KEPT), now)
 
     # Loss ------------------------------------------------------------------------------------------------------------
 
@@ -172,8 +174,8 @@ class PartitionWalk:
 
     def _weigh_losses(self, now: Committed) -> None:
         for node in list(self.lost):
-            role, told = self.roles[node], self.committed.values[: self._told_batches()]
-            if not role.deaths and role.shown.batches[: min(role.shown.firm, len(told))] == told:
+            role, received = self.roles[node], self.committed.values[: self._received_batches()]
+            if not role.deaths and role.shown.batches[: min(role.shown.durable, len(received))] == received:
                 del self.lost[node]
         self.eligible = now.eligible
         if now.guessed or self._is_excused(now.reg):
@@ -189,26 +191,31 @@ class PartitionWalk:
         return self.eligible.issubset([node for node, epoch in self.lost.items() if apply(reg, node) == epoch])
 
     def _begin_anew(self, now: Committed) -> None:
-        """Where the replicas agree on what the leader has committed, clients can count on that from now on."""
+        """Resume checking for losses, if the replicas agree on what the leader has committed. Clients can count on
+        those records from now on."""
         role = self.roles.get(now.ctl["leader"])
         if role is None or role.deaths or role.shown.seen["epoch"] != now.ctl["epoch"]:
             return
-        before = self.committed, self.told, self.first
-        living = [one.shown for one in self.roles.values() if not one.deaths]
-        if any(alike([one.batches, role.shown.batches]) < one.high for one in living):
+        before = self.committed, self.received_end, self.first
+        living = [replica.shown for replica in self.roles.values() if not replica.deaths]
+        if any(alike([replica.batches, role.shown.batches]) < replica.high_watermark for replica in living):
             return  # A replica has not heard of the loss, and still serves the lost records.
-        ended = [(one, one.shown) for one in self.roles.values() if one.deaths and one.shown.high]
+        ended = [
+            (replica, replica.shown)
+            for replica in self.roles.values()
+            if replica.deaths and replica.shown.high_watermark
+        ]
         for other, shown in ended:
             other.shown = shown.dead()
         self.committed, self.first, self.unclean = Batches(), 0, False
-        self.committed.extend(role.log.batches, role.shown.high)
-        self.told = self.committed.ends[-1] if self.committed.ends else 0
+        self.committed.extend(role.log.batches, role.shown.high_watermark)
+        self.received_end = self.committed.ends[-1] if self.committed.ends else 0
         if self.walk.would_hold(LOSS, self.mapped(now)):
-            self.reached = deque([(role.shown.high, now.ctl["leader"], role.shown)])
+            self.reached = deque([(role.shown.high_watermark, now.ctl["leader"], role.shown)])
             self.walk.stand(self.mapped(now))
             self.count("spec partitions judged anew after a loss")
         else:
-            self.committed, self.told, self.first = before
+            self.committed, self.received_end, self.first = before
             for other, shown in ended:
                 other.shown = shown  # Otherwise a dead leader would seem to take its high watermark back.
             self.unclean = True
@@ -216,17 +223,19 @@ class PartitionWalk:
     # By which actions ------------------------------------------------------------------------------------------------
 
     def moved(self, here: int, before: Shown, ctl: Value, sender: int = NO_ONE, views: Sequence[Shown] = ()) -> None:
-        """A replica changed: allowed actions must explain it.  `ctl`: what its node knows of the partition; `views`:
-        the states that the sender of its message had in the step of sending.  Any of them will do.
+        """Check that allowed actions explain a change of the replica on node `here`.
+
+        `ctl` is what its node knows of the partition.  `views` are the states that the sender of its message had in the
+        step of sending; any of them may explain the change.
         """
-        if not self.begun:
+        if not self.has_begun:
             return
         wrong: list[Violation] = []
         lines = self.walk.page.lines if self.walk.page is not None else []
         recorded = len(lines)
         for view in views or (None,):
             try:
-                self.asks[here] = self._explained(here, before, ctl, sender, view)
+                self.isr_requests[here] = self._explained(here, before, ctl, sender, view)
             except Violation as violation:
                 wrong.append(violation)
                 del lines[recorded:]
@@ -239,10 +248,14 @@ class PartitionWalk:
         """Keep the states in which a replica can have sent messages during this step.  A leader may have sent new
         records before it committed more.  If its role changed, it may have flushed and committed in the old role first,
         and may have fetched from each leader that it passed."""
-        if before.phase == "up" and before.length < now.length and before.high < now.high:
-            self.past.keep(name, step, now.still(before, before.high))
-        if before.phase == "up" and before.seen != now.seen and (before.firm < now.firm or before.high < now.high):
-            self.past.keep(name, step, now.still(before, max(before.high, now.high)))
+        if before.phase == "up" and before.length < now.length and before.high_watermark < now.high_watermark:
+            self.past.keep(name, step, now.still(before, before.high_watermark))
+        if (
+            before.phase == "up"
+            and before.seen != now.seen
+            and (before.durable < now.durable or before.high_watermark < now.high_watermark)
+        ):
+            self.past.keep(name, step, now.still(before, max(before.high_watermark, now.high_watermark)))
         after, until = before.seen["epoch"], now.seen["epoch"]
         if until > after + 1:
             passed = {
@@ -266,11 +279,11 @@ class PartitionWalk:
         parts = self._parts(first)
         goal, parts[here - 1] = parts[here - 1], before.part(first, nodes)
         senders = {sender: view.part(first, nodes)} if view is not None else {}
-        moves = Moves(self.walk, here, parts, senders, self.asks.get(here, NO_REQUEST))
+        moves = Moves(self.walk, here, parts, senders, self.isr_requests.get(here, NO_REQUEST))
         if role.deaths:
             self._dies(moves, role, before, first, goal)
         if moves.part.phase != "up":
-            moves.is_let_in(goal.reg)
+            moves.registers(goal.reg)
         if moves.leads:
             moves.produces(goal.log)
             if goal.seen["epoch"] == moves.part.seen["epoch"]:
@@ -283,9 +296,9 @@ class PartitionWalk:
         if moves.leads:
             moves.is_refused(goal.pend)
             moves.commits(goal.hw)
-            moves.asks(goal.pend)
+            moves.proposes_isr(goal.pend)
         moves.ends(goal)
-        return moves.ask
+        return moves.isr_request
 
     @staticmethod
     def _dies(moves: Moves, role: Role, before: Shown, first: int, goal: Part) -> None:
@@ -300,8 +313,10 @@ class PartitionWalk:
         moves.dies(left, power)
 
     def _learns(self, moves: Moves, goal: Part, ctl: Value) -> None:
-        """It learns decisions.  A leader learns every change, perhaps several in one step, and may commit before and
-        after each.  The response to its AlterPartition may arrive before the metadata does.
+        """Explain that the replica has learned decisions of the controller.
+
+        A leader learns every change, perhaps several in one step, and may commit before and after each.  The response
+        to its AlterPartition may arrive before the metadata does.
         """
         known, news = moves.part.seen, goal.seen
         if not moves.leads:
@@ -320,8 +335,8 @@ class PartitionWalk:
         moves.may_commit(goal.hw)
 
     def _leads_in_passing(self, moves: Moves, goal: Part, ctl: Value) -> None:
-        """One step may bring the metadata that elects a replica, and that which deposes it.  In between it commits
-        what it has, if it is the whole ISR."""
+        """Explain a step that brings both the metadata that elects a replica and that which deposes it. In between, the
+        replica commits what it has if it is the whole ISR."""
         if goal.hw <= moves.part.hw or ctl["leader"] == moves.here or moves.part.seen == NOTHING:
             return
         after = moves.part.seen["epoch"]
@@ -338,47 +353,48 @@ class PartitionWalk:
             self.first = first
             self.walk.stand(self.mapped(now))
 
-    def _told_batches(self) -> int:
+    def _received_batches(self) -> int:
         """Returns the number of batches that clients have received. They may have received only a part of the last
         batch."""
         ends = self.committed.ends
-        return min(bisect_left(ends, self.told) + 1, len(ends)) if self.told else 0
+        return min(bisect_left(ends, self.received_end) + 1, len(ends)) if self.received_end else 0
 
     def _commit(self) -> None:
         for node, role in self.roles.items():
-            if role.shown.high > len(self.committed.ends):
-                self.committed.extend(role.log.batches, role.shown.high)
-                self.reached.append((role.shown.high, node, role.shown))
+            if role.shown.high_watermark > len(self.committed.ends):
+                self.committed.extend(role.log.batches, role.shown.high_watermark)
+                self.reached.append((role.shown.high_watermark, node, role.shown))
 
-    def _tell(self) -> None:
-        """Clients received more, from an unknown replica.  Tell must be allowed for the first that committed it."""
-        told = self._told_batches()
-        while self.reached[0][0] < told:
+    def _check_received(self) -> None:
+        """Check that clients may have received more records. The replica that served them is unknown, so the action
+        Tell must be allowed for the first that committed them."""
+        received = self._received_batches()
+        while self.reached[0][0] < received:
             self.reached.popleft()
         _, node, shown = self.reached[0]
         walk = self.walk
-        if told - self.first > len(walk["told"]):
+        if received - self.first > len(walk["told"]):
             parts = self._parts(self.first)
             parts[node - 1] = shown.part(self.first, self.nodes)
             then = layout(walk.spec).state(walk.state, parts, walk["ask"])
-            walk.after(node, (), "Tell", (node, told - self.first), then)
+            walk.after(node, (), "Tell", (node, received - self.first), then)
 
-    def _hear(self) -> bool:
-        """Updates `told` from the offsets that were acknowledged with acks=all, or read, since the last call. Returns
-        whether it has grown."""
+    def _update_received(self) -> bool:
+        """Update `received_end` from the offsets that were acknowledged with acks=all, or read, since the last call.
+        Returns whether it has grown."""
         kept = self.kept
         if kept.forgiven != self.forgiven:
             self.forgiven, self.counted = kept.forgiven, (0, 0)
         counts = (len(kept.acked), len(kept.seen))
         if counts == self.counted:
             return False
-        before_told = self.told
+        before_received = self.received_end
         for known, before in zip((kept.acked, kept.seen), self.counted, strict=True):
             for offset in islice(reversed(known), max(0, len(known) - before)):
-                self.told = max(self.told, offset + 1)
+                self.received_end = max(self.received_end, offset + 1)
         self.counted = counts
-        high = self.committed.ends[-1] if self.committed.ends else 0
-        if self.told > high and not self.unclean:
-            message = f"clients were told of what lies below {self.told}, {high} is committed"
+        high_watermark = self.committed.ends[-1] if self.committed.ends else 0
+        if self.received_end > high_watermark and not self.unclean:
+            message = f"clients were told of what lies below {self.received_end}, {high_watermark} is committed"
             raise Violation("StepAllowed", f"{self.walk.name}: {message}")
-        return self.told > before_told
+        return self.received_end > before_received

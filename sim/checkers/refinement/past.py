@@ -22,7 +22,7 @@ class Past(Generic[Shown]):
         self._shown: dict[str, list[Shown]] = {}
 
     def keep(self, name: str, step: int, shown: Shown) -> None:
-        """Store its state from this step on."""
+        """Store the state that the host `name` has from this step on."""
         shows = self._shown.setdefault(name, [])
         if shows and shows[-1] is shown:
             return

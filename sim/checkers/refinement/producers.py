@@ -2,7 +2,7 @@
 
     log, end          the batches of `Append` effects; a batch without a producer only moves `end`
     prodState         `Producers.by_id`: the epoch, and for each batch its first and last sequence and its last offset
-    hw                the largest high watermark (`Leader.high`) so far
+    hw                the largest high watermark (`Leader.high_watermark`) so far
     files, snapshot   not observable: the removal of a segment implies that its producer state was durable elsewhere
 
 The specification numbers a client's records from its first sequence number on, without wrapping.
@@ -31,7 +31,7 @@ BATCHES_MAX: Final = 120
 """A partition is no longer checked once its producers have stored more than this number of batches."""
 
 Key = tuple[int, int, int]
-"""Producer id, epoch, first sequence."""
+"""Identifies a batch by its producer id, epoch and first sequence number."""
 
 
 @lru_cache(maxsize=1)
@@ -73,7 +73,7 @@ class ProducerWalk:
         labels: list[Label] = []
         client = walk["client"]
         at, before = sequence, 0
-        if producer_id not in _places(client):
+        if producer_id not in _domain(client):
             labels.append(("Begin", (producer_id, 0 if epoch else sequence)))
         else:
             known = apply(client, producer_id)
@@ -86,7 +86,7 @@ class ProducerWalk:
         self.messages[producer_id, epoch, sequence] = Fn(message)
         walk.take(labels, {})
 
-    def answered(self, producer_id: int, epoch: int, sequence: int, base: int) -> None:
+    def acknowledged(self, producer_id: int, epoch: int, sequence: int, base: int) -> None:
         """A client has received the base offset of its batch in a produce response."""
         message = self.messages.get((producer_id, epoch, sequence))
         if self.walk is not None and message is not None:
@@ -94,7 +94,7 @@ class ProducerWalk:
 
     # What the leader did ---------------------------------------------------------------------------------------------
 
-    def stepped(self, log: Log, high: int, new: list[Header], removed: list[int]) -> None:
+    def stepped(self, log: Log, high_watermark: int, new: list[Header], removed: list[int]) -> None:
         """Checks a step of the node. `new` holds the headers of the appended batches, and `removed` the base offsets of
         the deleted segments."""
         walk = self.walk
@@ -113,9 +113,9 @@ class ProducerWalk:
         verdicts = producers.verdicts
         ended = self.rereading and log.rebuild is None
         quiet = not new and not verdicts and not removed and not ended and self._by_id(producers.table) == self.table
-        if quiet and log.end == walk["end"] and high <= walk["hw"]:
+        if quiet and log.end == walk["end"] and high_watermark <= walk["hw"]:
             return
-        labels = self._labels(walk, log, high, new, removed, verdicts, ended)
+        labels = self._labels(walk, log, high_watermark, new, removed, verdicts, ended)
         verdicts.clear()
         self.rereading = log.rebuild is not None
         seen: Seen = {"end": log.end}
@@ -128,7 +128,7 @@ class ProducerWalk:
         self,
         walk: Walk,
         log: Log,
-        high: int,
+        high_watermark: int,
         new: list[Header],
         removed: list[int],
         verdicts: list[Verdict],
@@ -154,8 +154,8 @@ class ProducerWalk:
             else:
                 key = (header.producer_id, header.producer_epoch, header.base_sequence)
                 labels.append(("Take", (self._message(key), header.base_offset)))
-        if high > walk["hw"]:
-            labels.append(("AdvanceHw", (high,)))
+        if high_watermark > walk["hw"]:
+            labels.append(("AdvanceHw", (high_watermark,)))
         if removed and log.start > walk["files"]:
             first = log.bases[0] if log.bases else log.end
             if first > walk["files"]:
@@ -163,7 +163,7 @@ class ProducerWalk:
         fewer = not self.table.keys() <= self._by_id(log.producers.table).keys()
         if fewer and not new and not ended and log.rebuild is None and not self.rereading:
             gone = [producer_id for producer_id in self.table if producer_id not in log.producers.table]
-            kept = _places(walk["prodState"])
+            kept = _domain(walk["prodState"])
             labels += [("Expire", (producer_id,)) for producer_id in gone if producer_id in kept and end >= walk["end"]]
         return labels
 
@@ -174,14 +174,15 @@ class ProducerWalk:
         return self.messages.get(key, never)
 
     def _by_id(self, table: ProducerTable) -> dict[int, Producer]:
-        """`Producers.by_id`.  A packed producer is unpacked again only when its bytes have changed."""
-        if (table._awake, table._asleep) != self.stored:
+        """Return the producers of a table by id, as `Producers.by_id` does. A packed producer is unpacked again only
+        when its bytes have changed."""
+        if (table._objects, table._packed_states) != self.stored:
             packed, known = self.stored[1], self.unpacked
             self.unpacked = {
                 producer_id: known[producer_id] if packed.get(producer_id) == data else table[producer_id]
-                for producer_id, data in table._asleep.items()
-            } | table._awake
-            self.stored = dict(table._awake), dict(table._asleep)
+                for producer_id, data in table._packed_states.items()
+            } | table._objects
+            self.stored = dict(table._objects), dict(table._packed_states)
         return self.unpacked
 
     def _state(self, by_id: dict[int, Producer]) -> Value:
@@ -236,6 +237,6 @@ class ProducerWalk:
             self.walk = None
 
 
-def _places(value: Value) -> Any:
-    """The domain of a function, for `in`."""
+def _domain(value: Value) -> Any:
+    """Return the domain of a function of the specification, for use with `in`."""
     return range(1, len(value) + 1) if value.__class__ is tuple else value

@@ -1,7 +1,7 @@
 """This module maps a metadata quorum whose voters change to the specification KRaftReconfig.
 
     log            each leader's first record, and the records about voters; `Epochs` and `VoterHistory` locate them
-    disk, high     how many of these records lie below `Log.durable`, and below `Raft.high`
+    disk, high     how many of these records lie below `Log.durable`, and below `Raft.high_watermark`
     epoch, voted   the content of the vote file on the disk
     polled         the replicas whose vote files name this candidate or leader in its epoch
     leads          the class of `Raft.role`
@@ -25,7 +25,7 @@ from odradek.core.log.log import Log
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.raft import Raft
 from odradek.core.raft.roles import Candidate
-from odradek.sim.checkers.refinement.crowd import Crowd, Replica, View, common
+from odradek.sim.checkers.refinement.crowd import Replica, ReplicaViews, View, common
 from odradek.sim.checkers.refinement.sent_states import LEADS, RUNS, THERE, SentStates, vote_of
 from odradek.sim.plans.plan import Plan
 from odradek.sim.world import World
@@ -48,20 +48,20 @@ def module(replicas: frozenset[str], first: frozenset[str]) -> Spec:
 
 @lru_cache(maxsize=4096)
 def record(epoch: int, voters: frozenset[str]) -> Value:
-    """One shared object for each record."""
+    """Return the specification's value for a record. Equal records share one object."""
     return Fn({"epoch": epoch, "voters": voters})
 
 
 class Records(NamedTuple):
     """This class holds the records of a log that the specification describes."""
 
-    places: tuple[int, ...]
+    offsets: tuple[int, ...]
     """The offset of each record."""
     values: tuple[Value, ...]
 
     def below(self, offset: int) -> int:
         """Returns the number of records below the offset."""
-        return bisect_left(self.places, offset)
+        return bisect_left(self.offsets, offset)
 
 
 class Reconfig:
@@ -70,7 +70,7 @@ class Reconfig:
     def __init__(self, world: World, plan: Plan) -> None:
         self.sent_states = SentStates(world, plan)
         spec = module(self.sent_states.replicas, frozenset(plan.voters))
-        self.crowd = Crowd(spec, "voters", ("leads", "lost"), ("led", "committed"), world.count)
+        self.crowd = ReplicaViews(spec, "voters", ("leads", "lost"), ("led", "committed"), world.count)
         self.changed_logs: dict[str, object] = {}
         """For each machine, a fingerprint that changes whenever its view may have changed."""
         self.committed = Records((), ())
@@ -92,26 +92,27 @@ class Reconfig:
         self.sent_states.hears(host, event, raft, bool(self.crowd.views[self.sent_states.here[host.name]]["leads"]))
         log, ballot = node.broker.metadata.log, raft.ballot
         starts = log.epochs.starts
-        glance = (
-            host.lives, type(raft.role), ballot.number, ballot.saved, raft.high, log.durable, log.epochs.latest,
+        fingerprint = (
+            host.lives, type(raft.role), ballot.number, ballot.saved, raft.high_watermark,
+            log.durable, log.epochs.latest,
             len(starts), bool(starts) and starts[-1] < log.end, raft.history.current_at,
         )  # fmt: skip
-        if glance != self.changed_logs.get(host.name):
-            self.changed_logs[host.name] = glance
+        if fingerprint != self.changed_logs.get(host.name):
+            self.changed_logs[host.name] = fingerprint
             self._moves(host, raft, log, isinstance(event, ev.Failed))
         self.spent_ns += perf_counter_ns() - began
 
     def _moves(self, host: Host, raft: Raft, log: Log, failed: bool) -> None:
-        """Its view may have changed: explain the change."""
+        """Explain the change of a node's view by actions, if it has changed."""
         me, crowd, sent_states = self.sent_states.here[host.name], self.crowd, self.sent_states
         records = self._records(raft, log)
         shows = self._view(host, raft, log, records)
-        again = sent_states.lives.get(me, host.lives) != host.lives
+        restarted = sent_states.lives.get(me, host.lives) != host.lives
         sent_states.lives[me] = host.lives
-        if shows == crowd.views[me] and not again:
+        if shows == crowd.views[me] and not restarted:
             return
         before = crowd.walk.state
-        Steps(self, me, shows, records, failed).explain(again)
+        Steps(self, me, shows, records, failed).explain(restarted)
         crowd.settle(me, shows, before)
         sent_states.keeps(host, crowd.views[me], LEADS if shows["leads"] else RUNS if shows["polled"] else THERE)
 
@@ -129,7 +130,7 @@ class Reconfig:
             "voted": self.sent_states.named(election.voted) if election.voted is not None else NOBODY,
             "polled": self.sent_states.votes.get((me, election.epoch), frozenset([me])) if runs else frozenset(),
             "leads": boolean(isinstance(raft.role, RaftLeader)),
-            "high": records.below(raft.high),
+            "high": records.below(raft.high_watermark),
             "lost": boolean(False),
         }
 
@@ -139,7 +140,7 @@ class Reconfig:
         before, *sets = raft.history.entries
         begins = max(log.start, before[0] + 1)  # The log may still have records that a snapshot covers.
         known = self.committed.below(begins)
-        places, values = self.committed.places[:known], self.committed.values[:known]
+        offsets, values = self.committed.offsets[:known], self.committed.values[:known]
         last = values[-1]["epoch"] if values else 0
         epochs = zip(log.epochs.epochs, log.epochs.starts, strict=True)
         by_offset = {at: record(epoch, frozenset()) for epoch, at in epochs if begins <= at < log.end and epoch != last}
@@ -149,7 +150,7 @@ class Reconfig:
             first = max([offset for offset in by_offset if offset < at])
             by_offset[first] = record(by_offset[first]["epoch"], voters)
         by_offset |= {at: record(log.epochs.at(at), voters) for at, voters in written}
-        return Records(places + tuple(sorted(by_offset)), values + tuple([by_offset[at] for at in sorted(by_offset)]))
+        return Records(offsets + tuple(sorted(by_offset)), values + tuple([by_offset[at] for at in sorted(by_offset)]))
 
     # What all of them know ---------------------------------------------------------------------------------------
 
@@ -166,8 +167,8 @@ class Reconfig:
 
     def commits(self, records: Records, count: int) -> None:
         """Records that a leader has committed the first `count` of its records."""
-        if count > len(self.committed.places):
-            self.committed = Records(records.places[:count], records.values[:count])
+        if count > len(self.committed.offsets):
+            self.committed = Records(records.offsets[:count], records.values[:count])
 
 
 class Steps:
@@ -183,10 +184,11 @@ class Steps:
         self.failed = failed
         """Whether the step handled a failed write."""
 
-    def explain(self, again: bool) -> None:
-        """Take the actions that explain it, in the order in which a node takes them.  `again`: a new process began."""
+    def explain(self, restarted: bool) -> None:
+        """Take the actions that lead to the view `shows`, in the order in which a node takes them. `restarted` means
+        that a new process began."""
         shows = self.shows
-        if again:
+        if restarted:
             self.replica.recovers(shows["log"], common)
             before = self.replica.here
             self.replica.does("Crash", common(before["log"], shows["log"]), min(before["high"], shows["high"]))
@@ -200,7 +202,7 @@ class Steps:
             self.replica.does("Resign")
 
     def _enters(self, epoch: int, voted: str) -> None:
-        """Its disk says that it is in another epoch, or has given its vote."""
+        """Explain that the replica's vote file has another epoch, or a vote."""
         if voted == self.me:
             self.replica.does("Run", epoch)
             self.quorum.sent_states.ran(self.me, self.replica.here)
@@ -227,11 +229,11 @@ class Steps:
     def _secures(self) -> None:
         """Explain what became durable and committed, of the records that are explained so far."""
         here = self.replica.here
-        disk, high = (min(self.shows[name], len(here["log"])) for name in ("disk", "high"))
+        disk, high_watermark = (min(self.shows[name], len(here["log"])) for name in ("disk", "high"))
         if disk > here["disk"]:
             self.replica.does("Flush", disk)
-        if high > here["high"]:
-            self._commits(high)
+        if high_watermark > here["high"]:
+            self._commits(high_watermark)
 
     def _follows(self, action: str, upto: int) -> None:
         """Take an action that reads the leader's last message."""
@@ -241,7 +243,7 @@ class Steps:
         self.replica.does(action, leader, upto, others=None if view is None else {leader: view})
 
     def _changes(self, voters: frozenset[str]) -> None:
-        """The leader wrote another set."""
+        """Explain that the leader has written a record with the voter set `voters`."""
         log = self.replica.here["log"]
         now: frozenset[str] = next((entry["voters"] for entry in reversed(log) if entry["voters"]), frozenset())
         if voters - now:
@@ -251,11 +253,11 @@ class Steps:
         else:
             self.replica.does("Update")
 
-    def _commits(self, high: int) -> None:
+    def _commits(self, high_watermark: int) -> None:
         if self.replica.here["leads"]:
             self.replica.does(
-                "Commit", high, others=self.crowd.silent(self.me) | self.quorum.sent_states.counted(self.me)
+                "Commit", high_watermark, others=self.crowd.silent(self.me) | self.quorum.sent_states.counted(self.me)
             )
-            self.quorum.commits(self.records, high)
+            self.quorum.commits(self.records, high_watermark)
         else:
-            self.replica.does("Know", high)
+            self.replica.does("Know", high_watermark)

@@ -2,13 +2,12 @@
 
     phase        "up" while the node has a role in the partition
     seen, pend   a `Leader`'s epochs and ISR, and the ISR that it has requested; a follower's epoch and leader
-    start, pos   `Leader.begun_at`; the `Progress` of each follower
-    hw           `Leader.high`; for a follower, the leader's high watermark as far as the follower has the records
-                 (`Follower.high` catches up as soon as they are written)
-    log          the appended batches; in its own epoch a leader counts only the written ones, because no follower
-                 gets the others, and a full disk undoes them
-    disk         how much of the log is durable, or written if the topic's durability requires no more
-    reg          the epoch of the node's own registration
+    start, pos   `Leader.epoch_start_offset`; the `Progress` of each follower
+    hw           `Leader.high_watermark`; for a follower, the leader's high watermark as far as the follower has the
+    records (`Follower.high_watermark` catches up as soon as they are written) log          the appended batches; in its
+    own epoch a leader counts only the written ones, because no follower gets the others, and a full disk undoes them
+    disk         how much of the log is durable, or written if the topic's durability requires no more reg          the
+    epoch of the node's own registration
 
 Invariant: the mapping only reads a node and the batches of its `Append` effects. A mapped state is never changed.
 """
@@ -59,10 +58,10 @@ class Shown:
     __slots__ = (
         "_part",
         "batches",
+        "durable",
         "ends",
         "epoch",
-        "firm",
-        "high",
+        "high_watermark",
         "length",
         "pend",
         "phase",
@@ -75,7 +74,7 @@ class Shown:
         self.phase = "booting"
         self.seen = NOTHING
         self.pend: Value = frozenset()
-        self.start = self.high = self.firm = self.length = 0
+        self.start = self.high_watermark = self.durable = self.length = 0
         self.ends: dict[int, tuple[int, int]] = {}
         """For each follower of a leader: the position of its last fetch, and its broker epoch."""
         self.batches: list[Value] = []
@@ -93,22 +92,24 @@ class Shown:
             for node, (end, epoch) in self.ends.items():
                 pos[node - 1] = position(end - first, epoch)
             start = self.start - first if self.start > first else 0
-            high = self.high - first if self.high > first else 0
-            firm = self.firm - first if self.firm > first else 0
+            high_watermark = self.high_watermark - first if self.high_watermark > first else 0
+            durable = self.durable - first if self.durable > first else 0
             log = tuple(self.batches[first : self.length])
-            part = made(Part, (self.phase, self.seen, start, tuple(pos), self.pend, high, log, firm, self.epoch))
+            part = made(
+                Part, (self.phase, self.seen, start, tuple(pos), self.pend, high_watermark, log, durable, self.epoch)
+            )
             self._part = first, part
         return self._part[1]
 
-    def still(self, before: "Shown", high: int) -> "Shown":
-        """Returns a state with this log and the high watermark `high`, in the role that the replica had in `before`."""
+    def still(self, before: "Shown", high_watermark: int) -> "Shown":
+        """Return a state with this log and the given high watermark, in the role that the replica had in `before`."""
         shown = copy(before)
-        shown.batches, shown.length, shown.firm, shown.uncut = self.batches, self.length, self.firm, self.uncut
-        shown.high, shown._part = high, None
+        shown.batches, shown.length, shown.durable, shown.uncut = self.batches, self.length, self.durable, self.uncut
+        shown.high_watermark, shown._part = high_watermark, None
         return shown
 
     def following(self, leader: int, epoch: int) -> "Shown":
-        """This log in the role of a follower."""
+        """Return a state with this log, in the role of a follower of `leader` in `epoch`."""
         shown = copy(self)
         shown.seen, shown.pend, shown.start, shown.ends, shown._part = seen(leader, epoch), frozenset(), 0, {}, None
         return shown
@@ -117,7 +118,7 @@ class Shown:
         """Returns this state after the end of the process. The high watermark is 0, because no client can read
         there."""
         shown = copy(self)
-        shown.high, shown._part = 0, None
+        shown.high_watermark, shown._part = 0, None
         return shown
 
 
@@ -127,7 +128,7 @@ ABSENT: Final = Shown()
 class Role:
     """This class maps one node's replica of a partition, across restarts."""
 
-    __slots__ = ("_glance", "_own", "cut_by", "deaths", "kept", "log", "shown", "stale")
+    __slots__ = ("_fingerprint", "_own", "cut_by", "deaths", "kept", "log", "shown", "stale")
 
     def __init__(self) -> None:
         self.log = Copy()
@@ -142,28 +143,28 @@ class Role:
         grew by lost bytes may hold the truncated ones there."""
         self.kept: Log | None = None
         """The log of this process, once it was read."""
-        self._glance: object = None
+        self._fingerprint: object = None
         self._own: object = None
 
     def has_changed(self, replica: Replica) -> bool:
         """Whether the replica differs from what it was at the last call."""
         log = replica.log
-        glance: tuple[object, ...] = (
+        fingerprint: tuple[object, ...] = (
             log, log.start, log.quarantined, log.end, log.generation, log.written, log.durable, log.steady,
-            replica.high, replica.epoch,
+            replica.high_watermark, replica.epoch,
         )  # fmt: skip
         if isinstance(replica, Follower):
-            own: list[object] = [replica.leader_high, replica.cut_to]
+            own: list[object] = [replica.leader_high_watermark, replica.cut_to]
         elif replica.followers is None:
             own = [replica.partition_epoch, replica.isr, ()]
         else:
-            own = [replica.partition_epoch, replica.isr, replica.followers.asked]
+            own = [replica.partition_epoch, replica.isr, replica.followers.proposed_isr]
             for progress in replica.followers.by_node.values():
                 if progress.end >= 0:
                     own += progress.node, progress.end, progress.broker_epoch
-        if glance == self._glance and own == self._own:
+        if fingerprint == self._fingerprint and own == self._own:
             return False
-        self._glance, self._own = glance, own
+        self._fingerprint, self._own = fingerprint, own
         return True
 
     def look(self, node: Node, replica: Replica, disk: Disk, new: Sequence[Piece], committed: Batches) -> None:
@@ -178,21 +179,21 @@ class Role:
         shown.batches = self.log.batches.values
         if isinstance(replica, Leader):
             shown.seen = seen(node.broker.config.node_id, replica.epoch, replica.isr, replica.partition_epoch)
-            shown.start = at(replica.begun_at)
+            shown.start = at(replica.epoch_start_offset)
             if replica.followers is not None:
-                shown.pend = frozenset(replica.followers.asked)
+                shown.pend = frozenset(replica.followers.proposed_isr)
                 for progress in replica.followers.by_node.values():
                     if progress.end >= 0:
                         shown.ends[progress.node] = at(progress.end), progress.broker_epoch
-            shown.high = at(replica.high)
-            shown.length = at(max(log.written, replica.begun_at))
+            shown.high_watermark = at(replica.high_watermark)
+            shown.length = at(max(log.written, replica.epoch_start_offset))
         else:
             known = node.broker.replicas.following.by_partition.get(replica.partition)
             shown.seen = seen(known[0] if known is not None else NO_ONE, replica.epoch)
-            shown.high = at(max(replica.high, min(replica.leader_high, log.end)))
+            shown.high_watermark = at(max(replica.high_watermark, min(replica.leader_high_watermark, log.end)))
             shown.length = len(shown.batches)
-        firm = self.log.disk if log.config.durability is Durability.SYNC else log.written
-        shown.firm = min(at(firm), shown.length)
+        durable = self.log.disk if log.config.durability is Durability.SYNC else log.written
+        shown.durable = min(at(durable), shown.length)
         if not log.steady:
             was = self.shown
             shown.uncut = was.uncut or (was.batches[: was.length] if was.length > shown.length else [])
@@ -208,11 +209,12 @@ class Role:
             self.stale = [old_log for old_log in self.stale if alike([old_log, now.batches]) >= durable]
 
     def before_removal(self) -> Shown:
-        """Its last state in the step that removed it.  It may have flushed first, and fetched from its new end."""
+        """Return the replica's last state in the step that removed it. It may have flushed first, and fetched from its
+        new end."""
         log, shown = self.kept, copy(self.shown)
         if log is not None and log.steady:
             end = log.durable if log.config.durability is Durability.SYNC else log.written
-            shown.firm, shown._part = max(shown.firm, min(self.log.batches.at(end), shown.length)), None
+            shown.durable, shown._part = max(shown.durable, min(self.log.batches.at(end), shown.length)), None
         return shown
 
     def dies(self, power: bool) -> None:
@@ -220,12 +222,12 @@ class Role:
         self.log.dies(power)
         if self.shown is not ABSENT:
             self.deaths.append(power)
-        self._glance = self.cut_by = self.kept = None
+        self._fingerprint = self.cut_by = self.kept = None
 
 
 @lru_cache(maxsize=1024)
 def position(end: int, broker_epoch: int) -> Value:
-    """Where a follower fetched last."""
+    """Return the specification's value for the position of a follower's last fetch."""
     return Fn({"end": max(0, end), "be": broker_epoch})
 
 

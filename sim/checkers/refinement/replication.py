@@ -22,9 +22,9 @@ from odradek.core.replica.follower import Follower
 from odradek.core.types import TopicPartition
 from odradek.sim.checkers.changes import Changes
 from odradek.sim.checkers.invariants import Marks
-from odradek.sim.checkers.model import Kept, NamedPartition
+from odradek.sim.checkers.model import NamedPartition, PartitionKnowledge
 from odradek.sim.checkers.refinement.branches import Branches
-from odradek.sim.checkers.refinement.logs import asked
+from odradek.sim.checkers.refinement.logs import appended_pieces
 from odradek.sim.checkers.refinement.partitions import Committed, PartitionWalk, Terms, control
 from odradek.sim.checkers.refinement.replicas import ABSENT, NO_ONE, Replica, Role
 from odradek.sim.checkers.refinement.stages import Piece
@@ -43,21 +43,21 @@ class Replication:
     budget."""
 
     def __init__(
-        self, world: World, places: Mapping[NamedPartition, Kept], nodes: int, marks: dict[str, Marks]
+        self, world: World, knowledge: Mapping[NamedPartition, PartitionKnowledge], nodes: int, marks: dict[str, Marks]
     ) -> None:
         self.world = world
         self.marks = marks
-        self.places = places
+        self.knowledge = knowledge
         self.brokers = range(1, nodes + 1)
         self.walks: dict[str, PartitionWalk | None] = {}
-        """By log; None for those that are not followed, or no longer."""
+        """The walk of each log; None for a log that is not checked, or no longer."""
         self.partitions: dict[str, TopicPartition] = {}
         self.states: dict[str, PartitionImage] = {}
         self.applied: dict[str, tuple[int, bool]] = {}
         """By machine: the end of its metadata, and whether its broker acts on it."""
         self.nodes: dict[str, int] = {}
         self.committed: dict[str, Committed] = {}
-        """By log, what the newest image says."""
+        """For each log, the state of its partition in the newest metadata image."""
         self.controls: dict[TopicPartition, dict[int, Value]] = {}
         """For each partition, every state that the controller has decided, by partition epoch."""
         self.removed: dict[tuple[str, int], Role] = {}
@@ -85,21 +85,21 @@ class Replication:
         self.marks[host.name].changes.tied = lambda name: name not in self.walks or self.walks[name] is not None
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        """A node took a step.  Its controller may decide before its broker serves."""
+        """Check a step of a node. This begins before its broker serves, because its controller may already decide."""
         node = host.node
         if node is None or node.life.stage not in AMONG_NODES:
             return
         self.written.stepped(host.name, node, self.world.steps)
         self.untaken.stepped(host.name, node, host.sent if type(event) is ev.Received and event.conn < 0 else None)
         metadata, changes = node.broker.metadata, self.marks[host.name].changes
-        if not changes.replicas and not changes.news:
+        if not changes.replicas and not changes.node_changed:
             return
         began = perf_counter_ns()
         self.sent = host.sent
         if host.sent is not None and type(event) is ev.Received and event.conn > 0:
             self.sent = self.written.of(host.sent, event.frame)
         changed: dict[str, None] = {}
-        if changes.news and (metadata.applied, node.broker.ready) != self.applied.get(host.name):
+        if changes.node_changed and (metadata.applied, node.broker.ready) != self.applied.get(host.name):
             self.applied[host.name] = metadata.applied, node.broker.ready
             changed = self._learn(metadata.image, metadata.applied)
             if node.broker.ready:
@@ -122,7 +122,7 @@ class Replication:
                 self._met(name, replica, node)
             walk = self.walks[name]
             if walk is not None and (walk.roles[here].has_changed(replica) or name in changes.appended):
-                new = asked(effects, (name,))[name] if name in changes.appended else ()
+                new = appended_pieces(effects, (name,))[name] if name in changes.appended else ()
                 self._look(walk, here, host, replica, new)
                 changed[name] = None
 
@@ -152,8 +152,8 @@ class Replication:
 
     def _met(self, name: str, replica: Replica, node: Node) -> None:
         """Begins to check a partition that is seen for the first time, if it qualifies."""
-        place = (replica.name, replica.partition.partition)
-        kept = self.places.get(place)
+        partition = (replica.name, replica.partition.partition)
+        kept = self.knowledge.get(partition)
         topic = self.image.topics_by_id.get(replica.partition.topic_id) if self.image is not None else None
         self.walks[name] = None
         if kept is None or kept.shrinks or topic is None:

@@ -54,7 +54,7 @@ class SentStates:
         self._latest: dict[tuple[str, str], int] = {}
         """By receiver and sender: the step in which the last message was sent."""
         self._counted: dict[str, dict[str, View]] = {}
-        """As `_heard`, for the fetches that a leader counted."""
+        """By leader and follower: the follower's view when it sent the last fetch that the leader counted."""
         self.votes: dict[tuple[str, int], frozenset[str]] = {}
         """By candidate and epoch: every replica that voted for it."""
 
@@ -69,7 +69,7 @@ class SentStates:
         return lost
 
     def named(self, key: ReplicaKey) -> str:
-        """What a replica is called here."""
+        """Return the name under which the specification knows a replica."""
         return self.names[key.directory]
 
     def voters(self, voters: VoterSet) -> frozenset[str]:
@@ -91,7 +91,7 @@ class SentStates:
             self._heard.setdefault(me, {})[replica] = view
         if isinstance(raft.role, RaftLeader):
             key = next((key for key in raft.role.positions if self.names.get(key.directory) == replica), None)
-            led = key is not None and raft.role.positions[key].heard == host.now.mono
+            led = key is not None and raft.role.positions[key].last_fetch_at == host.now.mono
         if led and _is_fetch(host, event):  # A leader that resigns in this step may still have counted it.
             # A message of this epoch may have left when its sender was in the next.
             there = view["epoch"] == raft.epoch

@@ -102,9 +102,13 @@ class SharePartitions:
         began, shares = perf_counter_ns(), SHARE_PARTITIONS.of(host.node.broker)
         labels, shares.labels = shares.labels or [], []
         flights = self.flights.setdefault(host.name, {})
-        self._commit(shares, [one for one in labels if isinstance(one, StateWritten) and one.key.group == self.group])
+        self._commit(
+            shares, [label for label in labels if isinstance(label, StateWritten) and label.key.group == self.group]
+        )
         flights |= {
-            one[0]: one[1] for one in labels if not isinstance(one, StateWritten) and one[0].key.group == self.group
+            label[0]: label[1]
+            for label in labels
+            if not isinstance(label, StateWritten) and label[0].key.group == self.group
         }
         for partition, flight in list(flights.items()):
             if flight.labels or partition.failure is not None:
@@ -129,22 +133,24 @@ class SharePartitions:
             walk.take([("Evict" if partition.failure is ErrorCode.FENCED_STATE_EPOCH else "Resign", (epoch,))], {})
 
     def _commit(self, shares: Shares, new: list[StateWritten]) -> None:
-        self.written |= {(one.leader.partition.partition, one.leader.epoch, one.offset): one for one in new}
+        self.written |= {
+            (written.leader.partition.partition, written.leader.epoch, written.offset): written for written in new
+        }
         for shard, host in shares.shards.hosts.items() if self.written else ():
             leader: Leader = host.leader
             for undone in [at for at in self.written if at[:2] == (shard, leader.epoch) and at[2] >= leader.log.end]:
                 del self.written[undone]
             for at in sorted(
-                [at for at in self.written if at[0] == shard and at[2] < leader.high], key=lambda at: at[2]
+                [at for at in self.written if at[0] == shard and at[2] < leader.high_watermark], key=lambda at: at[2]
             ):
                 one = self.written.pop(at)
                 if at[2] >= self.committed.get(shard, 0) and leader.log.epochs.around(at[2])[0] == at[1]:
                     self._store(one)
-            self.committed[shard] = max(leader.high, self.committed.get(shard, 0))
+            self.committed[shard] = max(leader.high_watermark, self.committed.get(shard, 0))
 
-    def _store(self, one: StateWritten) -> None:
-        entry: Any = one.entry
-        index, stored = one.key.partition, one.stored
+    def _store(self, written: StateWritten) -> None:
+        entry: Any = written.entry
+        index, stored = written.key.partition, written.stored
         assert stored is not None, "no state of this group is deleted"
         labels: list[Label] = []
         if hasattr(entry, "state_batches"):

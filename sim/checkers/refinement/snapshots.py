@@ -24,7 +24,7 @@ from odradek.core.metadata.metadata_log import MetadataLog
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.raft import Raft
 from odradek.core.raft.roles import Candidate
-from odradek.sim.checkers.refinement.crowd import Crowd, Replica, View, common
+from odradek.sim.checkers.refinement.crowd import Replica, ReplicaViews, View, common
 from odradek.sim.checkers.refinement.sent_states import LEADS, RUNS, THERE, SentStates, vote_of
 from odradek.sim.plans.plan import Plan
 from odradek.sim.world import Violation, World
@@ -50,7 +50,7 @@ def module(replicas: frozenset[str]) -> Spec:
 
 @lru_cache(maxsize=4096)
 def stretch(epoch: int, end: int) -> Value:
-    """One shared object for each pair of epoch and end."""
+    """Return the specification's value for an epoch and its end offset. Equal pairs share one object."""
     return Fn({"epoch": epoch, "end": end})
 
 
@@ -66,12 +66,12 @@ def cut(log: Epochs, end: int) -> Epochs:
     return log[:whole] if whole == len(log) or last == end else (*log[:whole], stretch(log[whole]["epoch"], end))
 
 
-def same_end(one: Epochs, other: Epochs) -> int:
+def same_end(first: Epochs, other: Epochs) -> int:
     """Returns the offset up to which two logs are equal."""
-    same = common(one, other)
-    if same < min(len(one), len(other)) and one[same]["epoch"] == other[same]["epoch"]:
-        return int(min(one[same]["end"], other[same]["end"]))
-    return end_of(one[:same])
+    same = common(first, other)
+    if same < min(len(first), len(other)) and first[same]["epoch"] == other[same]["epoch"]:
+        return int(min(first[same]["end"], other[same]["end"]))
+    return end_of(first[:same])
 
 
 class SnapshotTie:
@@ -79,7 +79,9 @@ class SnapshotTie:
 
     def __init__(self, world: World, plan: Plan) -> None:
         self.sent_states = SentStates(world, plan)
-        self.crowd = Crowd(module(self.sent_states.replicas), "metadata logs", ("leads",), ("committed",), world.count)
+        self.crowd = ReplicaViews(
+            module(self.sent_states.replicas), "metadata logs", ("leads",), ("committed",), world.count
+        )
         self.changed_logs: dict[str, object] = {}
         """For each machine, a fingerprint that changes whenever its view may have changed."""
         self.entered: dict[tuple[str, int], View] = {}
@@ -106,29 +108,31 @@ class SnapshotTie:
         self.sent_states.hears(host, event, raft, bool(self.crowd.views[self.sent_states.here[host.name]]["leads"]))
         metadata = node.broker.metadata
         log, ballot = metadata.log, raft.ballot
-        glance = (
+        fingerprint = (
             host.lives, type(raft.role), ballot.number, ballot.saved, log.start, log.end, log.generation, log.durable,
             metadata.snapshots.latest, metadata.applied,
         )  # fmt: skip
-        if glance != self.changed_logs.get(host.name):
-            self.changed_logs[host.name] = glance
+        if fingerprint != self.changed_logs.get(host.name):
+            self.changed_logs[host.name] = fingerprint
             self._moves(host, raft, metadata, isinstance(event, ev.Failed))
         self.spent_ns += perf_counter_ns() - began
 
     def _moves(self, host: Host, raft: Raft, metadata: MetadataLog, failed: bool) -> None:
-        """Its view may have changed: explain the change."""
+        """Explain the change of a node's view by actions, if it has changed."""
         me, crowd, sent_states = self.sent_states.here[host.name], self.crowd, self.sent_states
         election = vote_of(host)
         if election.voted is not None:
             sent_states.voted(me, sent_states.named(election.voted), election.epoch)
         shows = self._view(me, election.epoch, raft, metadata)
-        again = sent_states.lives.get(me, host.lives) != host.lives
+        restarted = sent_states.lives.get(me, host.lives) != host.lives
         sent_states.lives[me] = host.lives
-        if shows == crowd.views[me] and not again:
+        if shows == crowd.views[me] and not restarted:
             return
         before = crowd.walk.state
         earlier, _ = raft.history.at(end_of(crowd.views[me]["log"]))
-        Steps(self, me, shows, (sent_states.voters(earlier), sent_states.voters(raft.voters)), failed).explain(again)
+        Steps(self, me, shows, (sent_states.voters(earlier), sent_states.voters(raft.voters)), failed).explain(
+            restarted
+        )
         crowd.settle(me, shows, before)
         sent_states.keeps(host, shows, LEADS if shows["leads"] else RUNS if isinstance(raft.role, Candidate) else THERE)
 
@@ -168,10 +172,11 @@ class Steps:
         self.failed = failed
         """Whether the step handled a failed write."""
 
-    def explain(self, again: bool) -> None:
-        """Take the actions that explain it, in the order in which a node takes them.  `again`: a new process began."""
+    def explain(self, restarted: bool) -> None:
+        """Take the actions that lead to the view `shows`, in the order in which a node takes them. `restarted` means
+        that a new process began."""
         shows = self.shows
-        if again:
+        if restarted:
             self._crashes()
         if shows["epoch"] != self.replica.here["epoch"]:
             self.tie.entered[self.me, shows["epoch"]] = self.replica.here

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from odradek.core.records.batch import Header
 from odradek.specs.tla.values import Value
 
-Places = dict[int, tuple[int, int]]
+SegmentMarks = dict[int, tuple[int, int]]
 """The marks of each segment, by its base offset: the positions up to which it is written and synced."""
 
 
@@ -40,26 +40,27 @@ class Stages:
 
     def _begin(self, pieces: Sequence[Piece]) -> None:
         self.pieces, self._unwritten, self._unsynced = list(pieces), list(pieces), list(pieces)
-        self.marks: Places = dict.fromkeys([item.segment for item in pieces], (0, 0))
+        self.marks: SegmentMarks = dict.fromkeys([item.segment for item in pieces], (0, 0))
         self.mem = tuple([item.batch for item in pieces])
         self.cache: frozenset[Value] = frozenset()
         self.disk: frozenset[Value] = frozenset()
 
-    def keep(self, end: int, marks: Places) -> None:
+    def keep(self, end: int, marks: SegmentMarks) -> None:
         """Keeps only the batches below `end` in the segments of `marks`. If the log has lost anything, the stages of
         all batches are computed again."""
         if (self.pieces and self.pieces[-1].next > end) or (marks != self.marks and self._receded(marks)):
             self._begin([item for item in self.pieces if item.next <= end and item.segment in marks])
 
-    def _receded(self, marks: Places) -> bool:
+    def _receded(self, marks: SegmentMarks) -> bool:
         for base, (written, synced) in self.marks.items():
             now = marks.get(base)
             if now is None or now[0] < written or now[1] < synced:
                 return True
         return False
 
-    def move(self, marks: Places) -> tuple[Sequence[Value], Sequence[Value]]:
-        """After `keep`: the files have reached these marks.  Returns the batches newly written, and newly synced."""
+    def move(self, marks: SegmentMarks) -> tuple[Sequence[Value], Sequence[Value]]:
+        """Record that the files have reached these marks, and return the batches that are newly written and newly
+        synced. Call it after `keep`."""
         if marks == self.marks:
             return (), ()
         self.marks = marks
@@ -81,7 +82,7 @@ class Stages:
         return passed, waiting
 
     def add(self, item: Piece) -> None:
-        """After `move`: a batch was appended."""
+        """Add an appended batch. Call it after `move`."""
         mark = self.marks.get(item.segment)
         if mark is None:
             return

@@ -22,13 +22,13 @@ from odradek.sim.checkers.refinement import groups, logs, producers
 from odradek.sim.checkers.refinement.branches import Branches
 from odradek.sim.checkers.refinement.changed_logs import ChangedLogs
 from odradek.sim.checkers.refinement.groups import GroupWalk, ShardWalk
-from odradek.sim.checkers.refinement.logs import LogWalk, asked, given_up, leading_quorum
+from odradek.sim.checkers.refinement.logs import LogWalk, appended_pieces, leading_quorum, removed_segments
 from odradek.sim.checkers.refinement.producers import ProducerWalk
 from odradek.sim.checkers.refinement.stages import Piece
 from odradek.sim.world import World
 from odradek.sim.world.host import Host
 
-Told = Callable[[str, int], frozenset[int]]
+ReceivedOffsets = Callable[[str, int], frozenset[int]]
 """A function that takes a topic and a partition index, and returns the offsets that clients have received."""
 
 
@@ -50,15 +50,15 @@ def clocked(method: Callable[Concatenate["Tied", Given], Made]) -> Callable[Conc
 
 
 class Tied:
-    """This class holds the walks of one run. `told` returns the offsets that clients have received, and `world.tallies`
-    counts the actions."""
+    """This class holds the walks of one run. `received_offsets` returns the offsets that clients have received, and
+    `world.tallies` counts the actions."""
 
-    def __init__(self, world: World, told: Told) -> None:
+    def __init__(self, world: World, received_offsets: ReceivedOffsets) -> None:
         self.world = world
-        self.told = told
+        self.initialized = received_offsets
         self.logs: dict[str, dict[str, LogWalk]] = {}
         self.producers: dict[str, dict[str, ProducerWalk]] = {}
-        self.places: dict[NamedPartition, ProducerWalk] = {}
+        self.producers_by_partition: dict[NamedPartition, ProducerWalk] = {}
         self.shards: dict[int, ShardWalk] = {}
         self.compacted: dict[str, None] = {}
         self.serving: dict[str, bool] = {}
@@ -91,7 +91,7 @@ class Tied:
         touched = self.changed_logs[host.name].changed(node, event)
         for effect in effects:
             if type(effect) is ef.Remove or (type(effect) is ef.Append and type(effect.then) is Appended):
-                appended, removed = asked(effects), given_up(effects)
+                appended, removed = appended_pieces(effects), removed_segments(effects)
                 self._follow(host, event, effects, dict.fromkeys([*touched, *appended, *removed]), appended, removed)
                 break
         else:
@@ -114,7 +114,7 @@ class Tied:
         appended: dict[str, list[Piece]],
         removed: dict[str, list[int]],
     ) -> None:
-        """The step may have changed these logs, and their producers."""
+        """Check the logs in `names`, which the step may have changed, and the state of their producers."""
         node = host.node
         assert node is not None
         walks, producers = self.logs[host.name], self.producers[host.name]
@@ -138,7 +138,7 @@ class Tied:
             if writers.deaths:
                 writers.recovered(log, new[0].base if new else log.end)
             if writers.walk is not None and leader is not None:
-                writers.stepped(log, leader.high, [item.header for item in new], gone)
+                writers.stepped(log, leader.high_watermark, [item.header for item in new], gone)
 
     def _is_compacted(self, host: Host, log: Log) -> bool:
         """Whether the log is or has been compacted. Such a log is checked against `Compaction`, even after its policy
@@ -156,7 +156,7 @@ class Tied:
             walk.begin(log, (leader.name, leader.partition.partition) if leader is not None else None)
             if isinstance(leader, Leader) and not leader.name.startswith("__"):
                 writers = ProducerWalk(title, self.world.count)
-                self.places[leader.name, leader.partition.partition] = writers
+                self.producers_by_partition[leader.name, leader.partition.partition] = writers
                 self.producers[host.name][log.name] = writers
         return walk
 
@@ -164,15 +164,15 @@ class Tied:
     def dies(self, host: Host, power: bool) -> None:
         """A process is about to die."""
         for walk in self.logs.get(host.name, {}).values():
-            walk.died(power, self.told(*walk.place) if walk.place is not None else frozenset())
+            walk.died(power, self.initialized(*walk.partition) if walk.partition is not None else frozenset())
         for writers in self.producers.get(host.name, {}).values():
             writers.died(power)
 
     # What clients did and were told ----------------------------------------------------------------------------------
 
     @clocked
-    def sends(self, place: NamedPartition, producer_id: int, epoch: int, sequence: int, count: int) -> None:
-        walk = self.places.get(place)
+    def sends(self, partition: NamedPartition, producer_id: int, epoch: int, sequence: int, count: int) -> None:
+        walk = self.producers_by_partition.get(partition)
         if walk is not None:
             walk.sends(producer_id, epoch, sequence, count)
 
@@ -194,7 +194,7 @@ class Tied:
             walk.committed(member, offsets)
 
     @clocked
-    def answered(self, place: NamedPartition, producer_id: int, epoch: int, sequence: int, base: int) -> None:
-        walk = self.places.get(place)
+    def acknowledged(self, partition: NamedPartition, producer_id: int, epoch: int, sequence: int, base: int) -> None:
+        walk = self.producers_by_partition.get(partition)
         if walk is not None:
-            walk.answered(producer_id, epoch, sequence, base)
+            walk.acknowledged(producer_id, epoch, sequence, base)

@@ -51,9 +51,9 @@ def module(nodes: int) -> Spec:
 
 def _records(headers: Iterable[Header]) -> list[tuple[int, str]]:
     return [
-        (offset, f"{one.leader_epoch} {one.crc:x}")
-        for one in headers
-        for offset in range(one.base_offset, one.next_offset)
+        (offset, f"{header.leader_epoch} {header.crc:x}")
+        for header in headers
+        for offset in range(header.base_offset, header.next_offset)
     ]
 
 
@@ -64,7 +64,7 @@ def _id(text: str) -> Value:
 
 
 class Content(NamedTuple):
-    """What an object and those that it names hold."""
+    """The content of an object and of those that it names: the objects that it needs, and their records."""
 
     needs: list[Value]
     records: list[tuple[int, str]]
@@ -81,7 +81,7 @@ class Sighting(NamedTuple):
 
 
 class TierWalk:
-    """One generation of the tier of one partition."""
+    """This class checks one generation of one partition's tier against the specification Tiering."""
 
     def __init__(self, title: str, world: World, nodes: int, objects: Objects, folder: str) -> None:
         self.walk = Walk(module(nodes), title, module(nodes).initial()[0], world.count)
@@ -93,19 +93,19 @@ class TierWalk:
         self.serving = False
         self.sightings: dict[int, Sighting] = {}
         self.starts: dict[int, int] = {}
-        self.asked: tuple[object, ...] = ()
+        self.last_proposal: tuple[object, ...] = ()
         """What the leader had proposed after its last step."""
         self.proposers: dict[str, int] = {}
         """The leader epoch by the name of a manifest."""
         self.segments: dict[str, Content] = {}
         self.sizes: dict[int, int] = {}
-        """Of the batches that leaders had, by their base offsets."""
+        """The size of each batch that a leader has had, by its base offset."""
 
     def take(self, action: str, *witnesses: Value) -> None:
         self.walk.take([(action, witnesses)], {})
 
     def decided(self, tier: Tier, leader: int, epoch: int) -> None:
-        """The newest image has these."""
+        """Take the actions that lead to the tier, leader and leader epoch of the newest metadata image."""
         old, self.tier = self.tier, tier
         if tier.manifest and tier.number != old.number:
             self._choose(tier)
@@ -120,18 +120,18 @@ class TierWalk:
         """Keep only the decided one of the proposals with its number.  A leader that restarts within its epoch uploads
         the same records again, and `Decide` cannot tell the two apart."""
         proposals, manifest = self.walk["proposals"], _id(tier.manifest)
-        rivals = [one for one in proposals if one["number"] == tier.number]
-        others = {one for one in rivals if all(need["id"] != manifest for need in one["needs"])}
+        rivals = [proposal for proposal in proposals if proposal["number"] == tier.number]
+        others = {proposal for proposal in rivals if all(need["id"] != manifest for need in proposal["needs"])}
         if 0 < len(others) < len(rivals):
             self.walk.stand({"proposals": proposals - others})
 
     def _show(self, node: int, disk: Disk, segments: Iterable[Segment], end: int) -> None:
         start = self.starts.get(node, 0)
         files = [disk.files.get(segment.file) for segment in dict.fromkeys(segments)]
-        headers = [one for file in files if file is not None and file.cache for one in parsed_file(file).headers]
+        headers = [header for file in files if file is not None and file.cache for header in parsed_file(file).headers]
         if self.serving and node == self.leader:
-            self.sizes |= {one.base_offset: one.size for one in headers}
-        records = frozenset([one for one in _records(headers) if start <= one[0] < end])
+            self.sizes |= {header.base_offset: header.size for header in headers}
+        records = frozenset([record for record in _records(headers) if start <= record[0] < end])
         self.take("Become", node, Fn(start=start, end=end, recs=records))
 
     def moved(self, node: int, replica: Leader | Follower, disk: Disk) -> None:
@@ -162,16 +162,17 @@ class TierWalk:
         return self.serving and node == self.leader
 
     def wanted(self, leader: Leader, start: int, proposed: Tier | None, disk: Disk, deleted: int) -> None:
-        """The serving leader has this log start and this manifest to propose.  Clients have asked for `deleted`."""
-        if (start, proposed) == self.asked:
+        """Check the log start and the manifest that the serving leader wants to propose. Clients have requested the
+        deletion of records below `deleted`."""
+        if (start, proposed) == self.last_proposal:
             return
-        moves = start > max(deleted, self.tier.start) and self.asked[:1] != (start,)
-        self.asked = (start, proposed)
+        moves = start > max(deleted, self.tier.start) and self.last_proposal[:1] != (start,)
+        self.last_proposal = (start, proposed)
         self._show(self.leader, disk, leader.log.segments, leader.log.end)
         if moves:
             self._judge_start(leader.log, start)
-        if leader.high > self.walk["hw"]:
-            self.take("Commit", leader.high)
+        if leader.high_watermark > self.walk["hw"]:
+            self.take("Commit", leader.high_watermark)
         if proposed is not None and proposed.number > self.tier.number and proposed.manifest not in self.proposers:
             self.proposers[proposed.manifest] = self.epoch + 1
             needs, records = self._listed(proposed.manifest, proposed.end)
@@ -179,14 +180,15 @@ class TierWalk:
             self.take("Propose", Fn(epoch=self.epoch + 1, number=proposed.number, end=proposed.end, **content))
 
     def _judge_start(self, log: Log, start: int) -> None:
-        """Appends in flight count for retention, and are in no file yet."""
+        """Check that the records from `start` on still have `retention.bytes`. Appends in flight count too, although
+        they are in no file yet."""
         left = sum(size for base, size in self.sizes.items() if base >= start)
         left += sum(segment.size - segment.written.position for segment in log.segments)
         if not 0 <= log.config.retention_bytes <= left:
             raise Violation("RetainedAsConfigured", f"{self.walk.name}: {left} bytes are left from {start} on")
 
     def _listed(self, name: str, end: int) -> Content:
-        """A manifest or a page."""
+        """Return the content of the manifest or manifest page `name`, which ends at the offset `end`."""
         found = Content([Fn(id=_id(name), next=end)], [])
         for entry in formats.decode_manifest(self.objects[name]) if name in self.objects else ():
             if entry.next > self.tier.start:
@@ -206,12 +208,13 @@ class TierWalk:
                     named.append(entry.name(self.folder, names.part_kind(chunk.part)))
                     data = self.objects.get(named[-1], b"")[chunk.at : chunk.at + chunk.size]
                     records += _records(header for at, header in scan(data) if check_crc(data, at))
-            self.segments[name] = Content([Fn(id=_id(one), next=entry.next) for one in named], records)
+            self.segments[name] = Content([Fn(id=_id(object_name), next=entry.next) for object_name in named], records)
         return self.segments[name]
 
 
 class Tiers:
-    """The tie of one run.  `deletions`: by partition, the offset below which clients asked to delete records."""
+    """This class checks all tiered partitions of one run. `deletions` has, for each partition, the offset below which
+    clients requested the deletion of records."""
 
     def __init__(
         self,
@@ -232,18 +235,21 @@ class Tiers:
         self.spent_ns = 0
 
     def began(self, host: Host) -> None:
-        """Its logs are looked at when they have roles."""
+        """Do nothing: the logs of a process are examined when they have roles."""
 
     def dies(self, host: Host, power: bool) -> None:
-        """What is lost is seen in the next process."""
+        """Do nothing: what a process has lost shows in the next one."""
 
     def ends(self) -> None:
-        """The walks have counted their actions already."""
+        """Do nothing: the walks have counted their actions already."""
 
     def changed(self, effect: ef.PutObject | ef.DeleteObject) -> None:
         """A put or a delete has taken effect."""
         name = names.parse_name(effect.name)
-        walk = next((one for one in self.walks.values() if name is not None and one.folder == name.folder), None)
+        walk = next(
+            (candidate for candidate in self.walks.values() if name is not None and candidate.folder == name.folder),
+            None,
+        )
         if walk is not None:
             walk.take("Put" if isinstance(effect, ef.PutObject) else "Collect", _id(effect.name))
 

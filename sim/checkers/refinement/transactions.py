@@ -53,10 +53,10 @@ class Term:
         host = hosts.host_at(leader) if hosts is not None else None
         self.shard = host.shard if host is not None else self.shard
         serving = host is not None and host.shard.serving
-        if (shown := (log.end, log.generation, log.start, log.rebuild, leader.high, serving)) != self.shown:
+        if (shown := (log.end, log.generation, log.start, log.rebuild, leader.high_watermark, serving)) != self.shown:
             batches = list(appended(effects, log.name, leader.epoch))
             if leads:
-                self._place(parse(batches[0]).base_offset if batches else log.end)
+                self._move_head(parse(batches[0]).base_offset if batches else log.end)
             for data in batches:
                 self._append(data)
             self._advance()
@@ -71,8 +71,9 @@ class Term:
                 raise Violation("StateEqualsReplay", f"{self.title}: {what}")
             self.compared = self.head
 
-    def _place(self, end: int) -> None:
-        """The log ended here before the appends of this step."""
+    def _move_head(self, end: int) -> None:
+        """Set `head` to the batch that ends at `end`, where the log ended before the appends of this step. This is
+        needed at the start of the term and after a truncation."""
         if not self.shown:
             self.head = self.tree.head(self.leader.log, end)
             self.base = self.head.at(self.tree.committed.end)
@@ -95,9 +96,9 @@ class Term:
             self.walks[1].append(link, txn_leaders.offsets_labels(link, self.shard))
 
     def _advance(self) -> None:
-        if self.leader.high <= self.base.end:
+        if self.leader.high_watermark <= self.base.end:
             return
-        before, self.base = self.base, self.head.at(self.leader.high)
+        before, self.base = self.base, self.head.at(self.leader.high_watermark)
         for walk in self.walks:
             walk.advance(self.base.since(before.end))
         for link in self.tree.commit(self.base):
@@ -114,7 +115,7 @@ class Transactions:
         self.ids = IdWalks(epoch_max, world.count)
         self.trees: dict[str, Tree] = {}
         self.terms: dict[str, dict[str, Term]] = {}
-        """By machine and log."""
+        """The term of each leader, by machine and log."""
         self.replicas: dict[str, dict[str, Leader | Follower]] = {}
         """By machine: its replicas when its terms were last brought up to date."""
         self.branches = Branches([self.ids.spec, *map(txn_leaders.module, txn_leaders.CONSTANTS)])

@@ -57,16 +57,16 @@ class IdWalks:
         self.walks: dict[str, Walk] = {}
         self.owners: dict[int, Walk] = {}
         """The walk to which each producer id belongs."""
-        self.asked: set[tuple[int, int, bool, bool]] = set()
+        self.end_requests: set[tuple[int, int, bool, bool]] = set()
         """The EndTxn requests that clients have sent, as the arguments of `ends`."""
         self.steps: dict[Link, list[tuple[str, Label, Value]]] = {}
         """For each uncommitted batch, the transactional id, the label and the new entry of each change."""
 
     def ends(self, producer_id: int, epoch: int, commit: bool, bumps: bool) -> None:
         """A client sends EndTxn."""
-        self.asked.add((producer_id, epoch, commit, bumps))
+        self.end_requests.add((producer_id, epoch, commit, bumps))
 
-    def told(self, transactional_id: str, producer_id: int, epoch: int) -> None:
+    def initialized(self, transactional_id: str, producer_id: int, epoch: int) -> None:
         """A client has received its producer id and epoch."""
         self._walk(transactional_id).take([("Tell", ((producer_id, epoch),))], {})
 
@@ -106,11 +106,11 @@ class IdWalks:
             return ("Complete", ()) if old.state in PREPARED else ("Rotate", (new.producer_id,))
         commit, bumps = new.state is TxnState.PREPARE_COMMIT, new.epoch > old.epoch
         spent = new.epoch > self.epoch_max and new.next_id < 0
-        if (*old[:2], commit, bumps) in self.asked and not spent and bumps == (new.last_epoch >= 0):
+        if (*old[:2], commit, bumps) in self.end_requests and not spent and bumps == (new.last_epoch >= 0):
             return "EndTxn", (old[:2], commit, bumps, new.next_id)
         return "Abort", (new.last_epoch < 0,)
 
-    def committed(self, place: NamedPartition, link: Link) -> None:
+    def committed(self, partition: NamedPartition, link: Link) -> None:
         """A batch of any partition is committed."""
         for name, label, entry in self.steps.pop(link, ()):
             walk = self._walk(name)
@@ -121,12 +121,12 @@ class IdWalks:
             return
         producer = (link.header.producer_id, link.header.producer_epoch)
         if producer[0] not in self.owners:
-            raise Violation("OpenImpliesTcOngoingOrPrepared", f"{place}: no coordinator knows producer {producer}")
+            raise Violation("OpenImpliesTcOngoingOrPrepared", f"{partition}: no coordinator knows producer {producer}")
         walk = self.owners[producer[0]]
         if link.kind == "data":
-            walk.take([("Store", (place, producer))], {})
+            walk.take([("Store", (partition, producer))], {})
         elif link.before.data and any(pid == producer[0] for pid, _ in link.before.notes["TxnPartition"][0]["open"]):
-            walk.take([("Marker", (place, link.kind == "commit"))], {})
+            walk.take([("Marker", (partition, link.kind == "commit"))], {})
 
     def _walk(self, name: str) -> Walk:
         if name not in self.walks:

@@ -1,7 +1,7 @@
 """This module maps the leader of a partition to the specification TxnPartition, and a group coordinator to TxnOffsets.
 The group is that of the copiers, the simulated clients that commit offsets in transactions.
 
-    image.open, image.aborted, Lso     `Producers.txns`, `Log.stable`
+    image.open, image.aborted, Lso     `Producers.txns`, `Log.last_stable_offset`
     image.visible, Unstable            `GroupLedger.offsets`, `.pending`
     gen, members                       the `Group`, when offsets of a transaction are appended
 
@@ -63,10 +63,10 @@ class ImageWalk:
 
 def partition_labels(link: Link) -> list[Label]:
     header = link.header
-    who, size = (header.producer_id, header.producer_epoch), header.last_offset_delta + 1
+    producer, size = (header.producer_id, header.producer_epoch), header.last_offset_delta + 1
     if header.is_control:
-        return [("Marker", (*who, int.from_bytes((link.records[0].value or b"")[2:6], "big"), link.kind))]
-    return [("TxnAppend", (*who, size)) if header.is_transactional else ("Plain", (size,))]
+        return [("Marker", (*producer, int.from_bytes((link.records[0].value or b"")[2:6], "big"), link.kind))]
+    return [("TxnAppend", (*producer, size)) if header.is_transactional else ("Plain", (size,))]
 
 
 def compare_partition(walk: Walk, leader: Leader, compacted: bool) -> None:
@@ -80,9 +80,15 @@ def compare_partition(walk: Walk, leader: Leader, compacted: bool) -> None:
         walk.take([("Delete", (log.start,))], {})
     if log.rebuild is not None:
         return
-    txns, lso, stable = log.producers.txns, walk.spec.evaluate("Lso", walk.state), log.stable(leader.high)
+    txns, lso, stable = (
+        log.producers.txns,
+        walk.spec.evaluate("Lso", walk.state),
+        log.last_stable_offset(leader.high_watermark),
+    )
     _equal(walk, "LsoIsFirstOpen", set(txns.open.items()), walk["image"]["open"])
-    _equal(walk, "LsoIsFirstOpen", {stable}, {lso if leader.high == walk["base"]["end"] else min(lso, stable)})
+    _equal(
+        walk, "LsoIsFirstOpen", {stable}, {lso if leader.high_watermark == walk["base"]["end"] else min(lso, stable)}
+    )
     aborted, wanted = set(txns.aborted(log.start, log.end)), walk["image"]["aborted"]
     if aborted != wanted:
         floor = lso if compacted else log.start

@@ -14,7 +14,7 @@ from odradek.core.log.log import Log
 from odradek.core.log.tokens import Appended
 from odradek.core.records.batch import Header, parse
 from odradek.core.records.build import Record, records
-from odradek.sim.clients.txn_words import ABORT_KEY
+from odradek.sim.clients.txn_messages import ABORT_KEY
 from odradek.sim.world import Violation
 
 
@@ -63,7 +63,7 @@ class Tree:
     def __init__(self) -> None:
         self.committed = Link()
         self.links: dict[tuple[int, int], Link] = {}
-        """By end offset and leader epoch."""
+        """Every batch of the tree, by its end offset and leader epoch."""
 
     def add(self, before: Link, data: bytes) -> Link:
         link = Link(before, data)

@@ -28,7 +28,7 @@ class Untaken:
             return
         before, still_waiting = before or {}, {}
         for fetcher in node.broker.replicas.following._fetchers.values():
-            for partition, data in fetcher._untaken:
+            for partition, data in fetcher._unprocessed:
                 if id(data) in before:
                     still_waiting[id(data)] = before.pop(id(data))
                 elif sent is not None:

@@ -2,11 +2,11 @@
 
     role, vote   the class of `Raft.role`; `Ballot.election`
     file         the election state in the vote file on the disk
-    heard        `RaftFollower.heard`
+    heard        `RaftFollower.leader_responded`
     polled       the voters that voted for a `Candidate`
     start, pos   `RaftLeader.start`; `Position.end` of each voter
     log, disk    the batches of the metadata log, and how many of them are durable
-    hw           `Raft.high`
+    hw           `Raft.high_watermark`
 
 Invariant: the mapping only reads the node, its vote file and the batches of its `Append` effects.
 """
@@ -58,7 +58,7 @@ class Part(NamedTuple):
     disk: int = 0
     left_out: int = 0
     """The number of batches that are omitted at the start of `log`."""
-    told: int = 0
+    leader_high_watermark: int = 0
     """The last high watermark that a follower has received from its leader."""
     granted: tuple[int, ...] = ()
     """The voters that have granted a pre-vote to this voter."""
@@ -73,7 +73,7 @@ class Part(NamedTuple):
 
     @property
     def hears_leader(self) -> bool:
-        """Whether it would refuse a pre-vote."""
+        """Whether the voter is the leader or hears from one, and so would refuse a pre-vote."""
         return self.role == "leader" or bool(self.heard)
 
     def seen(self, first: int, voters: Collection[int], committed: Batches) -> Seen:
@@ -99,7 +99,7 @@ class Part(NamedTuple):
 def remembered(role: Role) -> Any:
     """Returns the state of a role that can change while the role lasts."""
     if type(role) is RaftFollower:
-        return (role.heard, role.told)
+        return (role.leader_responded, role.leader_high_watermark)
     if type(role) is RaftLeader:
         ends = []
         for key, position in role.positions.items():
@@ -110,11 +110,20 @@ def remembered(role: Role) -> Any:
     return None
 
 
-def glance(raft: Raft, log: Any) -> tuple[Any, ...]:
+def fingerprint(raft: Raft, log: Any) -> tuple[Any, ...]:
     """Returns a cheap fingerprint that changes whenever a variable of the voter does. It begins with the role and the
     role's state."""
     role, ballot = raft.role, raft.ballot
-    return role, remembered(role), ballot.number, ballot.saved, raft.high, log.end, log.generation, log.durable
+    return (
+        role,
+        remembered(role),
+        ballot.number,
+        ballot.saved,
+        raft.high_watermark,
+        log.end,
+        log.generation,
+        log.durable,
+    )
 
 
 class Voter:
@@ -126,13 +135,13 @@ class Voter:
         self.log = Copy()
         self.part = Part()
         self.shown: object = None
-        """The result of `glance` when the node was last mapped."""
+        """The result of `fingerprint` when the node was last mapped."""
 
     def look(
         self, raft: Raft, log: Any, disk: Disk, new: Sequence[Piece], committed: Batches, first: int
     ) -> Part | None:
         """Map a node after its step; None if nothing changed."""
-        shown = glance(raft, log)
+        shown = fingerprint(raft, log)
         role, own, ballot = shown[0], shown[1], raft.ballot
         if not new and shown == self.shown:
             return None
@@ -144,15 +153,15 @@ class Voter:
             role=role.name.lower(),
             vote=stands(ballot.election),
             file=filed(bytes(file.platter or b"")) if file is not None else NOTHING,
-            heard=boolean(isinstance(role, RaftFollower) and role.heard),
+            heard=boolean(isinstance(role, RaftFollower) and role.leader_responded),
             polled=frozenset(own) if isinstance(role, Candidate) else frozenset(),
             start=batches.at(role.start) if isinstance(role, RaftLeader) else 0,
             pos=tuple([(voter, batches.at(end)) for voter, end in own]) if isinstance(role, RaftLeader) else (),
-            hw=batches.at(raft.high),
+            hw=batches.at(raft.high_watermark),
             log=tuple(batches.values[first:]),
             disk=batches.at(self.log.disk),
             left_out=first,
-            told=role.told if isinstance(role, RaftFollower) else 0,
+            leader_high_watermark=role.leader_high_watermark if isinstance(role, RaftFollower) else 0,
             granted=own if isinstance(role, Prospective) else (),
         )
         return self.part

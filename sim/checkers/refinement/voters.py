@@ -18,13 +18,13 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.metadata.metadata_log import METADATA_LOG
-from odradek.sim.checkers.refinement.ballots import Ballots, Heard
+from odradek.sim.checkers.refinement.ballots import Ballots, MessageOrigin
 from odradek.sim.checkers.refinement.branches import Branches
 from odradek.sim.checkers.refinement.copies import BATCHES_MAX, Batches, shared
-from odradek.sim.checkers.refinement.logs import asked
+from odradek.sim.checkers.refinement.logs import appended_pieces
 from odradek.sim.checkers.refinement.past import Past
 from odradek.sim.checkers.refinement.stages import Piece
-from odradek.sim.checkers.refinement.voter import NO_ONE, Part, Voter, glance
+from odradek.sim.checkers.refinement.voter import NO_ONE, Part, Voter, fingerprint
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.world import World
 from odradek.sim.world.host import AMONG_NODES, Host
@@ -84,11 +84,11 @@ class Voters:
         if CONTROLLER_ROLE not in node.broker.config.process_roles:
             return  # The module has no observers.
         log = node.broker.metadata.log
-        view = (glance(raft, log), raft.history.entries[-1], raft.snapshots.latest, log.quarantined)
+        view = (fingerprint(raft, log), raft.history.entries[-1], raft.snapshots.latest, log.quarantined)
         new: Sequence[Piece] = ()
         for effect in effects:
             if type(effect) is ef.Append:
-                new = asked(effects, (METADATA_LOG,)).get(METADATA_LOG, ())
+                new = appended_pieces(effects, (METADATA_LOG,)).get(METADATA_LOG, ())
                 break
         if not new and view == self.views.get(host.name):
             return
@@ -118,7 +118,7 @@ class Voters:
             self.died[here] = None
 
     def _leave(self, why: str) -> None:
-        """The module no longer applies."""
+        """Stop checking the quorum, because the specification no longer applies."""
         self.left = True
         self.count(f"spec quorum left alone: {why}")
 
@@ -129,20 +129,24 @@ class Voters:
         self.branches = Branches((spec,))
         self.walk = walk = Walk(spec, "quorum", spec.initial()[0], self.count)
         self.accounts = {
-            voter_id: Ballots(walk, self.past, self.parts, self._placed, voter_id) for voter_id in self.voters
+            voter_id: Ballots(walk, self.past, self.parts, self._to_values, voter_id) for voter_id in self.voters
         }
 
     def _explain(self, here: int, host: Host, part: Part, effects: list[ef.Effect]) -> None:
         sent = host.sent
-        heard = Heard(self.nodes[sent.by], sent.by, sent.step) if sent is not None and sent.by in self.nodes else None
-        self.shows(here, host.name, part, effects, heard)
+        origin = (
+            MessageOrigin(self.nodes[sent.by], sent.by, sent.step)
+            if sent is not None and sent.by in self.nodes
+            else None
+        )
+        self.shows(here, host.name, part, effects, origin)
         self.committed.extend(self.voters[here].log.batches, part.hw)
         self._leave_out()
 
-    def shows(self, here: int, name: str, part: Part, effects: list[ef.Effect], heard: Heard | None) -> None:
+    def shows(self, here: int, name: str, part: Part, effects: list[ef.Effect], origin: MessageOrigin | None) -> None:
         """Explains the state of a voter after its step by actions. Raises Violation if that is not possible."""
         account, step = self.accounts[here], self.world.steps
-        account.tell(step, part, effects, heard, here in self.died)
+        account.explain(step, part, effects, origin, here in self.died)
         self.died.pop(here, None)
         self.parts[here] = part
         if account.meanwhile is not None:
@@ -150,7 +154,7 @@ class Voters:
         self.past.keep(name, step, part)
         self.count("spec KRaft states")
 
-    def _placed(self, part: Part) -> Seen:
+    def _to_values(self, part: Part) -> Seen:
         return part.seen(self.first, self.voters, self.committed)
 
     def _leave_out(self) -> None:
@@ -159,13 +163,14 @@ class Voters:
         if min(lengths) < first:
             first = 0
         elif max(lengths) - first > BATCHES_MAX:
-            first = shared([one.log for one in self.voters.values()], len(self.committed.ends))
+            first = shared([voter.log for voter in self.voters.values()], len(self.committed.ends))
         if first == self.first:
             return
         self.first = first
-        by_voter = {one: self._placed(part) for one, part in self.parts.items()}
+        by_voter = {voter: self._to_values(part) for voter, part in self.parts.items()}
         seen: dict[str, Value] = {
-            variable: function({one: values[variable] for one, values in by_voter.items()}) for variable in VARIABLES
+            variable: function({voter: values[variable] for voter, values in by_voter.items()})
+            for variable in VARIABLES
         }
         assert self.walk is not None
         self.walk.stand({**seen, "committed": tuple(self.committed.values[first:])})

@@ -22,7 +22,7 @@ from odradek.specs.checker.spec import Spec, State
 from odradek.specs.checker.trace import ASSUME, OBSERVE
 from odradek.specs.tla import syntax as tla
 from odradek.specs.tla.program import PYTHON_ERRORS
-from odradek.specs.tla.values import Value, apply, from_python, placed, show
+from odradek.specs.tla.values import Value, apply, from_python, show, with_value
 
 Seen = dict[str, Value]
 """The observed state of the machine, by variable of the specification."""
@@ -81,7 +81,9 @@ class Walk:
                 self.state = agreed
                 self._judge()
                 return
-        raise Violation("StepAllowed", f"{self.name}: after {_said(labels)}: {self._agreed(reached[0], seen, look)}")
+        raise Violation(
+            "StepAllowed", f"{self.name}: after {_action_names(labels)}: {self._agreed(reached[0], seen, look)}"
+        )
 
     def show(self, seen: Seen) -> None:
         """Sets the variables in `seen` as a step without labels. The action properties and the invariants are
@@ -138,7 +140,7 @@ class Walk:
             else:
                 own = apply(new, who)
                 if own != apply(old, who):
-                    state[index] = placed(state[index], who, own)
+                    state[index] = with_value(state[index], who, own)
         self.state = tuple(state)
 
     def shows(self, who: Value, seen: Seen) -> None:
@@ -200,7 +202,8 @@ class Walk:
         self.judged = self.state
 
     def _holds(self, before: State | None, state: State) -> None:
-        """An invariant is judged again when a variable that it reads has another value."""
+        """Check the invariants in `state`. Only those are evaluated that read a variable which has changed since
+        `before`."""
         name = self.invariants.broken(before, state)
         if name is not None:
             raise Violation(name, f"{self.name}: {self.spec.holds(name, state)}")
@@ -212,7 +215,8 @@ class Walk:
             self.backlog.add(self._allows, before, after, action)
 
     def _allows(self, before: State, after: State, action: str) -> None:
-        """An action property is checked only if a variable that it reads changed: each allows stuttering."""
+        """Check the action properties on a pair of states. Each allows stuttering, so only those are evaluated that
+        read a variable which has changed."""
         name = self.steps.broken(before, after)
         if name is not None:
             raise Violation(name, f"{self.name}: {action}: {self.spec.allows(name, (), before, after)}")
@@ -253,7 +257,7 @@ def _judged_of(spec: Spec) -> tuple[Rules, Rules]:
     return Rules(spec, steps, of_steps=True), Rules(spec, spec.config.invariants, of_steps=False)
 
 
-def _said(labels: Iterable[Label]) -> str:
+def _action_names(labels: Iterable[Label]) -> str:
     return ", ".join(action for action, _ in labels) or "no action"
 
 

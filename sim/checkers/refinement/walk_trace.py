@@ -18,7 +18,7 @@ from odradek.sim.checkers.refinement.integers import countable
 from odradek.specs.checker import trace
 from odradek.specs.checker.spec import Spec, State
 from odradek.specs.checker.trace import ASSUME, RECALL, RESUME, TraceError
-from odradek.specs.tla.values import Value, apply, from_python, placed
+from odradek.specs.tla.values import Value, apply, from_python, with_value
 
 Label = tuple[str, Sequence[Any]]
 """An action and its witnesses."""
@@ -50,13 +50,14 @@ class Page:
         return self.lines[-1].state
 
     def took(self, before: State, labels: Sequence[Label], after: State) -> None:
-        """These actions led from one state to the other."""
+        """Record that the actions `labels` led from the state `before` to `after`."""
         self.reached(ASSUME, before)
         states = path(self.spec, before, labels, after)
         self.lines += [Line((label,), state) for label, state in zip(labels, states, strict=True)]
 
     def reached(self, how: str, state: State) -> None:
-        """A step ends in this state.  `how` labels what no action has changed: ASSUME or OBSERVE."""
+        """Record that a step ends in `state`. `how`, which is ASSUME or OBSERVE, labels any change that no action has
+        made."""
         if state == self.state:
             self.lines[-1] = self.lines[-1]._replace(partial=False)
         else:
@@ -66,7 +67,7 @@ class Page:
         """Records an action of node `who` in `scene`, a state in which other nodes are as they were when they sent a
         message. `own` names the variables in which the acting node's entry is current."""
         now, then, result = (self.spec.as_dict(state) for state in (self.state, scene, after))
-        mine = {name: placed(now[name], who, apply(then[name], who)) for name in own}
+        mine = {name: with_value(now[name], who, apply(then[name], who)) for name in own}
         if any(now[name] != value for name, value in mine.items()):
             now |= mine
             self.lines.append(Line(((ASSUME, ()),), tuple(now.values()), True))
@@ -112,8 +113,9 @@ class WalkTrace:
         path.write_text("".join([f"{line}\n" for line in lines]), encoding="utf-8")
 
     def text(self, seed: str, revision: str) -> Iterator[str]:
-        """A file has one set of constants: machines with other constants than the first are left out."""
-        moved = [one for one in self.pages if len(one.lines) > 1]
+        """Yield the lines of the trace file. A file has one set of constants, so machines with other constants than the
+        first are left out."""
+        moved = [page for page in self.pages if len(page.lines) > 1]
         if not moved:
             raise TraceError(f"no trace is written: nothing of this run is a walk through {self.module}")
         config = moved[0].spec.config

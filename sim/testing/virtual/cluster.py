@@ -25,10 +25,10 @@ from odradek.sim.testing.virtual.network import LOCALHOST, Endpoint, Network, pa
 from odradek.sim.testing.virtual.threads import SECOND, Scheduler, SimulatedProcess
 from odradek.sim.testing.virtual.wire import ConnectionTap, Conversation
 from odradek.sim.world import World
-from odradek.sim.world.chance import chosen
 from odradek.sim.world.faults import KINDS, Faults
 from odradek.sim.world.host import Host
 from odradek.sim.world.net import Net
+from odradek.sim.world.randomness import chosen
 
 HAPPENINGS_MAX: Final = 20_000_000
 SASL_HANDSHAKE: Final = (17).to_bytes(2)

@@ -17,9 +17,9 @@ from odradek.core.records.varint import put_varint
 from odradek.core.types import ConnId
 from odradek.core.wire.frames import encode_request, payload
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from tests.support.exchanges import TS, alter, batch, booted, create, fetch, listing, produce, production
 from tests.support.lab import Client, Lab
-from tests.support.talk import TS, alter, batch, booted, create, fetch, listing, produce, production
-from tests.support.transacting import begun
+from tests.support.transacting import with_producer
 
 TURN = 1_000
 SLICE_MAX = 8_200
@@ -55,7 +55,7 @@ def stepping(partitions: int = 1, limits: dict[str, int] | None = None, **settin
 
 def take_turns(lab: Lab) -> list[int]:
     """The work of each turn until no task is left.  After each, a bystander writes a record."""
-    turns, bystander, spent = lab.node.broker.turns, lab.connect(), []
+    turns, bystander, spent = lab.node.broker.scheduler, lab.connect(), []
     while turns.lanes:
         assert len(spent) < 5_000
         assert lab.node.deadline <= lab.mono
@@ -112,7 +112,7 @@ def test_many_partitions_that_need_no_walk_take_turns_too() -> None:
 def test_a_response_names_a_bounded_number_of_records() -> None:
     _, client = booted()
     create(client, "t", cleanup_policy="compact")
-    told = client.ask(wide([(0, batch(*[b"v"] * 100, key=None))] * 30), 9).responses[0].partition_responses
+    told = client.request(wide([(0, batch(*[b"v"] * 100, key=None))] * 30), 9).responses[0].partition_responses
 
     assert {one.error_code for one in told} == {ErrorCode.INVALID_RECORD}
     assert sum(len(one.record_errors) for one in told) == 1000
@@ -155,7 +155,7 @@ def test_a_long_run_of_empty_zstd_frames_is_refused() -> None:
 @pytest.mark.parametrize("offered", [False, True])
 def test_later_requests_of_a_connection_do_not_overtake_a_long_one(offered: bool) -> None:
     lab, client = stepping()
-    assert results(client.ask(production("t", batch(b"first")), 9)) == [(0, 0)]
+    assert results(client.request(production("t", batch(b"first")), 9)) == [(0, 0)]
     client.send(production("t", of_headers(5_000)), 9)
     if offered:
         frame = bytearray(payload(encode_request(0, 9, 99, "lab", production("t", batch(b"late")))))
@@ -179,7 +179,7 @@ def test_offered_frames_share_the_work_of_one_turn() -> None:
 
 def test_few_unpacked_batches_are_kept_between_turns_and_all_connections_are_served() -> None:
     lab, _ = stepping()
-    turns, clients, most = lab.node.broker.turns, [lab.connect() for _ in range(20)], 0
+    turns, clients, most = lab.node.broker.scheduler, [lab.connect() for _ in range(20)], 0
     for client in clients:
         lab.mono += 1
         client.send(production("t", of_headers(4_000)), 9)
@@ -202,11 +202,11 @@ def test_after_a_close_only_records_that_get_no_response_are_still_appended(acks
 
     broker = lab.node.broker
     assert broker.leader_of("t", 0).log.end == end
-    assert (broker.backlog.bytes, broker.parked, broker.turns.lanes, broker.turns.deadline) == (0, {}, {}, None)
+    assert (broker.backlog.bytes, broker.parked, broker.scheduler.lanes, broker.scheduler.deadline) == (0, {}, {}, None)
 
 
 def test_a_marker_between_two_turns_ends_the_appends_of_its_transaction() -> None:
-    lab, producer = begun(limits=Limits(work_per_turn=TURN))
+    lab, producer = with_producer(limits=Limits(work_per_turn=TURN))
     alter(producer.client, 2, "t", cleanup_policy="compact")
     create(producer.client, "other")
     producer.write(b"a")
@@ -259,8 +259,8 @@ def test_a_lookup_does_not_read_headers() -> None:
     create(client, "t")
     produce(client, "t", of_headers(5_000_000))
 
-    assert client.ask(listing("t", TS), 7).topics[0].partitions[0].offset == 0
-    assert lab.node.broker.turns.spent < 30_000
+    assert client.request(listing("t", TS), 7).topics[0].partitions[0].offset == 0
+    assert lab.node.broker.scheduler.spent < 30_000
     assert [header.count for _, header in scan(fetch(client, "t", 0).records)] == [1]
 
 
@@ -268,5 +268,5 @@ def test_every_task_makes_progress_in_the_shortest_turn() -> None:
     _, client = booted(limits=Limits(work_per_turn=1))
     create(client, "t", cleanup_policy="compact")
 
-    assert results(client.ask(wide([(0, batch(b"v", compression=GZIP))] * 2), 9)) == [(0, 0), (0, 1)]
-    assert client.ask(listing("t", TS), 7).topics[0].partitions[0].offset == 0
+    assert results(client.request(wide([(0, batch(b"v", compression=GZIP))] * 2), 9)) == [(0, 0), (0, 1)]
+    assert client.request(listing("t", TS), 7).topics[0].partitions[0].offset == 0

@@ -8,9 +8,9 @@ from odradek.core.errors import ErrorCode
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic
 from odradek.core.wire.topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest
+from tests.support.exchanges import booted, coordinating, create
 from tests.support.lab import Lab
-from tests.support.talk import booted, coordinating, create
-from tests.support.town import apart
+from tests.support.lab_cluster import with_dedicated_controller
 
 
 def warned(lab: Lab, text: str) -> list[dict[str, Any]]:
@@ -18,16 +18,16 @@ def warned(lab: Lab, text: str) -> list[dict[str, Any]]:
 
 
 def test_brokers_name_a_topic_with_too_few_replicas_once_and_until_it_is_mended() -> None:
-    town = apart(3, {}, {})
+    town = with_dedicated_controller(3, {}, {})
     placed = (CreatableReplicaAssignment(partition_index=0, broker_ids=(2,)),)
     topic = CreatableTopic(name=OFFSETS_TOPIC, num_partitions=-1, replication_factor=-1, assignments=placed)
-    town.ask(2, CreateTopicsRequest(topics=(topic,)))
+    town.request(2, CreateTopicsRequest(topics=(topic,)))
     moved = ReassignableTopic(name=OFFSETS_TOPIC, partitions=(ReassignablePartition(replicas=(2, 3, 4)),))
     town.run(1_000)
     advice = town.labs[3].node.broker.metadata.advice
     assert advice.shortfalls == [(OFFSETS_TOPIC, 1, 3)]
 
-    town.ask(2, AlterPartitionReassignmentsRequest(topics=(moved,)))
+    town.request(2, AlterPartitionReassignmentsRequest(topics=(moved,)))
     town.run(2_000)
     run = f"odradek topic alter {OFFSETS_TOPIC} --replicas 3"
     assert warned(town.labs[3], TOO_FEW_REPLICAS) == [{"topic": OFFSETS_TOPIC, "replicas": 1, "wanted": 3, "run": run}]
@@ -36,7 +36,7 @@ def test_brokers_name_a_topic_with_too_few_replicas_once_and_until_it_is_mended(
 
 def test_settings_in_the_file_of_the_wrong_role_are_named() -> None:
     both = {"delete.topic.enable": "false", "auto.leader.rebalance.enable": "True", "offsets.topic.num.partitions": "7"}
-    town = apart(2, both, both | {"min.insync.replicas": "2", "durability": "replicated"})
+    town = with_dedicated_controller(2, both, both | {"min.insync.replicas": "2", "durability": "replicated"})
     assert warned(town.labs[1], NOT_READ) == [{"name": "offsets.topic.num.partitions", "read_by": "brokers"}]
     assert warned(town.labs[2], NOT_READ) == [{"name": "delete.topic.enable", "read_by": "controllers"}]
     run = "odradek broker alter --defaults -c min.insync.replicas=2"
@@ -51,6 +51,6 @@ def test_a_total_is_named_before_it_is_full_and_groups_still_get_their_topic() -
     create(client, "c", 3)
     assert warned(lab, NEARLY_FULL) == [{"setting": "limits.partitions", "bound": 10}]
     more = CreateTopicsRequest(topics=(CreatableTopic(name="d", num_partitions=1, replication_factor=1),))
-    refused = client.ask(more).topics[0]
+    refused = client.request(more).topics[0]
     assert (refused.error_code, "limits.partitions" in refused.error_message) == (ErrorCode.POLICY_VIOLATION, True)
-    assert client.ask(coordinating("g", 6, 0)).coordinators[0].error_code == 0
+    assert client.request(coordinating("g", 6, 0)).coordinators[0].error_code == 0

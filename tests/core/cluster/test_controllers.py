@@ -5,15 +5,15 @@ from typing import Any
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.links import RequestFailure
 from odradek.core.types import Now
 from odradek.core.wire.brokers import UnregisterBrokerRequest, UnregisterBrokerResponse
-from tests.support.town import Town
+from tests.support.lab_cluster import LabCluster
 
 
 @pytest.fixture(scope="module")
-def town() -> Town:
-    town = Town(3)
+def town() -> LabCluster:
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     return town
 
@@ -25,25 +25,27 @@ class Listening:
         self.heard: list[Any] = []
         self.asking = False
 
-    def ask(self, town: Town, node: int) -> None:
+    def ask(self, town: LabCluster, node: int) -> None:
         def ask(now: Now, out: Out) -> None:
             self.asking = True
-            town.labs[node].node.broker.controllers.ask(UnregisterBrokerRequest(broker_id=9), 1_000, self, now, out)
+            town.labs[node].node.broker.controllers.send_request(
+                UnregisterBrokerRequest(broker_id=9), 1_000, self, now, out
+            )
             self.asking = False
 
         town.labs[node].act(ask)
 
-    def answered(self, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, body: Any, now: Now, out: Out) -> None:
         assert not self.asking
         self.heard.append(body)
 
-    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
+    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
         assert not self.asking
         self.heard.append(why)
 
 
 @pytest.mark.parametrize("decides", [True, False])
-def test_the_controller_answers_its_own_node_like_any_other(town: Town, decides: bool) -> None:
+def test_the_controller_answers_its_own_node_like_any_other(town: LabCluster, decides: bool) -> None:
     node = next(node for node in town.labs if (node == town.controller) is decides)
     listening = Listening()
     listening.ask(town, node)
@@ -53,7 +55,7 @@ def test_the_controller_answers_its_own_node_like_any_other(town: Town, decides:
 
 
 def test_without_a_known_controller_no_request_is_sent() -> None:
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     last = next(node for node in town.labs if node != town.controller)
     for node in [node for node in town.labs if node != last]:
@@ -61,4 +63,4 @@ def test_without_a_known_controller_no_request_is_sent() -> None:
     town.run(5_000)
     listening = Listening()
     listening.ask(town, last)
-    assert listening.heard == [Unanswered.UNREACHABLE]
+    assert listening.heard == [RequestFailure.UNREACHABLE]

@@ -8,13 +8,13 @@ from odradek.core.base.facts import ReplicaDamaged
 from odradek.core.base.machine import Out
 from odradek.core.base.timers import Timers
 from odradek.core.cluster.damaged_replicas import ALONE, COPIED, RETRY_MS, DamagedReplicas
-from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.links import RequestFailure
 from odradek.core.effects import Note
 from odradek.core.errors import ErrorCode
 from odradek.core.types import MS, NodeId, Now, TopicPartition
 from odradek.core.wire.log_dirs import AssignReplicasToDirsRequest, AssignReplicasToDirsResponse
+from tests.support.exchanges import create
 from tests.support.lab import Lab
-from tests.support.talk import create
 
 ME, OTHER = NodeId(0), NodeId(1)
 
@@ -45,12 +45,12 @@ class Desk:
         partition = TopicPartition(self.broker.topics["t"].id, number)
         self.damaged.found(ReplicaDamaged(partition), self.now, Out())
 
-    def ask(self, body: Any, timeout_ms: int, asker: Any, now: Now, out: Out) -> None:
+    def send_request(self, body: Any, timeout_ms: int, asker: Any, now: Now, out: Out) -> None:
         assert asker is self.damaged
         self.asked.append(body)
 
     def answer(self, code: ErrorCode = ErrorCode.NONE) -> None:
-        self.damaged.answered(AssignReplicasToDirsResponse(error_code=code), self.now, Out())
+        self.damaged.on_response(AssignReplicasToDirsResponse(error_code=code), self.now, Out())
 
     def told(self, after_ms: int = 0) -> list[int]:
         """The partitions that were reported to the controller by then, in one request at most."""
@@ -95,7 +95,7 @@ def test_the_controller_is_told_again_when_it_did_not_hear(desk: Desk, code: Err
     desk.find(0)
     desk.told()
     if code is None:
-        desk.damaged.unanswered(Unanswered.UNREACHABLE, desk.now, Out())
+        desk.damaged.damage_unconfirmed(RequestFailure.UNREACHABLE, desk.now, Out())
     else:
         desk.answer(code)
     assert desk.told() == []
@@ -120,7 +120,7 @@ def test_a_log_that_was_mended_meanwhile_is_not_given_up(desk: Desk) -> None:
     desk.find(0)
     desk.told()
     desk.broker.leader_of("t", 0).log.reset(0, desk.now, Out())
-    desk.damaged.unanswered(Unanswered.UNREACHABLE, desk.now, Out())
+    desk.damaged.damage_unconfirmed(RequestFailure.UNREACHABLE, desk.now, Out())
     assert desk.told(60_000) == []
 
 

@@ -8,8 +8,8 @@ from odradek.core.quorum.names import OFFSETS_TOPIC as OFFSETS
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC as STATE
 from odradek.core.wire.configs import AlterConfigsRequest, AlterConfigsRequestAlterConfigsResource
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
-from tests.support.talk import coordinating
-from tests.support.town import apart
+from tests.support.exchanges import coordinating
+from tests.support.lab_cluster import with_dedicated_controller
 
 FACTOR = "offsets.topic.replication.factor"
 
@@ -60,10 +60,10 @@ FEW = {"offsets.topic.num.partitions": "2", "transaction.state.log.num.partition
 def test_the_broker_that_is_asked_decides_the_topics_that_it_creates(
     count: int, controller: dict, broker: dict, shapes: list, min_isr: str
 ) -> None:
-    town = apart(count, controller, broker)
+    town = with_dedicated_controller(count, controller, broker)
     for key_type in (0, 1):
-        town.ask(2, coordinating("x", 6, key_type))
-    town.ask(2, MetadataRequest(topics=(MetadataRequestTopic(name="events"),), allow_auto_topic_creation=True))
+        town.request(2, coordinating("x", 6, key_type))
+    town.request(2, MetadataRequest(topics=(MetadataRequestTopic(name="events"),), allow_auto_topic_creation=True))
 
     image = town.labs[1].node.broker.metadata.image
     made = [image.topics[name].partitions for name in (OFFSETS, STATE, "events")]
@@ -74,10 +74,10 @@ def test_the_broker_that_is_asked_decides_the_topics_that_it_creates(
 
 
 def test_settings_that_are_reset_follow_the_replicas_of_the_topic_and_not_the_controllers_default() -> None:
-    town = apart(3, {}, FEW)
-    town.ask(2, coordinating("x", 6, 1))
+    town = with_dedicated_controller(3, {}, FEW)
+    town.request(2, coordinating("x", 6, 1))
     reset = AlterConfigsRequest(
         resources=(AlterConfigsRequestAlterConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=STATE),)
     )
-    assert town.ask(2, reset).responses[0].error_code == 0
+    assert town.request(2, reset).responses[0].error_code == 0
     assert town.labs[1].node.broker.metadata.image.settings(TOPIC_RESOURCE, STATE)["min.insync.replicas"] == "2"

@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
-from odradek.core.base.facts import InSync, IsrWanted
+from odradek.core.base.facts import IsrMember, IsrProposed
 from odradek.core.base.machine import Out
 from odradek.core.base.timers import Timers
 from odradek.core.cluster.isr_changes import RETRY_MS, IsrChanges
-from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.links import RequestFailure
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.image import PartitionImage, RegisteredBroker
 from odradek.core.replica.leader import Leader
@@ -20,8 +20,8 @@ from odradek.core.wire.placement import (
     AlterPartitionResponsePartitionData,
     AlterPartitionResponseTopicData,
 )
+from tests.support.exchanges import create
 from tests.support.lab import Lab
-from tests.support.talk import create
 
 ME, OTHER = NodeId(0), NodeId(1)
 EPOCH = 40
@@ -48,17 +48,17 @@ class Desk:
     def leader(self, index: int) -> Leader:
         return self.broker.leader_of("t", index)
 
-    def want(self, index: int) -> IsrWanted:
+    def want(self, index: int) -> IsrProposed:
         """The follower has been silent for too long: its leader asks for an ISR without it."""
         leader = self.leader(index)
         self.now = Now(self.now.mono + 60_000 * MS, 0)
         self.out.facts.clear()
         leader.review(self.now, self.out)
-        (wanted,) = [fact for fact in self.out.facts if isinstance(fact, IsrWanted)]
-        self.wishes.want(wanted, self.now, self.out)
+        (wanted,) = [fact for fact in self.out.facts if isinstance(fact, IsrProposed)]
+        self.wishes.propose(wanted, self.now, self.out)
         return wanted
 
-    def ask(self, body: Any, timeout_ms: int, asker: Any, now: Now, out: Out) -> None:
+    def send_request(self, body: Any, timeout_ms: int, asker: Any, now: Now, out: Out) -> None:
         assert asker is self.wishes
         self.asked.append(body)
 
@@ -82,7 +82,7 @@ class Desk:
             for index in indexes
         )
         topic = AlterPartitionResponseTopicData(topic_id=self.broker.topics["t"].id, partitions=parts)
-        self.wishes.answered(AlterPartitionResponse(topics=(topic,)), self.now, self.out)
+        self.wishes.on_response(AlterPartitionResponse(topics=(topic,)), self.now, self.out)
 
 
 @pytest.fixture
@@ -146,7 +146,7 @@ def test_a_leader_that_insists_is_not_asked_for_without_a_pause(desk: Desk) -> N
     desk.out.facts.clear()
     desk.answers(0, code=ErrorCode.NOT_CONTROLLER)
     (again,) = desk.out.facts
-    desk.wishes.want(again, desk.now, desk.out)
+    desk.wishes.propose(again, desk.now, desk.out)
     desk.waits(RETRY_MS - 1)
     assert desk.asked == []
     desk.waits(1)
@@ -154,11 +154,11 @@ def test_a_leader_that_insists_is_not_asked_for_without_a_pause(desk: Desk) -> N
 
 
 def lost(desk: Desk) -> None:
-    desk.wishes.unanswered(Unanswered.BROKEN, desk.now, desk.out)
+    desk.wishes.damage_unconfirmed(RequestFailure.BROKEN, desk.now, desk.out)
 
 
 def stale(desk: Desk) -> None:
-    desk.wishes.answered(AlterPartitionResponse(error_code=ErrorCode.STALE_BROKER_EPOCH), desk.now, desk.out)
+    desk.wishes.on_response(AlterPartitionResponse(error_code=ErrorCode.STALE_BROKER_EPOCH), desk.now, desk.out)
 
 
 def forgotten(desk: Desk) -> None:
@@ -182,8 +182,8 @@ def test_a_newer_change_replaces_one_that_was_lost(desk: Desk) -> None:
     old = desk.want(0)
     desk.waits()
     desk.takes()
-    newer = old._replace(partition_epoch=7, isr=(InSync(ME, 1),))
-    desk.wishes.want(newer, desk.now, desk.out)
+    newer = old._replace(partition_epoch=7, isr=(IsrMember(ME, 1),))
+    desk.wishes.propose(newer, desk.now, desk.out)
     lost(desk)
     desk.waits(RETRY_MS)
     assert desk.asked[0].topics[0].partitions[0].partition_epoch == 7

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule, run_state_machine_as_test
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import Links, LinkStage, Unanswered
+from odradek.core.cluster.links import Links, LinkStage, RequestFailure
 from odradek.core.effects import Close, Dial, Note, Send
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
@@ -36,12 +36,12 @@ class Asked:
         self.ends: list[Any] = []
         self.again = False
 
-    def answered(self, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, body: Any, now: Now, out: Out) -> None:
         assert not self.bench.asking, "an ask ended inside `ask`"
         assert body.throttle_time_ms == self.number, "the answer to somebody else's request"
         self.ends.append(body)
 
-    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
+    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
         assert not self.bench.asking, "an ask ended inside `ask`"
         self.ends.append(why)
         if self.again:
@@ -198,7 +198,7 @@ def test_a_request_that_the_other_node_does_not_know_ends_and_the_connection_sta
     conn = bench.accept()
     bench.answer(conn, ranges)
     bench.sleep(0)
-    assert asked.ends == [Unanswered.UNSUPPORTED]
+    assert asked.ends == [RequestFailure.UNSUPPORTED]
     assert bench.peers[conn].open
     assert "another node does not know a request" in bench.notes
 
@@ -212,8 +212,8 @@ def test_a_request_that_the_agreed_version_cannot_carry_ends_alone() -> None:
     bench.answer(conn, {15: (0, 0), HEARTBEAT: (0, 4)})
     bench.answer(conn)
     bench.sleep(0)
-    assert asked.ends == [Unanswered.UNSUPPORTED]
-    assert len(other.ends) == 1 and other.ends[0] is not Unanswered.UNSUPPORTED
+    assert asked.ends == [RequestFailure.UNSUPPORTED]
+    assert len(other.ends) == 1 and other.ends[0] is not RequestFailure.UNSUPPORTED
     assert "a request cannot be encoded in a version" in bench.notes
 
 
@@ -238,7 +238,7 @@ def test_a_node_that_refuses_every_version_is_given_up() -> None:
     conn = bench.accept()
     for _ in range(5):
         bench.answer(conn, {GREETING: (0, 9)}, oldest=-1)
-    assert asked.ends == [Unanswered.UNREACHABLE]
+    assert asked.ends == [RequestFailure.UNREACHABLE]
     assert not bench.peers[conn].open
 
 
@@ -247,7 +247,7 @@ def test_a_node_that_never_says_its_versions_is_given_up() -> None:
     asked = bench.ask(timeout_ms=60_000)
     conn = bench.accept()
     bench.sleep(bench.limits.dial_ms_max)
-    assert asked.ends == [Unanswered.UNREACHABLE]
+    assert asked.ends == [RequestFailure.UNREACHABLE]
     assert not bench.peers[conn].open
     assert "another node did not report its versions" in bench.notes
 
@@ -260,9 +260,9 @@ def test_a_late_answer_ends_the_connection_and_all_that_waited_for_it() -> None:
     bench.sleep(1000)
 
     assert [one.ends for one in (slow, quick, waiting)] == [
-        [Unanswered.BROKEN],
-        [Unanswered.LATE],
-        [Unanswered.UNREACHABLE],
+        [RequestFailure.BROKEN],
+        [RequestFailure.LATE],
+        [RequestFailure.UNREACHABLE],
     ]
     assert [one.ends[0].sent for one in (slow, quick, waiting)] == [True, True, False]
     assert not bench.peers[conn].open
@@ -274,13 +274,13 @@ def test_a_request_that_was_never_sent_ends_alone_when_its_time_is_over() -> Non
     bench = Bench()
     dialling = bench.ask(timeout_ms=10)
     bench.sleep(10)
-    assert dialling.ends == [Unanswered.UNREACHABLE]
+    assert dialling.ends == [RequestFailure.UNREACHABLE]
 
     sent = [bench.ask() for _ in range(2)]
     conn = bench.connect()
     behind = bench.ask(timeout_ms=10)
     bench.sleep(10)
-    assert behind.ends == [Unanswered.CROWDED]
+    assert behind.ends == [RequestFailure.CROWDED]
     assert bench.peers[conn].open and not any(one.ends for one in sent)
 
 
@@ -291,7 +291,7 @@ def test_at_most_so_many_requests_are_in_flight_and_so_many_wait() -> None:
     more = [bench.ask() for _ in range(5)]
     assert len(bench.peers[conn].requests) == 2
     bench.sleep(0)
-    assert [one.ends for one in more] == [[], [], [], [], [Unanswered.CROWDED]]
+    assert [one.ends for one in more] == [[], [], [], [], [RequestFailure.CROWDED]]
     for _ in range(5):
         bench.answer(conn)
     assert all(len(one.ends) == 1 for one in (first, *more))
@@ -301,7 +301,7 @@ def test_only_so_many_lanes_are_opened() -> None:
     bench = Bench()
     asked = [bench.ask(port=port) for port in range(5)]
     bench.sleep(0)
-    assert [one.ends for one in asked] == [[], [], [], [], [Unanswered.CROWDED]]
+    assert [one.ends for one in asked] == [[], [], [], [], [RequestFailure.CROWDED]]
     assert "too many lanes to other nodes" in bench.notes
 
 
@@ -315,9 +315,9 @@ def test_a_refused_connection_is_retried_after_growing_pauses_and_requests_fail_
         while len(bench.peers) == dials:
             refused.append(bench.ask())
             bench.sleep(1)
-        assert all(one.ends == [Unanswered.UNREACHABLE] for one in refused[:-1])
+        assert all(one.ends == [RequestFailure.UNREACHABLE] for one in refused[:-1])
         pauses.append((bench.mono - since) // MS)
-    assert first.ends == [Unanswered.UNREACHABLE]
+    assert first.ends == [RequestFailure.UNREACHABLE]
     for pause, meant in zip(pauses, [50, 100, 200, 400, 500, 500, 500], strict=True):
         assert meant * 4 // 5 <= pause <= meant * 6 // 5 + 2
     assert len(set(pauses[-3:])) == 3, "two nodes that lost the same one do not dial it in step"
@@ -342,7 +342,7 @@ def test_a_request_repeated_from_its_failure_is_sent_later() -> None:
     asked.again = True
     bench.do("wake")
     bench.do("wake")
-    assert asked.ends == [Unanswered.UNREACHABLE] * 2
+    assert asked.ends == [RequestFailure.UNREACHABLE] * 2
 
 
 def test_an_unused_lane_is_closed_and_forgotten() -> None:
@@ -382,7 +382,7 @@ def test_an_answer_to_another_request_ends_the_connection() -> None:
     conn = bench.connect()
     bench.peers[conn].requests.popleft()
     bench.answer(conn)
-    assert [one.ends for one in asked] == [[Unanswered.GARBLED], [Unanswered.BROKEN]]
+    assert [one.ends for one in asked] == [[RequestFailure.GARBLED], [RequestFailure.BROKEN]]
     assert "another node sent a response that cannot be decoded" in bench.notes
 
 
@@ -392,7 +392,7 @@ def test_versions_that_come_with_an_error_are_none() -> None:
     conn = bench.accept()
     request = bench.peers[conn].requests.popleft()
     bench.do("received", conn, whole(request, ApiVersionsResponse(error_code=ErrorCode.INVALID_REQUEST), 4))
-    assert asked.ends == [Unanswered.UNREACHABLE]
+    assert asked.ends == [RequestFailure.UNREACHABLE]
 
 
 class Network(RuleBasedStateMachine):

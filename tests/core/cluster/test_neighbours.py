@@ -3,11 +3,11 @@
 from typing import Any
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.links import RequestFailure
 from odradek.core.cluster.neighbours import Neighbour
 from odradek.core.types import NodeId, Now
 from odradek.core.wire.metadata import MetadataRequest, MetadataResponse
-from tests.support.town import BROKERS, Town
+from tests.support.lab_cluster import BROKERS, LabCluster
 
 
 class Listening:
@@ -16,25 +16,25 @@ class Listening:
     def __init__(self) -> None:
         self.heard: list[Any] = []
 
-    def answered(self, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, body: Any, now: Now, out: Out) -> None:
         self.heard.append(body)
 
-    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
+    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
         self.heard.append(why)
 
 
-def asked(town: Town, node: int) -> Any:
+def asked(town: LabCluster, node: int) -> Any:
     """The answer that the first node gets from another."""
     listening = Listening()
     lab = town.labs[1]
     neighbour = Neighbour(lab.node.broker, NodeId(node), "test")
-    lab.act(lambda now, out: neighbour.ask(MetadataRequest(), 1_000, listening, now, out))
+    lab.act(lambda now, out: neighbour.send_request(MetadataRequest(), 1_000, listening, now, out))
     assert town.run(2_000, lambda: listening.heard)
     return listening.heard[0]
 
 
 def test_another_broker_answers_where_it_is_registered() -> None:
-    town = Town(2)
+    town = LabCluster(2)
     assert town.run(10_000, lambda: town.ready)
     assert isinstance(asked(town, 2), MetadataResponse)
     where = Neighbour(town.labs[1].node.broker, NodeId(2), "test").address
@@ -43,6 +43,6 @@ def test_another_broker_answers_where_it_is_registered() -> None:
 
 
 def test_one_that_is_not_registered_cannot_be_reached() -> None:
-    town = Town(2)
+    town = LabCluster(2)
     assert town.run(10_000, lambda: town.ready)
-    assert asked(town, 7) is Unanswered.UNREACHABLE
+    assert asked(town, 7) is RequestFailure.UNREACHABLE

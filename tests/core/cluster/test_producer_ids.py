@@ -5,9 +5,9 @@ from odradek.core import events as ev
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.controller import ProducerIdBlock
 from odradek.core.wire.producers import InitProducerIdRequest
+from tests.support.exchanges import booted, init_producer
 from tests.support.lab import Lab
-from tests.support.talk import booted, init_producer
-from tests.support.town import Town
+from tests.support.lab_cluster import LabCluster
 
 REQUEST = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0)
 
@@ -52,7 +52,7 @@ def test_many_requests_that_wait_for_one_block_all_get_different_ids() -> None:
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     for one in clients:
         one.send(REQUEST, 5)
-    assert sum(one.answers() for one in clients) == 0
+    assert sum(one.responses_waiting() for one in clients) == 0
     lab.hold = lambda effect: False
     lab.release()
     assert len({one.take().producer_id for one in clients}) == 5
@@ -76,13 +76,13 @@ def test_all_waiting_requests_are_refused_on_a_full_disk_and_can_be_retried() ->
 def test_without_a_controller_a_request_gets_the_error_that_all_clients_retry() -> None:
     """kafka-python looks for a transactional coordinator after COORDINATOR_NOT_AVAILABLE, by a request without a name:
     that ends its connection, again and again, and it never writes."""
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     town.kill(1)
     town.kill(2)
 
-    assert town.ask(3, REQUEST, 5).error_code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+    assert town.request(3, REQUEST, 5).error_code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
 
     town.up(1)
     assert town.run(20_000, lambda: town.controller)
-    assert town.ask(3, REQUEST, 5).producer_id >= 0
+    assert town.request(3, REQUEST, 5).producer_id >= 0

@@ -6,10 +6,16 @@ import pytest
 
 from odradek.core.base.machine import Out
 from odradek.core.base.timers import Timers
-from odradek.core.cluster.links import Unanswered
-from odradek.core.cluster.registration import ALONE_MS, RETRY_MS, BrokerRegistration, RegistrationState, registration
+from odradek.core.cluster.links import RequestFailure
+from odradek.core.cluster.registration import (
+    NO_CONTROLLER_MS,
+    RETRY_MS,
+    BrokerRegistration,
+    RegistrationState,
+    registration,
+)
 from odradek.core.errors import ErrorCode
-from odradek.core.quorum.brokers import UNWELCOME
+from odradek.core.quorum.brokers import FATAL_REGISTRATION_ERRORS
 from odradek.core.types import MS, Now
 from odradek.core.wire.brokers import (
     BrokerHeartbeatRequest,
@@ -39,7 +45,7 @@ class Desk:
         request = registration(self.broker, DIRECTORY, True, self.broker.rng)
         self.membership = BrokerRegistration(self.broker, request, self)
 
-    def ask(self, body: Any, timeout_ms: int, asker: Any, now: Now, out: Out) -> None:
+    def send_request(self, body: Any, timeout_ms: int, asker: Any, now: Now, out: Out) -> None:
         assert asker is self.membership
         self.asked.append(body)
 
@@ -50,7 +56,7 @@ class Desk:
         return body
 
     def says(self, body: Any) -> None:
-        self.membership.answered(body, self.now, self.out)
+        self.membership.on_response(body, self.now, self.out)
 
     def heartbeat(self, **answer: bool) -> Any:
         """Take the heartbeat that was sent, and answer it."""
@@ -103,10 +109,10 @@ def test_a_broker_registers_and_serves_once_it_is_not_fenced_any_more(desk: Desk
     desk.registers(epoch=5)
     desk.waits(RETRY_MS)
     assert desk.heartbeat(is_fenced=True).broker_epoch == 5
-    assert (desk.told, desk.membership.place) == ([], RegistrationState.FENCED)
+    assert (desk.told, desk.membership.state) == ([], RegistrationState.FENCED)
     desk.waits(RETRY_MS)
     desk.heartbeat()
-    assert (desk.told, desk.membership.place, desk.broker.epoch) == (["joined"], RegistrationState.IN, 5)
+    assert (desk.told, desk.membership.state, desk.broker.epoch) == (["joined"], RegistrationState.IN, 5)
 
 
 def test_from_then_on_it_says_at_each_interval_that_it_lives(joined: Desk) -> None:
@@ -140,7 +146,7 @@ def test_a_heartbeat_proves_nothing_about_a_later_time(joined: Desk) -> None:
 def test_it_asks_again_a_little_later_when_there_was_no_answer(desk: Desk) -> None:
     for _ in range(3):
         desk.takes()
-        desk.membership.unanswered(Unanswered.BROKEN, desk.now, desk.out)
+        desk.membership.damage_unconfirmed(RequestFailure.BROKEN, desk.now, desk.out)
         assert desk.asked == []
         desk.waits(RETRY_MS)
     desk.registers()
@@ -176,12 +182,12 @@ def test_a_broker_that_was_forgotten_registers_anew_at_once(joined: Desk, code: 
     assert joined.told == ["joined", "joined"]
 
 
-@pytest.mark.parametrize("code", UNWELCOME)
+@pytest.mark.parametrize("code", FATAL_REGISTRATION_ERRORS)
 def test_a_broker_that_is_refused_for_good_gives_the_reason_and_stops_asking(desk: Desk, code: ErrorCode) -> None:
     desk.takes()
     desk.says(BrokerRegistrationResponse(error_code=code))
     desk.waits(10 * RETRY_MS)
-    assert desk.told == [f"the controller refuses this broker ({code.name}): {UNWELCOME[code]}"]
+    assert desk.told == [f"the controller refuses this broker ({code.name}): {FATAL_REGISTRATION_ERRORS[code]}"]
     assert desk.asked == []
 
 
@@ -243,11 +249,11 @@ def test_it_does_not_wait_longer_than_it_may(joined: Desk) -> None:
 @pytest.mark.parametrize("broken", [True, False])
 def test_without_a_controller_it_stops_soon(joined: Desk, broken: bool) -> None:
     joined.membership.leave(10_000, joined.now, joined.out)
-    for _ in range(ALONE_MS // RETRY_MS):
+    for _ in range(NO_CONTROLLER_MS // RETRY_MS):
         assert joined.told == ["joined"]
         if broken and joined.asked:
             joined.takes()
-            joined.membership.unanswered(Unanswered.BROKEN, joined.now, joined.out)
+            joined.membership.damage_unconfirmed(RequestFailure.BROKEN, joined.now, joined.out)
         joined.waits(RETRY_MS)
     assert joined.told == ["joined", "left"]
     assert "stopped without the controller's permission" in [effect.text for effect in joined.out.effects]  # type: ignore[union-attr]
@@ -262,7 +268,7 @@ def test_a_broker_that_never_registered_stops_without_a_request(desk: Desk) -> N
 def test_a_broker_that_has_left_ignores_answers_and_sends_nothing(desk: Desk) -> None:
     desk.membership.leave(10_000, desk.now, desk.out)
     desk.registers()
-    desk.membership.unanswered(Unanswered.LATE, desk.now, desk.out)
+    desk.membership.damage_unconfirmed(RequestFailure.LATE, desk.now, desk.out)
     desk.membership.poke(desk.now, desk.out)
     desk.waits(HEARTBEAT_MS)
-    assert (desk.told, desk.asked, desk.membership.place) == (["left"], [], RegistrationState.GONE)
+    assert (desk.told, desk.asked, desk.membership.state) == (["left"], [], RegistrationState.GONE)

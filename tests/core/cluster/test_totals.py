@@ -2,11 +2,13 @@
 
 from odradek.core.cluster.totals import of_cluster
 from odradek.core.metrics.own import of_broker
-from tests.support.transacting import begun
+from tests.support.transacting import with_producer
 
 
 def test_each_total_has_its_use_and_the_bound_that_is_in_force() -> None:
-    lab, p = begun(config={"limits.acls": "7", "max.connections": "9", "limits.open.transactions.bytes": "1000"})
+    lab, p = with_producer(
+        config={"limits.acls": "7", "max.connections": "9", "limits.open.transactions.bytes": "1000"}
+    )
     p.write(b"a")
     broker = lab.node.broker
     found = {one.setting: one for one in (*of_cluster(broker.metadata.image, broker.limits), *of_broker(broker))}

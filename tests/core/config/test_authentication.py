@@ -41,7 +41,7 @@ def test_described_settings_have_no_secret():
     lab = guarded(texts | {"sasl.jaas.config": "PlainLoginModule required password=canary;"})
     wanted = DescribeConfigsResource(resource_type=4, resource_name="0", configuration_keys=None)
 
-    answer = log_in(lab.connect()).ask(DescribeConfigsRequest(resources=(wanted,), include_synonyms=True))
+    answer = log_in(lab.connect()).request(DescribeConfigsRequest(resources=(wanted,), include_synonyms=True))
 
     assert {one.name for one in answer.results[0].configs if one.is_sensitive} >= texts.keys()
     assert "canary" not in repr(answer)

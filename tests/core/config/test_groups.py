@@ -4,7 +4,7 @@ from odradek.core.config.groups import assignors_named
 from odradek.core.config.setting import ConfigError
 from odradek.core.configs import parse_broker
 from odradek.core.features.groups.settings import CONSUMER_SETTINGS
-from tests.support.clusters import PaperCluster
+from tests.support.clusters import FakeCluster
 
 
 def test_assignors_have_short_names_or_those_of_kafkas_classes():
@@ -18,7 +18,7 @@ def test_an_unknown_migration_policy_is_refused():
 
 
 def test_the_bounds_hold_for_the_value_of_a_group_and_not_for_that_of_the_broker():
-    cluster = PaperCluster({"group.consumer.heartbeat.interval.ms": "100"})
+    cluster = FakeCluster({"group.consumer.heartbeat.interval.ms": "100"})
     setting = CONSUMER_SETTINGS.heartbeat_interval_ms
     cluster.set("g", setting.name, "20000")
 

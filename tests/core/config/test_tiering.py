@@ -3,10 +3,10 @@
 import pytest
 
 from odradek.core.errors import ErrorCode
-from tests.support.lab import Lab
-from tests.support.talk import (
+from tests.support.exchanges import (
     creation,
 )
+from tests.support.lab import Lab
 from tests.support.tiers import (
     CHECK_MS,
     TIERED,
@@ -24,12 +24,12 @@ from tests.support.tiers import (
     ],
 )
 def test_settings_that_do_not_fit_are_refused(settings, words):
-    result = tiered_lab().connect().ask(creation("t", **TIERED | settings)).topics[0]
+    result = tiered_lab().connect().request(creation("t", **TIERED | settings)).topics[0]
     assert (result.error_code, words in result.error_message) == (ErrorCode.INVALID_CONFIG, True)
 
 
 def test_tiering_needs_a_store_and_the_feature_level():
     for lab, words in ((Lab().boot(), "remote.storage.url"), (tiered_lab(limits={"level_max": 2}), "cluster upgrade")):
-        assert words in lab.connect().ask(creation("t", **TIERED)).topics[0].error_message
+        assert words in lab.connect().request(creation("t", **TIERED)).topics[0].error_message
         lab.sleep(2 * CHECK_MS)
         assert not lab.node.broker.metadata.image.incarnation

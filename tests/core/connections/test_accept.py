@@ -1,7 +1,7 @@
 """Which connections are accepted, and how long they may be idle."""
 
 from odradek.core.errors import ErrorCode
-from tests.support.talk import alter, booted, create, fetching
+from tests.support.exchanges import alter, booted, create, fetching
 
 
 def test_a_setting_cannot_forbid_all_connections():
@@ -42,7 +42,7 @@ def test_a_connection_that_waits_for_a_response_is_not_idle():
     create(client, "t")
     client.send(fetching("t", (0, 0), wait_ms=5_000), 12)
     lab.sleep(4_999)
-    assert (client.answers(), client.is_closed) == (0, False)
+    assert (client.responses_waiting(), client.is_closed) == (0, False)
 
 
 def test_a_late_response_restarts_the_idle_time():
@@ -50,7 +50,7 @@ def test_a_late_response_restarts_the_idle_time():
     create(client, "t")
     client.send(fetching("t", (0, 0), wait_ms=900), 12)
     lab.sleep(1_899)
-    assert (client.answers(), client.is_closed) == (1, False)
+    assert (client.responses_waiting(), client.is_closed) == (1, False)
     lab.sleep(1_000)
     assert client.is_closed
 

@@ -12,11 +12,11 @@ from odradek.core.limits import Limits
 from odradek.core.node import Node
 from odradek.core.quorum.identity import Identity
 from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
-from tests.support import town as towns
+from tests.support import lab_cluster as towns
+from tests.support.exchanges import creation
 from tests.support.lab import ADDRESS, IDENTITY, Lab
+from tests.support.lab_cluster import LabCluster
 from tests.support.logins import PLAIN_USERS, SASL, SCRAM, USERS, log_in
-from tests.support.talk import creation
-from tests.support.town import Town
 
 AMONG_NODES = {
     "listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
@@ -45,20 +45,20 @@ def test_nonces_come_from_the_secret_and_not_from_the_random_stream():
         lab = Lab()
         lab.node = Node(parse_broker(SASL), Limits(), Random(seed), IDENTITY, secret)
         client = lab.boot().connect()
-        client.ask(SaslHandshakeRequest(mechanism=SCRAM))
-        return client.ask(SaslAuthenticateRequest(auth_bytes=b"n,,n=a,r=x")).auth_bytes
+        client.request(SaslHandshakeRequest(mechanism=SCRAM))
+        return client.request(SaslAuthenticateRequest(auth_bytes=b"n,,n=a,r=x")).auth_bytes
 
     assert challenge(1, b"a" * 32) == challenge(2, b"a" * 32) != challenge(2, b"b" * 32)
 
 
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 def test_nodes_log_in_to_one_another_and_renew_their_sessions_in_time(mechanism):
-    town = Town(4, roles={4: "broker"}, **AMONG_NODES, sasl_enabled_mechanisms=mechanism)
+    town = LabCluster(4, roles={4: "broker"}, **AMONG_NODES, sasl_enabled_mechanisms=mechanism)
     assert town.run(20_000, lambda: town.ready)
     request, client = creation("t", 4), log_in(town.client(4), mechanism)
     request.topics[0].replication_factor = 3
     client.send(request)
-    assert town.run(2000, client.answers)
+    assert town.run(2000, client.responses_waiting)
     town.run(1000)
     before = set(town.pairs)
 
@@ -70,7 +70,7 @@ def test_nodes_log_in_to_one_another_and_renew_their_sessions_in_time(mechanism)
 
 
 def test_with_scram_a_whole_cluster_starts_again_from_its_logs():
-    town = Town(**AMONG_NODES)
+    town = LabCluster(**AMONG_NODES)
     assert town.run(20_000, lambda: town.ready)
     for act in (town.kill, town.up):
         for node in (1, 2, 3):
@@ -79,7 +79,7 @@ def test_with_scram_a_whole_cluster_starts_again_from_its_logs():
 
 
 def test_nodes_with_a_wrong_password_elect_no_controller_and_are_reported_once():
-    town = Town(**AMONG_NODES | {"sasl.password": "wrong"})
+    town = LabCluster(**AMONG_NODES | {"sasl.password": "wrong"})
     assert not town.run(10_000, lambda: town.controller)
     notes = [note.fields for note in town.labs[1].notes if note.text == "login failed"]
     assert [one["level"] for one in notes].count("warning") == 1 < len(notes)

@@ -37,7 +37,7 @@ def opened(sessions: FetchSessions, *indexes: int, now: int = 0) -> FetchSession
 
 
 def wanted(session: FetchSession) -> list[int]:
-    return [key[2] for key in session.wanted]
+    return [key[2] for key in session.cached]
 
 
 def refusal(act: Callable[[], object]) -> ErrorCode:
@@ -69,7 +69,7 @@ def test_a_request_in_a_session_adds_changes_and_forgets_partitions() -> None:
     sessions = cache()
     first = opened(sessions, 0, 1)
     again, _ = sessions.open(request(1, 2, session=first.id, epoch=1, offset=9, forget=(0,)), False, 0)
-    assert {key[2]: one.partition.fetch_offset for key, one in again.wanted.items()} == {1: 9, 2: 9}
+    assert {key[2]: one.partition.fetch_offset for key, one in again.cached.items()} == {1: 9, 2: 9}
 
 
 def test_a_repeated_epoch_is_refused() -> None:
@@ -166,7 +166,7 @@ def test_a_session_that_outgrows_its_bound_must_begin_anew() -> None:
 
 
 def loud(session: FetchSession) -> list[int]:
-    return [key[2] for key in session.loud]
+    return [key[2] for key in session.dirty]
 
 
 def test_a_partition_that_was_served_goes_to_the_end_of_the_line() -> None:
@@ -217,7 +217,7 @@ def quiet(*indexes: int) -> tuple[FetchSessions, FetchSession, list[Leader]]:
     session = opened(sessions, *indexes)
     leaders = [Leader(index) for index in indexes]
     for leader in leaders:
-        session.quieten(("t", ZERO, leader.partition.partition), leader)
+        session.mark_up_to_date(("t", ZERO, leader.partition.partition), leader)
     return sessions, session, leaders
 
 

@@ -16,8 +16,8 @@ from odradek.core.wire.frames import encode_request, payload
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
 from odradek.core.wire.versions import ApiVersionsRequest
+from tests.support.exchanges import booted
 from tests.support.logins import SCRAM, credentials, guarded, is_served, log_in, principal
-from tests.support.talk import booted
 
 HELLO = ApiVersionsRequest(client_software_name="a", client_software_version="1")
 SHORT = {"connections.max.reauth.ms": "5000"}
@@ -26,7 +26,7 @@ WITH_PASSWORD = MECHANISMS[:3]
 
 def begun(lab, mechanism="PLAIN", version=1):
     client = lab.connect()
-    assert client.ask(SaslHandshakeRequest(mechanism=mechanism), version).error_code == 0
+    assert client.request(SaslHandshakeRequest(mechanism=mechanism), version).error_code == 0
     return client
 
 
@@ -40,7 +40,7 @@ def answer_to(lab, mechanism, message):
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 def test_a_client_that_has_logged_in_is_served_as_its_user(mechanism):
     client = guarded().connect()
-    assert {0, 17, 36} <= {one.api_key for one in client.ask(HELLO, 3).api_keys}
+    assert {0, 17, 36} <= {one.api_key for one in client.request(HELLO, 3).api_keys}
     log_in(client, mechanism)
     client.lab.sleep(60_000)
     assert (principal(client), is_served(client)) == ("User:alice", True)
@@ -98,7 +98,7 @@ def test_without_a_login_no_other_request_is_even_decoded(stage, monkeypatch):
     monkeypatch.delattr(dispatch, "decode_request")
     for key, client in clients.items():
         client.raw(key.to_bytes(2) + APIS[key].lowest.to_bytes(2) + bytes(50))
-        assert (client.is_closed, client.answers()) == (True, 0)
+        assert (client.is_closed, client.responses_waiting()) == (True, 0)
 
 
 def test_a_refusal_waits_and_no_second_guess_is_looked_at():
@@ -130,7 +130,7 @@ def test_after_the_oldest_handshake_messages_have_no_header():
     bad.raw(b"\0alice\0wrong")
     lab.sleep(100)
     assert (lab.sent[good.conn].pop(), is_served(good)) == (bytes(4), True)
-    assert (bad.answers(), bad.is_closed) == (0, True)
+    assert (bad.responses_waiting(), bad.is_closed) == (0, True)
 
 
 def test_requests_before_a_login_are_few_and_small():
@@ -139,7 +139,7 @@ def test_requests_before_a_login_are_few_and_small():
     for _ in range(20):
         many.send(HELLO, 3)
     large.raw(payload(encode_request(18, 3, 1, "", HELLO)) + bytes(5000))
-    assert (many.answers(), many.is_closed, large.answers(), large.is_closed) == (8, True, 0, True)
+    assert (many.responses_waiting(), many.is_closed, large.responses_waiting(), large.is_closed) == (8, True, 0, True)
 
 
 def test_connections_without_a_login_are_bounded_in_number_and_time():
@@ -177,7 +177,7 @@ def test_a_renewal_with_anything_else_ends_the_connection(other):
 
 def test_a_renewal_that_is_only_begun_does_not_extend_the_session():
     client = log_in(guarded(SHORT).connect())
-    client.ask(SaslHandshakeRequest(mechanism=SCRAM))
+    client.request(SaslHandshakeRequest(mechanism=SCRAM))
     client.lab.sleep(5000)
     assert not is_served(client)
 
@@ -185,7 +185,7 @@ def test_a_renewal_that_is_only_begun_does_not_extend_the_session():
 def test_a_renewal_that_is_needless_or_too_soon_is_out_of_turn():
     for client in (log_in(guarded().connect()), log_in(log_in(guarded(SHORT).connect()))):
         for request in (credentials().attempt(0).request, SaslAuthenticateRequest()):
-            assert client.ask(request).error_code == ErrorCode.ILLEGAL_SASL_STATE
+            assert client.request(request).error_code == ErrorCode.ILLEGAL_SASL_STATE
         assert is_served(client)
 
 

@@ -6,9 +6,9 @@ from odradek.core.configs import ConfigError, parse_broker
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
+from tests.support.exchanges import alter, booted, request_metadata
+from tests.support.lab_cluster import LabCluster
 from tests.support.secured import limit
-from tests.support.talk import alter, ask_metadata, booted
-from tests.support.town import Town
 
 RATE = "max.connection.creation.rate"
 OWN = f"listener.name.plaintext.{RATE}"
@@ -23,7 +23,7 @@ def test_connections_beyond_the_rate_are_served_late_and_in_order(name):
         assert lab.paused == set(late[served:])
         lab.sleep(500)
     assert not lab.closed
-    assert ask_metadata(clients[-1]).brokers
+    assert request_metadata(clients[-1]).brokers
 
 
 @pytest.mark.parametrize("name", [RATE, OWN])
@@ -35,7 +35,7 @@ def test_the_rate_changes_while_connections_wait(name):
     lab.sleep(1_000)
     assert lab.paused - {clients[1].conn} == {one.conn for one in clients[3:]}
     asked = DescribeConfigsResource(resource_type=4, resource_name="0", configuration_keys=(name,))
-    assert [one.value for one in admin.ask(DescribeConfigsRequest(resources=(asked,))).results[0].configs] == ["0"]
+    assert [one.value for one in admin.request(DescribeConfigsRequest(resources=(asked,))).results[0].configs] == ["0"]
 
     assert alter(admin, 4, "0", **{name: None}).error_code == 0
     lab.sleep(1_000)
@@ -62,7 +62,7 @@ def test_the_quota_of_an_address_counts_after_the_wait():
 
 
 def test_the_quorum_does_not_wait_for_the_rate_of_the_node():
-    town = Town(3, max_connection_creation_rate="0")
+    town = LabCluster(3, max_connection_creation_rate="0")
     assert town.run(20_000, lambda: town.ready)
     lab = town.labs[1]
     assert not {town.client(1, True).conn for _ in range(20)} & lab.paused

@@ -10,8 +10,8 @@ def timed(api: ServedApi, requests: int, per_second: int) -> int:
     """How many of so many requests are timed when they come at this rate."""
     found = 0
     for number in range(requests):
-        api.left -= 1
-        if not api.left:
+        api.calls_until_timed -= 1
+        if not api.calls_until_timed:
             found += 1
             api.time_next(number * 1000 * MS // per_second)
     return found
@@ -40,17 +40,17 @@ def test_about_as_many_calls_are_timed_in_a_second_however_many_requests_there_a
 def test_one_of_so_many_requests_is_timed_at_least() -> None:
     api = ServedApi(0, 9, None, None)
     timed(api, 100_000, 1_000_000_000)
-    assert 0 < api.left < 2 * STRIDE_MAX
+    assert 0 < api.calls_until_timed < 2 * STRIDE_MAX
 
 
 def test_after_a_burst_the_next_call_can_be_timed_and_the_count_stays() -> None:
     served = ServedApi(0, 7, None, None)
     for now in range(0, 5_000_000, 1000):
-        served.left -= 1
-        if not served.left:
+        served.calls_until_timed -= 1
+        if not served.calls_until_timed:
             served.time_next(now)
-    assert served.left > 1
+    assert served.calls_until_timed > 1
 
     served.time_soon()
 
-    assert (served.left, served.count) == (1, 5000)
+    assert (served.calls_until_timed, served.count) == (1, 5000)

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.core.base.machine import Out
-from odradek.core.connections.session import NO_ANSWER, Backlog, Call, HeldCall, Session, TimedCall
+from odradek.core.connections.session import NO_RESPONSE, Backlog, Call, HeldCall, Session, TimedCall
 from odradek.core.effects import Close, Pause, Resume, Send
 from odradek.core.types import ConnId
 
@@ -48,7 +48,7 @@ def test_a_request_without_an_answer_sends_nothing_but_lets_the_next_go() -> Non
     out, one = Out(), session()
     first, second = begun(one, 2, out)
     one.finish(second, (b"2",), out)
-    one.finish(first, NO_ANSWER, out)
+    one.finish(first, NO_RESPONSE, out)
     assert sent(out) == [(b"2",)]
 
 
@@ -173,7 +173,7 @@ def test_a_call_waits_only_for_those_it_must_see_the_effects_of(kinds: list[str]
     calls, running = [], []
 
     def serve(new: Call) -> None:
-        before = [other for other in one.calls if other.answer is None]
+        before = [other for other in one.calls if other.response is None]
         before = before[: before.index(new)]
         assert all(other.api_key in beside[new.api_key] for other in before)
         running.append(new)

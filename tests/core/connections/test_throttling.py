@@ -7,9 +7,7 @@ from odradek.core.events import Spent
 from odradek.core.limits import Limits
 from odradek.core.security.quota import of_client
 from odradek.core.types import MS
-from tests.support.secured import as_user, codes, limit, limiting
-from tests.support.talk import (
-    ask_metadata,
+from tests.support.exchanges import (
     batch,
     booted,
     create,
@@ -19,8 +17,10 @@ from tests.support.talk import (
     fetching,
     produce,
     production,
+    request_metadata,
 )
-from tests.support.town import Town
+from tests.support.lab_cluster import LabCluster
+from tests.support.secured import as_user, codes, limit, limiting
 
 KILOBYTE = batch(bytes(880))
 
@@ -62,8 +62,8 @@ def test_more_connections_and_new_client_ids_get_no_more_bytes(entity):
 
 def test_a_delay_is_named_spares_others_and_ends_with_its_quota():
     lab, root, app = limited({"user": "app"}, producer_byte_rate=10)
-    assert 88_000 < app.ask(production("t", KILOBYTE), 12).throttle_time_ms < 92_000
-    assert root.ask(production("t", KILOBYTE), 12).throttle_time_ms == 0
+    assert 88_000 < app.request(production("t", KILOBYTE), 12).throttle_time_ms < 92_000
+    assert root.request(production("t", KILOBYTE), 12).throttle_time_ms == 0
     limit(root, {"user": "other"}, producer_byte_rate=1)
     lab.sleep(5_000)
     assert lab.paused == {app.conn}
@@ -78,7 +78,7 @@ def test_a_consumer_gets_its_rate_in_small_responses():
         produce(root, "t", KILOBYTE)
 
     def read(client):
-        told = client.ask(fetching("t", (0, 0), session=(0, 0)), 12)
+        told = client.request(fetching("t", (0, 0), session=(0, 0)), 12)
         assert (told.throttle_time_ms < 1_000, bool(told.session_id)) == (True, True)
         return len(fetched(told).records)
 
@@ -87,12 +87,12 @@ def test_a_consumer_gets_its_rate_in_small_responses():
 
 def test_request_time_is_measured_only_under_a_quota_and_delays_a_second_at_most():
     lab, root, app = limited({"user": "app"}, request_percentage=1)
-    assert (lab.noted(MEASURE), ask_metadata(app).throttle_time_ms, lab.noted(MEASURE)) == (False, 0, True)
+    assert (lab.noted(MEASURE), request_metadata(app).throttle_time_ms, lab.noted(MEASURE)) == (False, 0, True)
     lab.feed(Spent(app.conn, 103 * MS), Spent(root.conn, 500 * MS), Spent(99, 1))
-    assert ask_metadata(app).throttle_time_ms == 300
+    assert request_metadata(app).throttle_time_ms == 300
     lab.sleep(300)
     lab.feed(Spent(app.conn, 100 * MS))
-    assert ask_metadata(app).throttle_time_ms == 1_000
+    assert request_metadata(app).throttle_time_ms == 1_000
     limit(root, {"user": "app"}, request_percentage=None)
     lab.feed(Spent(app.conn, 1))
     assert lab.notes[-1] == (MEASURE, {"wanted": False})
@@ -108,15 +108,15 @@ def test_connections_over_the_rate_of_an_address_wait_or_are_closed():
 
 
 def test_mutations_are_counted_once_for_the_cluster():
-    town = Town()
+    town = LabCluster()
     assert town.run(20_000, lambda: town.ready)
-    town.ask(1, limiting({"user": None}, controller_mutation_rate=0.5))
-    assert town.ask(1, creation("bad name", 50)).throttle_time_ms == 0
-    first = town.ask(1, creation("a", 20))
+    town.request(1, limiting({"user": None}, controller_mutation_rate=0.5))
+    assert town.request(1, creation("bad name", 50)).throttle_time_ms == 0
+    first = town.request(1, creation("a", 20))
     assert (codes(first), first.throttle_time_ms) == (set(), 29_000)
     for node in (1, 2, 3):
-        assert codes(town.ask(node, creation("b"))) == codes(town.ask(node, deletion("a"))) == {89}
+        assert codes(town.request(node, creation("b"))) == codes(town.request(node, deletion("a"))) == {89}
         assert town.labs[node].paused
-    assert codes(town.ask(2, creation("old"), 5)) == set()
+    assert codes(town.request(2, creation("old"), 5)) == set()
     town.run(32_000)
-    assert codes(town.ask(3, deletion("a"))) == set()
+    assert codes(town.request(3, deletion("a"))) == set()

@@ -8,9 +8,9 @@ from odradek.core.limits import Limits
 from odradek.core.log.log import Log
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.wire.groups import DeleteGroupsRequest
+from tests.support.exchanges import commit, create, fetch, find
 from tests.support.lab import Client, Lab
 from tests.support.ledgers import restated
-from tests.support.talk import commit, create, fetch, find
 
 CONFIG = {"offsets.topic.num.partitions": "1", "offsets.topic.segment.bytes": "8000"}
 
@@ -77,6 +77,6 @@ def test_a_state_that_shrank_is_restated() -> None:
         commit(client, group, "t", 1)
         lab.sleep(1)
     for group in groups:
-        client.ask(DeleteGroupsRequest(groups_names=(group,)), 2)
+        client.request(DeleteGroupsRequest(groups_names=(group,)), 2)
         lab.sleep(1)
     assert log.end - GROUPS.of(lab.node.broker).hosts[0].history.since.start < 25

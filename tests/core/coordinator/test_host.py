@@ -16,9 +16,7 @@ from odradek.core.limits import Limits
 from odradek.core.types import Now
 from odradek.core.wire.commits import OffsetFetchRequest, OffsetFetchRequestGroup
 from odradek.core.wire.groups import DeleteGroupsRequest
-from tests.support.lab import Client, Lab
-from tests.support.ledgers import restated
-from tests.support.talk import (
+from tests.support.exchanges import (
     booted,
     commit,
     committed,
@@ -29,6 +27,8 @@ from tests.support.talk import (
     join_alone,
     offset_fetching,
 )
+from tests.support.lab import Client, Lab
+from tests.support.ledgers import restated
 
 ONE_SHARD = {"offsets.topic.num.partitions": "1"}
 SMALL = Limits(shard_history_min=12)
@@ -60,7 +60,7 @@ def test_a_read_behind_a_commit_waits_for_it() -> None:
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     client.send(committing("g", "t", 5), 9)
     other.send(offset_fetching("g", "t"), 9)
-    assert (client.answers(), other.answers()) == (0, 0)
+    assert (client.responses_waiting(), other.responses_waiting()) == (0, 0)
     lab.release()
     assert other.take().groups[0].topics[0].partitions[0].committed_offset == 5
 
@@ -72,7 +72,7 @@ def test_a_group_is_reported_missing_only_when_its_removal_is_committed() -> Non
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     client.send(DeleteGroupsRequest(groups_names=("g",)), 2)
     other.send(DeleteGroupsRequest(groups_names=("g",)), 2)
-    assert (client.answers(), other.answers()) == (0, 0)
+    assert (client.responses_waiting(), other.responses_waiting()) == (0, 0)
     lab.release()
     assert other.take().results[0].error_code == ErrorCode.GROUP_ID_NOT_FOUND
 
@@ -84,7 +84,7 @@ def test_a_commit_that_is_not_durable_in_time_is_refused_and_the_next_one_is_ans
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     client.send(committing("g", "t", 5), 9)
     lab.sleep(1_999)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.sleep(1)
     assert client.take().topics[0].partitions[0].error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
     assert lab.noted("shard records not committed in time")
@@ -93,10 +93,10 @@ def test_a_commit_that_is_not_durable_in_time_is_refused_and_the_next_one_is_ans
     lab.hold = lambda effect: False
     lab.release()
     assert client.take().topics[0].partitions[0].error_code == 0
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     assert committed(client, "g", "t").committed_offset == 6
     lab.sleep(10_000)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
 
 
 def test_each_write_of_a_group_has_a_time_of_its_own() -> None:
@@ -107,9 +107,9 @@ def test_each_write_of_a_group_has_a_time_of_its_own() -> None:
     lab.sleep(3_000)
     late.send(committing("g", "t", 6), 9)
     lab.sleep(2_000)
-    assert (client.answers(), late.answers()) == (1, 0)
+    assert (client.responses_waiting(), late.responses_waiting()) == (1, 0)
     lab.sleep(3_000)
-    assert late.answers() == 1
+    assert late.responses_waiting() == 1
 
 
 def test_a_read_gets_the_committed_state_if_the_commit_before_it_takes_long() -> None:
@@ -120,12 +120,12 @@ def test_a_read_gets_the_committed_state_if_the_commit_before_it_takes_long() ->
     client.send(committing("g", "t", 5), 9)
     reader.send(offset_fetching("g", "t"), 9)
     lab.sleep(READ_WAIT_MS - 1)
-    assert reader.answers() == 0
+    assert reader.responses_waiting() == 0
     lab.sleep(1)
     assert reader.take().groups[0].topics[0].partitions[0].committed_offset == 4
     lab.hold = lambda effect: False
     lab.release()
-    assert (reader.answers(), committed(reader, "g", "t").committed_offset) == (0, 5)
+    assert (reader.responses_waiting(), committed(reader, "g", "t").committed_offset) == (0, 5)
     assert host(lab).shard.uncommitted.by_group == {}
 
 
@@ -146,7 +146,7 @@ def test_replies_come_in_the_order_of_their_commits() -> None:
         client.send(committing("g", "t", number), 9)
     lab.hold = lambda effect: False
     lab.release()
-    assert client.answers() == 5
+    assert client.responses_waiting() == 5
     assert [client.take().topics[0].partitions[0].error_code for _ in range(5)] == [0] * 5
     assert committed(client, "g", "t").committed_offset == 4
 
@@ -159,7 +159,7 @@ def test_replaying_the_log_is_the_same_as_having_lived(clean: bool) -> None:
     join_alone(client, "members")
     create(client, "gone")
     commit(client, "g1", "gone", 5)
-    client.ask(deletion("gone"))
+    client.request(deletion("gone"))
     before = ledger(lab)
     assert ledger(restart(lab, clean)) == before
 
@@ -213,7 +213,7 @@ def test_commits_that_were_not_stored_are_not_remembered() -> None:
     lab.hold = lambda effect: isinstance(effect, ef.Read)
     assert commit(client, "g", "t", 6) == ErrorCode.COORDINATOR_NOT_AVAILABLE
     lab.fail = lambda effect: None
-    answer = client.ask(offset_fetching("g", "t"), 9)
+    answer = client.request(offset_fetching("g", "t"), 9)
     assert answer.groups[0].error_code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
     lab.hold = lambda effect: False
     lab.release()
@@ -231,7 +231,7 @@ def test_nothing_is_served_while_the_log_is_loaded() -> None:
     client = again.connect()
     loading = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
     assert commit(client, "g", "t", 6) == loading
-    assert client.ask(offset_fetching("g", "t"), 9).groups[0].error_code == loading
+    assert client.request(offset_fetching("g", "t"), 9).groups[0].error_code == loading
     again.hold = lambda effect: False
     while again.held:
         again.release()
@@ -251,7 +251,7 @@ def test_rot_in_one_shard_closes_it_and_no_other(at: int) -> None:
     files[f"{name}/{0:020d}.log"][at] ^= 0xFF
     again = Lab(files=files, config={"offsets.topic.num.partitions": "2"}).boot()
     client = again.connect()
-    answer = client.ask(offset_fetching(groups[0], "t"), 9)
+    answer = client.request(offset_fetching(groups[0], "t"), 9)
     assert answer.groups[0].error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
     assert committed(client, groups[1], "t").committed_offset == 5
     assert again.halted is None
@@ -264,7 +264,7 @@ def test_a_shard_whose_file_cannot_be_read_is_closed_and_no_crash() -> None:
     again = Lab(files=lab.stop(), config=ONE_SHARD)
     again.fail = lambda effect: "EIO" if isinstance(effect, ef.Read) and effect.file.startswith(name) else None
     again.boot()
-    answer = again.connect().ask(offset_fetching("g", "t"), 9)
+    answer = again.connect().request(offset_fetching("g", "t"), 9)
     assert answer.groups[0].error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
 
 
@@ -315,7 +315,7 @@ def test_a_request_for_many_large_groups_is_served_in_slices(what: str) -> None:
     lab.sleep(1)
     client.send(DeleteGroupsRequest(groups_names=groups) if what == "delete" else OffsetFetchRequest(groups=whole))
     lab.sleep(5)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.sleep(10)
     answer = client.take()
     parts = answer.results if what == "delete" else answer.groups

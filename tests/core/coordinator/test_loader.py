@@ -10,10 +10,10 @@ from odradek.core.features.groups.shard import Shard
 from odradek.core.features.transactions.shard import TxnShard
 from odradek.core.limits import Limits
 from odradek.core.wire.commits import OffsetCommitRequestPartition
+from tests.support.exchanges import booted, commit, committed, committing, create, find, offset_fetching
 from tests.support.lab import Client, Lab
 from tests.support.ledgers import restated
-from tests.support.talk import booted, commit, committed, committing, create, find, offset_fetching
-from tests.support.transacting import begun, restarted, shard, with_idle_ids
+from tests.support.transacting import restarted, shard, with_idle_ids, with_producer
 
 ONE_SHARD = {"offsets.topic.num.partitions": "1"}
 NEVER = 1 << 40
@@ -23,7 +23,7 @@ def commit_all(client: Client, group: str, partitions: int, offset: int) -> None
     request = committing(group, "t", offset)
     parts = [OffsetCommitRequestPartition(partition_index=at, committed_offset=offset) for at in range(partitions)]
     request.topics[0].partitions = tuple(parts)
-    assert not any(one.error_code for one in client.ask(request, 9).topics[0].partitions)
+    assert not any(one.error_code for one in client.request(request, 9).topics[0].partitions)
 
 
 def states(lab: Lab) -> list[object]:
@@ -61,7 +61,7 @@ def test_a_node_answers_while_it_loads() -> None:
     find(client, "g")
     commit_all(client, "g", 100, 5)
     again = Lab(files=lab.files, config=ONE_SHARD, limits=Limits(shard_work_per_step=10)).boot()
-    answer = again.connect().ask(offset_fetching("g", "t"), 9)
+    answer = again.connect().request(offset_fetching("g", "t"), 9)
     assert answer.groups[0].error_code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
     again.sleep(20)
     assert committed(again.connect(), "g", "t").committed_offset == 5
@@ -96,7 +96,7 @@ def test_a_long_log_without_a_checkpoint_is_replayed_whole_and_only_once(monkeyp
 
 
 def test_transactional_ids_are_restated_and_replayed_in_slices(monkeypatch: pytest.MonkeyPatch) -> None:
-    lab, _ = begun(limits=Limits(shard_work_per_step=50, shard_history_min=100))
+    lab, _ = with_producer(limits=Limits(shard_work_per_step=50, shard_history_min=100))
     with_idle_ids(lab, [f"job-{number}" for number in range(300)])
     lab.sleep(100)
     assert lab.noted("shard log restated")

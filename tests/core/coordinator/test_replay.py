@@ -9,8 +9,8 @@ from odradek.core.limits import Limits
 from odradek.core.records.batch import Header
 from odradek.core.records.read import records
 from odradek.core.types import Now, Offset
+from tests.support.exchanges import batch, booted, create, delete_records, produce
 from tests.support.lab import Lab
-from tests.support.talk import batch, booted, create, delete_records, produce
 
 
 class Sink:
@@ -44,7 +44,7 @@ def bench(read_bytes: int = 1 << 20, count: int = 10, **settings: str) -> tuple[
 
 def run(lab: Lab, replay: Replay) -> None:
     out = Out()
-    replay.go_on(Now(lab.mono, lab.wall), out)
+    replay.read_next(Now(lab.mono, lab.wall), out)
     for effect in out.effects:
         lab.perform(effect)
     lab.feed()

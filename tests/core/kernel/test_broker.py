@@ -10,8 +10,8 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.limits import Limits
 from odradek.core.records.batch import CREATE_TIME, GZIP, LOG_APPEND_TIME
 from odradek.core.types import MS, NO_TOPIC_ID, Now
+from tests.support.exchanges import alter, booted, create
 from tests.support.lab import Lab
-from tests.support.talk import alter, booted, create
 
 
 def bench(**settings: str) -> Lab:

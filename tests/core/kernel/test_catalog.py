@@ -7,8 +7,20 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
+from tests.support.exchanges import (
+    alter,
+    batch,
+    booted,
+    create,
+    creation,
+    deletion,
+    fetch,
+    fetching,
+    find,
+    produce,
+    values,
+)
 from tests.support.lab import Lab
-from tests.support.talk import alter, batch, booted, create, creation, deletion, fetch, fetching, find, produce, values
 
 
 def log(lab: Lab, name: str = "t", index: int = 0) -> Any:
@@ -31,7 +43,7 @@ def test_partitions_that_are_added_come_behind_those_that_are_there() -> None:
     produce(client, "t", batch(b"one"))
     before = log(lab)
     request = CreatePartitionsRequest(topics=(CreatePartitionsTopic(name="t", count=3, assignments=None),))
-    assert client.ask(request).results[0].error_code == 0
+    assert client.request(request).results[0].error_code == 0
     assert len(lab.node.broker.topics["t"].leaders) == 3
     assert log(lab) is before
     assert produce(client, "t", batch(b"two"), 2).error_code == 0
@@ -42,7 +54,7 @@ def test_calls_that_wait_for_a_deleted_topic_are_answered() -> None:
     create(client, "t")
     waiting = lab.connect()
     waiting.send(fetching("t", (0, 0), wait_ms=60_000), 12)
-    client.ask(deletion("t"))
+    client.request(deletion("t"))
     assert waiting.take().responses[0].partitions[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     assert "t" not in {leader.name for leader in lab.node.broker.replicas.by_log.values()}
 
@@ -52,7 +64,7 @@ def test_a_deleted_topic_leaves_no_files_and_its_name_begins_anew() -> None:
     create(client, "t")
     produce(client, "t", batch(b"old"))
     folder = log(lab).name
-    client.ask(deletion("t"))
+    client.request(deletion("t"))
     lab.sleep(120_000)
     assert not [name for name in lab.files if name.startswith(folder)]
     client = lab.connect()

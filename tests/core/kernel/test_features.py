@@ -7,7 +7,7 @@ from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.kernel.features import ReplicaHooks
 from odradek.core.replica.leader import Leader
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
-from tests.support.talk import booted, commit, create, find
+from tests.support.exchanges import booted, commit, create, find
 
 
 class RecordingFeature(Feature[list], ReplicaHooks):
@@ -57,7 +57,7 @@ def test_a_feature_that_is_added_to_the_list_sees_the_life_of_a_replica(monkeypa
     lab, client = booted()
 
     create(client, "t", 1)
-    client.ask(DeleteTopicsRequest(topics=(DeleteTopicState(name="t"),), timeout_ms=1000))
+    client.request(DeleteTopicsRequest(topics=(DeleteTopicState(name="t"),), timeout_ms=1000))
 
     calls = [("before_role", False), ("after_role", Leader), ("dropped", False), ("topic_deleted", "t")]
     assert recording.of(lab.node.broker) == calls

@@ -12,9 +12,9 @@ from odradek.core.limits import Limits
 from odradek.core.node import Node
 from odradek.core.types import Now
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
+from tests.support.exchanges import batch, booted, create, creation, deletion, produce, read_all
 from tests.support.lab import IDENTITY, Lab
-from tests.support.talk import batch, booted, create, creation, deletion, produce, read_all
-from tests.support.town import Town
+from tests.support.lab_cluster import LabCluster
 
 
 def test_a_node_asks_for_nothing_but_its_directory_when_it_starts():
@@ -62,7 +62,7 @@ def test_a_node_that_stops_does_not_deny_a_topic_whose_creation_it_has_acknowled
 
     client.send(MetadataRequest(topics=(MetadataRequestTopic(name="t"),), allow_auto_topic_creation=False))
 
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     assert lab.noted("metadata committed while stopping, no more requests are taken")
 
 
@@ -87,7 +87,7 @@ def test_a_killed_node_has_lost_nothing_while_the_system_runs_on() -> None:
 
 
 def test_a_node_that_is_stopped_while_it_waits_for_the_others_has_stopped_cleanly() -> None:
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     for node in list(town.labs):
         town.stop(node)
@@ -111,7 +111,7 @@ def test_a_node_that_is_stopped_while_it_waits_for_the_others_has_stopped_cleanl
 
 def test_a_node_that_crashed_and_is_stopped_before_it_registers_has_not_stopped_cleanly() -> None:
     """Else it would claim that its logs are whole, and could be elected without what the crash took (specs/Elr.tla)."""
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     for node in list(town.labs):
         town.kill(node)
@@ -138,11 +138,11 @@ def logs(lab: Lab) -> set[str]:
 
 
 def test_what_is_left_of_a_topic_that_was_deleted_while_a_node_was_away_goes() -> None:
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     request = creation("t")
     request.topics[0].replication_factor = 3
-    town.ask(1, request)
+    town.request(1, request)
     leader = town.labs[1].node.broker.metadata.image.topics["t"].partitions[0].leader
     produce_to = town.client(leader)
     produce_to.send(creation("unused"))
@@ -151,7 +151,7 @@ def test_what_is_left_of_a_topic_that_was_deleted_while_a_node_was_away_goes() -
     town.run(1_000)
     town.kill(away)
     files[f"{town.labs[leader].node.broker.topics['t'].id.hex()}-0/{0:020d}.log"] = bytearray()
-    town.ask(leader, deletion("t"))
+    town.request(leader, deletion("t"))
 
     lab = town.up(away)
 

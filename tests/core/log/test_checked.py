@@ -3,7 +3,7 @@
 from typing import Any
 
 from odradek.core.base.machine import Out
-from odradek.core.log.checked import STRETCHES_KEPT, Unchecked, read
+from odradek.core.log.checked import RANGES_KEPT, Unchecked, read
 from odradek.core.log.log import Log, Slice
 from odradek.core.types import MS
 from tests.core.log.log_world import TINY, World, batch, filled
@@ -79,7 +79,7 @@ def test_piece_after_piece_is_checked_until_all_is() -> None:
     assert len(pieces) > 2
     assert [at + size for at, size in pieces[:-1]] == [at for at, _ in pieces[1:]]
     assert found.size == sum(size for _, size in pieces)
-    assert len(world.log("t").checked.stretches) == 1
+    assert len(world.log("t").checked.ranges) == 1
 
 
 def test_a_reader_that_cannot_wait_gets_what_is_checked_already() -> None:
@@ -162,9 +162,9 @@ def test_bytes_that_were_cut_off_or_deleted_meanwhile_prove_nothing() -> None:
 
 
 def test_checked_stretches_are_forgotten_when_there_are_too_many() -> None:
-    world = old(2 * STRETCHES_KEPT + 2, segment_bytes=100_000)
-    for number in range(STRETCHES_KEPT + 1):
+    world = old(2 * RANGES_KEPT + 2, segment_bytes=100_000)
+    for number in range(RANGES_KEPT + 1):
         check(world, ask(world, 4 * number, max_bytes=1))
-    assert len(world.log("t").checked.stretches) == STRETCHES_KEPT
+    assert len(world.log("t").checked.ranges) == RANGES_KEPT
     assert isinstance(ask(world, 0, max_bytes=1), Unchecked)
     assert isinstance(ask(world, 4, max_bytes=1), Slice)

@@ -137,7 +137,7 @@ def test_a_journal_that_begins_long_grows_by_as_much_before_the_next_one() -> No
     world.append("t", batch())
     world.rest()
     assert recorder.file == file
-    assert world.limits.journal_bytes_max < began <= recorder.size < recorder.enough
+    assert world.limits.journal_bytes_max < began <= recorder.size < recorder.size_max
 
 
 @pytest.mark.parametrize("limit", ["checkpoint_bytes_max", "recovery_scan_bytes"])

@@ -7,10 +7,10 @@ from odradek.core.log.flushing import FlushTimes
 
 def test_the_earliest_instant_asked_for_a_log_counts() -> None:
     times = FlushTimes()
-    times.ask("a", 10)
-    times.ask("a", 20)
+    times.schedule("a", 10)
+    times.schedule("a", 20)
     assert times.deadline == 10
-    times.ask("a", 4)
+    times.schedule("a", 4)
     assert times.deadline == 4
     assert times.take(30) == ["a"]
     assert (times.deadline, times.by_name) == (None, {})
@@ -18,8 +18,8 @@ def test_the_earliest_instant_asked_for_a_log_counts() -> None:
 
 def test_a_forgotten_log_is_no_deadline() -> None:
     times = FlushTimes()
-    times.ask("a", 1)
-    times.ask("b", 2)
+    times.schedule("a", 1)
+    times.schedule("b", 2)
     times.forget("a")
     assert times.deadline == 2
     times.forget("b")
@@ -30,7 +30,7 @@ def test_a_forgotten_log_is_no_deadline() -> None:
 def test_only_what_is_due_is_taken_the_earliest_first() -> None:
     times = FlushTimes()
     for name, at in (("c", 3), ("a", 1), ("b", 2), ("d", 9)):
-        times.ask(name, at)
+        times.schedule(name, at)
     assert times.take(3) == ["a", "b", "c"]
     assert times.deadline == 9
 
@@ -43,7 +43,7 @@ def test_any_order_of_acts_agrees_with_a_plain_dictionary() -> None:
         draw = rng.random()
         if draw < 0.6:
             at = now + rng.randrange(20)
-            times.ask(name, at)
+            times.schedule(name, at)
             model[name] = min(model.get(name, at), at)
         elif draw < 0.7:
             times.forget(name)

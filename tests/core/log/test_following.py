@@ -28,10 +28,10 @@ def placed(at: int, epoch: int = 0, count: int = 2, producer: tuple[int, int, in
 
 def refusal(world: World, data: bytearray) -> ErrorCode:
     log = world.log("t")
-    before = (log.end, log.size, log.asked, log.epochs.entries, dict(log.producers.by_id), len(log.segments))
+    before = (log.end, log.size, log.pending_end, log.epochs.entries, dict(log.producers.by_id), len(log.segments))
     with pytest.raises(Refused) as refused:
         world.follow("t", data)
-    after = (log.end, log.size, log.asked, log.epochs.entries, dict(log.producers.by_id), len(log.segments))
+    after = (log.end, log.size, log.pending_end, log.epochs.entries, dict(log.producers.by_id), len(log.segments))
     assert after == before
     return refused.value.code
 

@@ -21,7 +21,7 @@ def test_beyond_the_bound_the_first_that_came_leaves_the_memory() -> None:
     cache = room_for(8)
     first, second, third = (stored(base) for base in (0, 10, 20))
     for segment in (first, second, third):
-        cache.take("t", segment)
+        cache.add("t", segment)
     assert [segment.index_loaded for segment in (first, second, third)] == [False, True, True]
     assert len(first.index) == 1
     assert (cache.size, len(cache)) == (8 * ENTRY_BYTES, 2)
@@ -30,13 +30,13 @@ def test_beyond_the_bound_the_first_that_came_leaves_the_memory() -> None:
 def test_an_index_that_was_read_gets_a_second_chance_and_no_third() -> None:
     cache = room_for(8)
     first, second = stored(0), stored(10)
-    cache.take("t", first)
-    cache.take("t", second)
+    cache.add("t", first)
+    cache.add("t", second)
     first.index_used = True
-    cache.take("t", stored(20))
+    cache.add("t", stored(20))
     assert (first.index_loaded, second.index_loaded) == (True, False)
-    cache.take("t", stored(30))
-    cache.take("t", stored(40))
+    cache.add("t", stored(30))
+    cache.add("t", stored(40))
     assert not first.index_loaded
 
 
@@ -44,17 +44,17 @@ def test_what_is_all_in_use_still_ends_within_the_bound() -> None:
     cache = room_for(8)
     segments = [stored(base) for base in range(0, 100, 10)]
     for segment in segments:
-        cache.take("t", segment)
+        cache.add("t", segment)
         segment.index_used = True
-    assert cache.size <= cache.most
+    assert cache.size <= cache.size_max
 
 
 def test_an_index_without_a_file_is_not_forgotten() -> None:
     cache = room_for(4)
     only = stored(0)
-    cache.take("t", only)
+    cache.add("t", only)
     only.index_stored = False
-    cache.take("t", stored(10))
+    cache.add("t", stored(10))
     assert (only.index_loaded, len(only.index)) == (True, 4)
     assert ("t", 0) not in cache
 
@@ -62,8 +62,8 @@ def test_an_index_without_a_file_is_not_forgotten() -> None:
 def test_forgotten_segments_free_what_they_were_counted_for() -> None:
     cache = room_for(20)
     one, two = stored(0), stored(10)
-    cache.take("t", one)
-    cache.take("t", two)
+    cache.add("t", one)
+    cache.add("t", two)
     one.index.learn(1, 50, 1, 1)
     cache.forget("t", [one])
     assert (cache.size, len(cache)) == (4 * ENTRY_BYTES, 1)
@@ -74,18 +74,18 @@ def test_forgotten_segments_free_what_they_were_counted_for() -> None:
 def test_taking_an_index_twice_counts_once() -> None:
     cache = room_for(20)
     segment = stored(0)
-    cache.take("t", segment)
-    cache.take("t", segment)
+    cache.add("t", segment)
+    cache.add("t", segment)
     assert cache.size == 4 * ENTRY_BYTES
 
 
 def test_an_index_larger_than_the_bound_stays_until_the_next_one_comes() -> None:
     cache = room_for(4)
     large = stored(0, entries=9)
-    cache.take("t", large)
+    cache.add("t", large)
     assert (large.index_loaded, len(large.index), cache.size) == (True, 9, 9 * ENTRY_BYTES)
     following = stored(10, entries=6)
-    cache.take("t", following)
+    cache.add("t", following)
     assert (large.index_loaded, following.index_loaded, cache.size) == (False, True, 6 * ENTRY_BYTES)
 
 
@@ -93,7 +93,7 @@ def test_the_newest_index_is_never_the_one_that_makes_room() -> None:
     cache = room_for(8)
     for base in range(0, 400, 10):
         newest = stored(base, entries=2 + base % 7)
-        cache.take("t", newest)
+        cache.add("t", newest)
         newest.index_used = base % 20 == 0
         assert newest.index_loaded
         assert ("t", base) in cache

@@ -50,4 +50,4 @@ def test_it_is_told_what_was_forgotten() -> None:
     budget.enforce(out)
     (note,) = [effect for effect in out.effects if isinstance(effect, Note)]
     assert note.fields == {"level": "warning", "log": "many", "forgotten": 21, "known": 9, "bound": 13}
-    assert (budget.fresh, budget.spare) == (0, 1)
+    assert (budget.added, budget.spare) == (0, 1)

@@ -2,11 +2,11 @@
 
 import pytest
 
-from odradek.core.log.producer_table import AWAKE_MAX, Producer, ProducerTable, Seen, decode, is_whole
+from odradek.core.log.producer_table import UNPACKED_MAX, BatchMetadata, Producer, ProducerTable, decode, is_whole
 
 
 def state(number: int, batches: int = 1, txn_first: int = -1) -> Producer:
-    seen = tuple(Seen(i, i + 1, number + i, 1, 900 + number) for i in range(batches))
+    seen = tuple(BatchMetadata(i, i + 1, number + i, 1, 900 + number) for i in range(batches))
     return Producer(3, seen, 1000 + number, -1, txn_first)
 
 
@@ -18,65 +18,65 @@ def table(count: int) -> ProducerTable:
 
 
 def test_what_is_packed_is_found_as_it_was() -> None:
-    made = table(3 * AWAKE_MAX)
-    assert len(made) == 3 * AWAKE_MAX
+    made = table(3 * UNPACKED_MAX)
+    assert len(made) == 3 * UNPACKED_MAX
     assert all(made[number] == made.find(number) == state(number, number % 6) for number in made)
-    assert 3 * AWAKE_MAX not in made
-    assert made.find(3 * AWAKE_MAX) is None
+    assert 3 * UNPACKED_MAX not in made
+    assert made.find(3 * UNPACKED_MAX) is None
     with pytest.raises(KeyError):
-        made[3 * AWAKE_MAX]
+        made[3 * UNPACKED_MAX]
 
 
 def test_the_one_unused_for_longest_comes_first() -> None:
-    made = table(3 * AWAKE_MAX)
+    made = table(3 * UNPACKED_MAX)
     assert not made.put(0, state(7))
     assert made.put(1000, state(7))
-    assert list(made) == [*range(1, 3 * AWAKE_MAX), 0, 1000]
+    assert list(made) == [*range(1, 3 * UNPACKED_MAX), 0, 1000]
     assert made.oldest(2) == [1, 2]
 
 
 def test_a_producer_is_dropped_wherever_it_is() -> None:
-    made = table(2 * AWAKE_MAX)
-    for producer_id in (0, 2 * AWAKE_MAX - 1, 5000):
+    made = table(2 * UNPACKED_MAX)
+    for producer_id in (0, 2 * UNPACKED_MAX - 1, 5000):
         made.drop(producer_id)
-    assert list(made) == list(range(1, 2 * AWAKE_MAX - 1))
+    assert list(made) == list(range(1, 2 * UNPACKED_MAX - 1))
 
 
 def test_a_copy_is_another_table() -> None:
-    made = table(2 * AWAKE_MAX)
+    made = table(2 * UNPACKED_MAX)
     other = made.copy()
     other.drop(0)
     other.put(1, state(9))
-    assert made == table(2 * AWAKE_MAX)
+    assert made == table(2 * UNPACKED_MAX)
 
 
 def test_producers_in_transactions_are_told_apart_whatever_their_number() -> None:
     made = ProducerTable()
-    for number in range(3 * AWAKE_MAX):
+    for number in range(3 * UNPACKED_MAX):
         made.put(number, state(number, txn_first=number if number % 2 else -1))
-    assert sorted(made.in_transactions()) == list(range(1, 3 * AWAKE_MAX, 2))
+    assert sorted(made.in_transactions()) == list(range(1, 3 * UNPACKED_MAX, 2))
     assert sorted(made.older_than(1005)) == [0, 2, 4]
     _, again = decode(made.encode(5)) or (0, None)
     assert again is not None
-    assert sorted(again.in_transactions()) == list(range(1, 3 * AWAKE_MAX, 2))
+    assert sorted(again.in_transactions()) == list(range(1, 3 * UNPACKED_MAX, 2))
 
 
 def test_the_oldest_are_those_whose_last_record_is() -> None:
-    assert table(3 * AWAKE_MAX).older_than(1002) == [0, 1]
-    assert sorted(table(3 * AWAKE_MAX).older_than(9999)) == list(range(3 * AWAKE_MAX))
+    assert table(3 * UNPACKED_MAX).older_than(1002) == [0, 1]
+    assert sorted(table(3 * UNPACKED_MAX).older_than(9999)) == list(range(3 * UNPACKED_MAX))
 
 
 def test_rest_packs_all_but_those_in_transactions_and_keeps_their_order() -> None:
-    made = table(AWAKE_MAX)
+    made = table(UNPACKED_MAX)
     made.put(500, state(1, txn_first=3))
-    made.rest()
-    assert list(made._awake) == [500]
-    assert list(made) == [*range(AWAKE_MAX), 500]
+    made.pack_all()
+    assert list(made._objects) == [500]
+    assert list(made) == [*range(UNPACKED_MAX), 500]
     assert made[5] == state(5, 5)
 
 
 def test_a_snapshot_is_the_table_in_its_order() -> None:
-    made = table(2 * AWAKE_MAX)
+    made = table(2 * UNPACKED_MAX)
     found = decode(made.encode(77))
     assert found == (77, made)
     assert found is not None
@@ -85,7 +85,7 @@ def test_a_snapshot_is_the_table_in_its_order() -> None:
 
 def test_the_format_is_that_of_the_first_release() -> None:
     made = ProducerTable()
-    made.put(7, Producer(1, (Seen(2, 3, 4, 1, 5),), 6, -1, -1))
+    made.put(7, Producer(1, (BatchMetadata(2, 3, 4, 1, 5),), 6, -1, -1))
     assert made.encode(9).hex() == (
         "4f505331" + "0000000000000009" + "00000001"
         "0000000000000007" + "0001" + "0000000000000006" + "ffffffff" + "ffffffffffffffff" + "01"

@@ -54,7 +54,7 @@ def test_appends_truncations_and_snapshots_agree_with_the_log(seed: int) -> None
             take(producers, len(log) - 1, *log[-1])
         first, high = sorted(rng.randint(0, len(log)) for _ in range(2))
 
-        assert producers.txns.stable(high) == read(log[:high])[0]
+        assert producers.txns.last_stable_offset(high) == read(log[:high])[0]
         assert producers.txns.aborted(first, high) == [
             one for one in read(log)[1] if one.marker >= first and one.first < high
         ]

@@ -136,10 +136,10 @@ def test_a_marker_ends_the_transaction_and_a_newer_epoch_forgets_the_batches() -
 
 def test_the_earliest_open_transaction_is_known_and_a_new_start_moves_it() -> None:
     known = replayed([header(4, 1, 0, 0, bits=TRANSACTIONAL_BIT), header(7, 2, 0, 0, bits=TRANSACTIONAL_BIT)])
-    assert known.txns.stable(8) == 4
+    assert known.txns.last_stable_offset(8) == 4
     known.cut_start(5)
-    assert known.txns.stable(8) == 5
-    assert replayed([header(0, 1, 0, 0)]).txns.stable(1) == 1
+    assert known.txns.last_stable_offset(8) == 5
+    assert replayed([header(0, 1, 0, 0)]).txns.last_stable_offset(1) == 1
 
 
 def test_producers_unused_for_longest_are_forgotten_first_and_none_in_a_transaction() -> None:

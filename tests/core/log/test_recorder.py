@@ -61,15 +61,15 @@ def test_a_refused_frame_is_said_again_without_its_bytes() -> None:
     recorder.drop("a", (), NOW)
     sequence = recorder.put([JournalEntry(journal.RANGE, "t", 0, 0, b"x")], 0, out)
     recorder.drop("b", (), NOW)
-    recorder.unsay(FrameWritten(recorder.journal_id, 0, sequence, 0), NOW)
-    assert (recorder.size, recorder.told) == (0, False)
+    recorder.take_back_frames(FrameWritten(recorder.journal_id, 0, sequence, 0), NOW)
+    assert (recorder.size, recorder.all_durable) == (0, False)
     assert recorder.frame_synced(FrameSynced(recorder.journal_id, sequence, 0)) is None
     assert (recorder.synced, recorder.settled) == (0, sequence)
     again = Out()
     recorder.put([], 0, again)
     assert said(again, recorder) == [(journal.DROP, "a"), (journal.DROP, "b")]
     assert ended(recorder, sequence + 1) == []
-    assert recorder.told
+    assert recorder.all_durable
 
 
 def test_frames_that_are_refused_together_are_said_again_once_and_in_order() -> None:
@@ -82,18 +82,18 @@ def test_frames_that_are_refused_together_are_said_again_once_and_in_order() -> 
     second = recorder.put([], 0, out)
     recorder.drop("c", (), NOW)
 
-    assert recorder.unsay(FrameWritten(recorder.journal_id, 0, first, 0), NOW)
+    assert recorder.take_back_frames(FrameWritten(recorder.journal_id, 0, first, 0), NOW)
     again = Out()
     third = recorder.put([], 0, again)
     size = recorder.size
-    assert not recorder.unsay(FrameWritten(recorder.journal_id, second_at, second, 0), NOW)
+    assert not recorder.take_back_frames(FrameWritten(recorder.journal_id, second_at, second, 0), NOW)
 
     assert said(again, recorder) == [(journal.DROP, "a"), (journal.DROP, "b"), (journal.DROP, "c")]
     assert recorder.size == size > second_at
     for sequence in (first, second):
         assert recorder.frame_synced(FrameSynced(recorder.journal_id, sequence, 0)) is None
     assert ended(recorder, third) == []
-    assert recorder.told
+    assert recorder.all_durable
 
 
 def frame_bytes_after(world: World, refused: int) -> int:
@@ -102,7 +102,7 @@ def frame_bytes_after(world: World, refused: int) -> int:
         world.append("t", batch(2))
         world.run()
         world.rest()
-    world.store.committer.recorder.lazily(world.now)
+    world.store.committer.recorder.schedule_frame(world.now)
     world.rest()
     frames = [one for one in world.disk.performed if isinstance(one, Append) and type(one.then) is FrameWritten]
     return sum(map(len, frames[-1].chunks))
@@ -141,10 +141,10 @@ def test_the_description_and_the_certificates_of_a_refused_frame_are_in_the_next
     log, recorder, first, again = world.log("t"), world.store.committer.recorder, Out(), Out()
     log.certified_base = 0
     recorder.certificates["t"] = log
-    recorder.restate(log, NOW)
+    recorder.describe_again(log, NOW)
     sequence = recorder.put([], 0, first)
 
-    recorder.unsay(FrameWritten(recorder.journal_id, 0, sequence, 0), NOW)
+    recorder.take_back_frames(FrameWritten(recorder.journal_id, 0, sequence, 0), NOW)
     recorder.put([], 0, again)
 
     assert len(log.segments) > 2
@@ -167,10 +167,10 @@ def test_a_cut_is_on_record_with_its_own_frame_only() -> None:
     before = recorder.put([], 0, Out())
     recorder.cut(log, 0, 10)
     sequence = recorder.put([], 0, Out())
-    assert recorder.uncut == {"t": sequence}
+    assert recorder.pending_cuts == {"t": sequence}
     assert ended(recorder, before) == []
     assert ended(recorder, sequence) == ["t"]
-    assert recorder.uncut == {}
+    assert recorder.pending_cuts == {}
 
 
 def test_a_cut_is_followed_by_what_the_log_is_now() -> None:
@@ -200,7 +200,7 @@ def test_a_log_start_is_certain_when_the_last_entry_about_it_is_durable() -> Non
     log.start = 1
     recorder.started(log)
     first = recorder.put([], 0, Out())
-    recorder.unsay(FrameWritten(recorder.journal_id, 0, first, 0), NOW)
+    recorder.take_back_frames(FrameWritten(recorder.journal_id, 0, first, 0), NOW)
     recorder.frame_synced(FrameSynced(recorder.journal_id, first, 0))
     assert recorder.kept_starts() == {}
     second = recorder.put([], 0, Out())

@@ -110,7 +110,7 @@ def test_on_a_full_disk_files_do_not_wait_for_their_delay(full_first: bool) -> N
         world.pass_time(200)
         world.run()
     assert "t/00000000000000000000.log" not in world.disk.names()
-    assert not world.log("t").ledger.fullness.full
+    assert not world.log("t").directory.fullness.full
 
 
 def test_delete_records_moves_the_start_into_a_segment_and_not_back() -> None:
@@ -157,7 +157,7 @@ def test_the_reserve_alone_does_not_end_a_full_disk() -> None:
     world.append("t", batch())
     for _ in range(10):
         world.run()
-        assert world.log("t").ledger.fullness.full
+        assert world.log("t").directory.fullness.full
         world.pass_time(200)
 
 

@@ -6,7 +6,7 @@ from tests.core.log.log_world import World, batch
 
 def test_a_new_round_waits_for_nothing_yet() -> None:
     made = Round(4, [])
-    assert (made.number, made.waiting, made.entries, made.shares) == (4, 0, [], [])
+    assert (made.number, made.waiting, made.entries, made.parts) == (4, 0, [], [])
 
 
 def test_a_round_in_flight_counts_what_is_still_to_come() -> None:
@@ -19,7 +19,7 @@ def test_a_round_in_flight_counts_what_is_still_to_come() -> None:
     current = world.store.committer.round
     assert current is not None
     assert current.waiting == 1
-    [share] = current.shares
+    [share] = current.parts
     assert (share.log.name, share.generation, share.end) == ("t", 0, 2)
     [covered] = share.covered
     assert (covered.direct, covered.mark) == (True, world.log("t").active.written)  # type: ignore[union-attr]

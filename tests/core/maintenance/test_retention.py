@@ -3,8 +3,8 @@
 import pytest
 
 from odradek.core.errors import ErrorCode
+from tests.support.exchanges import batch, booted, create, fetched, fetching, produce
 from tests.support.lab import Lab
-from tests.support.talk import batch, booted, create, fetched, fetching, produce
 
 SMALL = {"log.retention.check.interval.ms": "60000"}
 
@@ -32,7 +32,7 @@ def test_a_fetch_that_waits_where_records_were_dropped_is_answered_at_once() -> 
     client = lab.connect()
     client.send(fetching("t", (0, 0), wait_ms=100_000, min_bytes=1 << 20), 12)
     lab.sleep(59_999)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.sleep(1)
     assert fetched(client.take()).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
 

@@ -12,8 +12,7 @@ from odradek.core.log.log import Log
 from odradek.core.maintenance import scrub
 from odradek.core.maintenance.scrub import FINISHED, LATE, SCRUB_FILE, ScrubState
 from odradek.core.quorum.image import BROKER_RESOURCE
-from tests.support.lab import Lab
-from tests.support.talk import (
+from tests.support.exchanges import (
     alter,
     batch,
     booted,
@@ -26,7 +25,8 @@ from tests.support.talk import (
     produced,
     production,
 )
-from tests.support.town import Town
+from tests.support.lab import Lab
+from tests.support.lab_cluster import LabCluster
 
 PERIOD_MS = 100_000
 CONFIG = {"log.scrub.interval.ms": str(PERIOD_MS)}
@@ -130,7 +130,7 @@ def test_records_that_are_deleted_during_a_read_are_no_damage(whole_topic: bool)
     lab.sleep(1_000)
     lab.hold = lambda effect: False
     if whole_topic:
-        lab.connect().ask(deletion("t"))
+        lab.connect().request(deletion("t"))
     else:
         delete_records(lab.connect(), "t", 20)
 
@@ -167,15 +167,15 @@ def test_a_damaged_state_file_reads_as_no_state() -> None:
 
 @pytest.mark.parametrize("leads", [False, True])
 def test_a_damaged_replica_is_copied_again(leads: bool) -> None:
-    town = Town(3, log_scrub_interval_ms="5000")
+    town = LabCluster(3, log_scrub_interval_ms="5000")
     assert town.run(10_000, lambda: town.ready)
     request = creation("t", segment_bytes="1024")
     request.topics[0].replication_factor = 3
-    town.ask(1, request)
+    town.request(1, request)
     topics = town.labs[1].node.broker.metadata.image.topics
     leader = topics["t"].partitions[0].leader
     for _ in range(10):
-        assert produced(town.ask(leader, production("t", batch(bytes(200))), 12)).error_code == 0
+        assert produced(town.request(leader, production("t", batch(bytes(200))), 12)).error_code == 0
     lab = town.labs[leader if leads else leader % 3 + 1]
     (replica,) = lab.node.broker.replicas.by_log.values()
     file = replica.log.segments[0].file

@@ -3,10 +3,10 @@
 import pytest
 
 from odradek.core.wire.quorum import AddRaftVoterRequest, AddRaftVoterRequestListener
-from tests.support import town as towns
+from tests.support import lab_cluster as towns
+from tests.support.exchanges import creation
+from tests.support.lab_cluster import LabCluster
 from tests.support.logins import PLAIN_USERS
-from tests.support.talk import creation
-from tests.support.town import Town
 
 PORTS = {"CONTROLLER": 9190, "SAFE": 9290}
 
@@ -33,12 +33,12 @@ def test_the_quorum_decides_after_each_restart(dynamic, monkeypatch):
         return found | {"controller.quorum.voters": ",".join(f"{n}@{one}" for n, one in enumerate(quorum, 1))}
 
     monkeypatch.setattr(towns, "settings", settings)
-    town = Town(4, roles={4: "broker"}, dynamic=dynamic)
+    town = LabCluster(4, roles={4: "broker"}, dynamic=dynamic)
     assert town.run(20_000, lambda: town.ready)
     for node in (2, 3) if dynamic else ():
         end = AddRaftVoterRequestListener(name="CONTROLLER", host="127.0.0.1", port=9190 + node)
         key = {"voter_id": node, "voter_directory_id": b"directory of %3d" % node}
-        assert not town.ask(
+        assert not town.request(
             1, AddRaftVoterRequest(cluster_id="town", timeout_ms=5000, listeners=(end,), **key)
         ).error_code
     for lab in town.labs.values():
@@ -52,6 +52,6 @@ def test_the_quorum_decides_after_each_restart(dynamic, monkeypatch):
             town.up(node)
             assert town.run(20_000, lambda: town.ready)
             town.run(8000)  # A voter tells its new addresses after six seconds.
-            assert town.ask(node, creation(f"t{step}{node}")).topics[0].error_code == 0
+            assert town.request(node, creation(f"t{step}{node}")).topics[0].error_code == 0
             wrong = ("login failed", "cannot log in to another node")
             assert not [(step, node, n, one) for n, lab in town.labs.items() for one in lab.notes if one.text in wrong]

@@ -8,9 +8,9 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.metadata.metadata_log import METADATA_LOG, MetadataLog
 from odradek.core.quorum.image import PartitionImage
+from tests.support.exchanges import creation
 from tests.support.lab import Client, Lab
-from tests.support.talk import creation
-from tests.support.town import Town
+from tests.support.lab_cluster import LabCluster
 
 SESSION_MS = 9_000
 HEARTBEAT_MS = 2_000
@@ -20,7 +20,7 @@ class Court:
     """Three nodes; `chair` is the active controller, `others` are not."""
 
     def __init__(self, **config: str) -> None:
-        self.town = Town(3, **config)
+        self.town = LabCluster(3, **config)
         assert self.town.run(10_000, lambda: self.town.ready)
         self.town.run(HEARTBEAT_MS)
         self.chair = self.town.controller
@@ -111,7 +111,7 @@ def test_a_controller_that_cannot_write_now_fences_later(court: Court) -> None:
 
 def test_a_topic_is_there_when_every_live_broker_knows_it(court: Court) -> None:
     client = court.create()
-    assert court.town.run(1_000, client.answers)
+    assert court.town.run(1_000, client.responses_waiting)
     assert all("t" in lab.node.broker.topics for lab in court.town.labs.values())
     assert not court.lab.noted("not every broker knows the metadata yet")
 
@@ -119,8 +119,8 @@ def test_a_topic_is_there_when_every_live_broker_knows_it(court: Court) -> None:
 def test_a_request_waits_for_a_deaf_broker_no_longer_than_its_timeout(court: Court) -> None:
     court.deafen(court.others[0])
     client = court.create(ms=1_500)
-    assert not court.town.run(1_499, client.answers)
-    assert court.town.run(2, client.answers)
+    assert not court.town.run(1_499, client.responses_waiting)
+    assert court.town.run(2, client.responses_waiting)
     assert client.take().topics[0].error_code == 0
     assert court.lab.noted("not every broker knows the metadata yet")
 
@@ -129,7 +129,7 @@ def test_what_is_committed_is_told_so_when_the_controller_goes_before_all_know_i
     court.deafen(court.others[0])
     client = court.create(ms=1_500)
     court.town.run(500)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     raft = court.metadata.raft
     assert raft is not None
     court.lab.act(lambda now, out: raft.resign(raft.epoch, now, out))
@@ -145,7 +145,7 @@ def led_by(court: Court, *nodes: int) -> Callable[[], Any]:
 
 def test_the_preferred_leader_leads_again_when_it_has_caught_up() -> None:
     court = Court(leader_imbalance_check_interval_seconds="30")
-    assert court.town.run(1_000, court.create().answers)
+    assert court.town.run(1_000, court.create().responses_waiting)
     first = court.partition().replicas[0]
     if first == court.chair:
         raft = court.metadata.raft

@@ -8,13 +8,20 @@ from odradek.core.base.machine import Out
 from odradek.core.effects import Note
 from odradek.core.errors import ErrorCode
 from odradek.core.events import Started
-from odradek.core.metadata.leaderless import FOREIGN, HAS_LEADER, NO_LEADER, OURS, PATIENCE_MS, LeaderlessWarning
+from odradek.core.metadata.leaderless import (
+    FOREIGN,
+    HAS_LEADER,
+    NO_LEADER,
+    NO_LONGER_FOREIGN,
+    WARN_AFTER_MS,
+    LeaderlessWarning,
+)
 from odradek.core.quorum.identity import Identity
 from odradek.core.raft.voters import Endpoint
 from odradek.core.types import Now
 from odradek.core.wire.quorum import VoteResponse
 from tests.support.lab import Lab
-from tests.support.town import BOTH, Town, settings
+from tests.support.lab_cluster import BOTH, LabCluster, settings
 
 
 def told(lab: Lab, *texts: str) -> list[tuple[str, Any]]:
@@ -27,45 +34,45 @@ def told(lab: Lab, *texts: str) -> list[tuple[str, Any]]:
 
 
 def test_a_node_of_three_notes_once_that_no_other_answers_and_when_one_does() -> None:
-    town = Town(3)
+    town = LabCluster(3)
     for node in (1, 2, 3):
         town.kill(node)
     lab = town.up(1)
-    town.run(PATIENCE_MS - 1)
+    town.run(WARN_AFTER_MS - 1)
     assert told(lab, NO_LEADER, HAS_LEADER) == []
-    town.run(10 * PATIENCE_MS)
+    town.run(10 * WARN_AFTER_MS)
     assert told(lab, NO_LEADER, HAS_LEADER) == [(NO_LEADER, "127.0.0.1:9192,127.0.0.1:9193")]
     town.up(2)
-    assert town.run(PATIENCE_MS, lambda: lab.node.broker.ready)
+    assert town.run(WARN_AFTER_MS, lambda: lab.node.broker.ready)
     assert [text for text, _ in told(lab, NO_LEADER, HAS_LEADER)] == [NO_LEADER, HAS_LEADER]
 
 
 def test_a_short_election_is_not_noted() -> None:
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: all(lab.node.broker.ready for lab in town.labs.values()))
     leader = next(node for node, lab in town.labs.items() if lab.node.broker.metadata.controller is not None)
     town.kill(leader)
-    town.run(10 * PATIENCE_MS)
+    town.run(10 * WARN_AFTER_MS)
     assert [told(lab, NO_LEADER, HAS_LEADER) for lab in town.labs.values()] == [[], []]
 
 
 def test_the_last_running_node_of_three_notes_that_there_is_no_leader() -> None:
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: all(lab.node.broker.ready for lab in town.labs.values()))
     left = next(node for node, lab in town.labs.items() if lab.node.broker.metadata.controller is None)
     for node in (1, 2, 3):
         if node != left:
             town.kill(node)
-    town.run(10 * PATIENCE_MS)
+    town.run(10 * WARN_AFTER_MS)
     assert [text for text, _ in told(town.labs[left], NO_LEADER, HAS_LEADER)] == [NO_LEADER]
 
 
 def test_a_node_that_stops_alone_does_not_note_a_new_leader() -> None:
-    town = Town(3)
+    town = LabCluster(3)
     for node in (1, 2, 3):
         town.kill(node)
     lab = town.up(1)
-    town.run(2 * PATIENCE_MS)
+    town.run(2 * WARN_AFTER_MS)
     town.stop(1)
     assert lab.halted == ""
     assert [text for text, _ in told(lab, NO_LEADER, HAS_LEADER)] == [NO_LEADER]
@@ -73,13 +80,13 @@ def test_a_node_that_stops_alone_does_not_note_a_new_leader() -> None:
 
 @pytest.mark.extended
 def test_a_node_of_another_cluster_notes_that_once_for_each_controller() -> None:
-    town = Town(3)
+    town = LabCluster(3)
     town.kill(3)
     config = settings(3, dict.fromkeys((1, 2, 3), BOTH), dynamic=False)
     town.labs[3] = stranger = Lab(config=config, identity=Identity("another", b"directory of a stranger"))
     stranger._set(town.mono)
     stranger.feed(Started(""))
-    town.run(10 * PATIENCE_MS)
+    town.run(10 * WARN_AFTER_MS)
     assert sorted(told(stranger, FOREIGN)) == [(FOREIGN, "127.0.0.1:9191"), (FOREIGN, "127.0.0.1:9192")]
     assert len(told(town.labs[1], FOREIGN)) <= 1
 
@@ -89,5 +96,5 @@ def test_it_is_noted_when_a_controller_accepts_the_cluster_id_later() -> None:
     leaderless, other = LeaderlessWarning(lab.node.broker, lambda: True), Endpoint("", "n2", 9093)
     out = Out()
     for code in (ErrorCode.INCONSISTENT_CLUSTER_ID, ErrorCode.INCONSISTENT_CLUSTER_ID, 0, 0):
-        leaderless.answered(other, VoteResponse(error_code=code), Now(0, 0), out)
-    assert [effect.text for effect in out.effects if isinstance(effect, Note)] == [FOREIGN, OURS]
+        leaderless.on_response(other, VoteResponse(error_code=code), Now(0, 0), out)
+    assert [effect.text for effect in out.effects if isinstance(effect, Note)] == [FOREIGN, NO_LONGER_FOREIGN]

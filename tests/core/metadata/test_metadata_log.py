@@ -20,9 +20,20 @@ from odradek.core.wire.configs import (
     IncrementalAlterConfigsRequestAlterableConfig,
     IncrementalAlterConfigsRequestAlterConfigsResource,
 )
+from tests.support.exchanges import (
+    TOPIC,
+    alter,
+    batch,
+    booted,
+    create,
+    creation,
+    deletion,
+    init_producer,
+    produce,
+    read_all,
+)
 from tests.support.lab import Client, Lab
-from tests.support.talk import TOPIC, alter, batch, booted, create, creation, deletion, init_producer, produce, read_all
-from tests.support.town import Town
+from tests.support.lab_cluster import LabCluster
 
 
 @pytest.fixture
@@ -70,7 +81,7 @@ def test_the_image_after_a_clean_restart_is_the_one_before() -> None:
     lab, client = booted()
     busy(client, 5)
     create(client, "gone")
-    client.ask(deletion("gone"))
+    client.request(deletion("gone"))
     init_producer(client)
     before = image(lab)
     assert image(Lab(files=lab.stop()).boot()) == before
@@ -94,7 +105,7 @@ def test_settings_are_not_in_force_before_they_are_committed() -> None:
     assert "new" not in lab.node.broker.topics
     lab.release()
     assert "new" in lab.node.broker.topics
-    assert other.answers() == 0
+    assert other.responses_waiting() == 0
 
 
 # Snapshots -----------------------------------------------------------------------------------------------------------
@@ -193,7 +204,7 @@ def test_decisions_that_found_no_room_never_happened_and_the_next_ones_do(small:
     busy(client, 25)
     lab.fail = lambda effect: "ENOSPC" if is_metadata(effect) else None
     assert alter(client, TOPIC, "t", retention_ms="5").error_code == ErrorCode.KAFKA_STORAGE_ERROR
-    assert client.ask(creation("new")).topics[0].error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert client.request(creation("new")).topics[0].error_code == ErrorCode.KAFKA_STORAGE_ERROR
     lab.fail = lambda effect: None
     assert lab.node.broker.metadata.image.settings(TOPIC, "t")["retention.ms"] == "1024"
     assert alter(client, TOPIC, "t", retention_ms="6").error_code == 0
@@ -210,7 +221,7 @@ def test_a_decision_before_the_one_that_found_no_room_is_kept_and_published() ->
     other.send(creation("lost"))
     lab.fail = lambda effect: None
     assert other.take().topics[0].error_code == ErrorCode.KAFKA_STORAGE_ERROR
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.hold = lambda effect: False
     lab.release()
     assert client.take().topics[0].error_code == 0
@@ -249,7 +260,7 @@ def stores(file: Callable[[str], Any]) -> Callable[[ef.Effect], str | None]:
 
 
 def test_a_voter_that_cannot_store_its_vote_gives_none_until_the_disk_has_room(small: None) -> None:
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     town.kill(town.controller)
     for lab in town.labs.values():
@@ -262,7 +273,7 @@ def test_a_voter_that_cannot_store_its_vote_gives_none_until_the_disk_has_room(s
 
 
 def test_a_vote_that_cannot_be_stored_ends_the_directory() -> None:
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     town.kill(town.controller)
     for lab in town.labs.values():
@@ -271,12 +282,12 @@ def test_a_vote_that_cannot_be_stored_ends_the_directory() -> None:
 
 
 def test_a_fetched_snapshot_that_finds_no_room_is_fetched_again(small: None) -> None:
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     late = next(node for node in town.labs if node != town.controller)
     town.kill(late)
     for number in range(20):
-        assert town.ask(town.controller, creation(f"t{number}")).topics[0].error_code == 0
+        assert town.request(town.controller, creation(f"t{number}")).topics[0].error_code == 0
     lab = town.up(late)
     lab.fail = stores(snapshot_in)
     assert not town.run(5_000, lambda: lab.noted("ready"))
@@ -292,7 +303,7 @@ def writes_marker(effect: ef.Effect) -> bool:
     return isinstance(effect, ef.Replace) and effect.file == MARKER
 
 
-def stops_meanwhile(town: Town, node: int, then: Callable[[], Any]) -> None:
+def stops_meanwhile(town: LabCluster, node: int, then: Callable[[], Any]) -> None:
     """Ask a node to stop; `then` happens while its marker is being written.  Another process begins on its files."""
     lab = town.labs[node]
     lab.hold = writes_marker
@@ -306,15 +317,15 @@ def stops_meanwhile(town: Town, node: int, then: Callable[[], Any]) -> None:
 
 
 def test_a_log_that_is_disowned_while_the_node_stops_is_cut_by_the_next_process() -> None:
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     old = town.controller
     others = [node for node in town.labs if node != old]
     town.cut |= {pair for one in others for pair in ((old, one), (one, old))}
-    town.part(old)
+    town.disconnect(old)
     log = town.labs[old].node.broker.metadata.log
     assert town.run(10_000, lambda: any(town.labs[one].node.broker.metadata.controller for one in others))
-    assert log.end > town.labs[old].node.broker.metadata.raft.high
+    assert log.end > town.labs[old].node.broker.metadata.raft.high_watermark
 
     def heal() -> None:
         town.cut.clear()
@@ -326,12 +337,12 @@ def test_a_log_that_is_disowned_while_the_node_stops_is_cut_by_the_next_process(
 
 
 def test_a_snapshot_that_comes_while_the_node_stops_is_taken_up_by_the_next_process(small: None) -> None:
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     late = next(node for node in town.labs if node != town.controller)
     town.kill(late)
     for number in range(20):
-        assert town.ask(town.controller, creation(f"t{number}")).topics[0].error_code == 0
+        assert town.request(town.controller, creation(f"t{number}")).topics[0].error_code == 0
     lab = town.up(late)
     lab.hold = takes_snapshot
     assert town.run(10_000, lambda: lab.held)
@@ -344,12 +355,12 @@ def test_a_snapshot_that_comes_while_the_node_stops_is_taken_up_by_the_next_proc
 
 def test_a_snapshot_that_was_fetched_twice_is_taken_up_once(small: None) -> None:
     """Seed 7430018 of three nodes: the leader changed while the first was being written."""
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     late = next(node for node in town.labs if node != town.controller)
     town.kill(late)
     for number in range(20):
-        assert town.ask(town.controller, creation(f"t{number}")).topics[0].error_code == 0
+        assert town.request(town.controller, creation(f"t{number}")).topics[0].error_code == 0
     lab = town.up(late)
     lab.hold = takes_snapshot
     assert town.run(10_000, lambda: lab.held)

@@ -5,8 +5,8 @@ from odradek.core import events as ev
 from odradek.core.metadata.process_probe import PAUSE_MS, ProcessProbe
 from odradek.core.quorum.image import ListenerAddress, RegisteredBroker
 from odradek.core.types import NodeId
+from tests.support.exchanges import booted
 from tests.support.lab import Lab
-from tests.support.talk import booted
 
 OTHER = NodeId(1)
 

@@ -6,7 +6,7 @@ from odradek.core.base.machine import Out
 from odradek.core.effects import FileSlice, Remove, Replace
 from odradek.core.errors import Refused
 from odradek.core.metadata.snapshots import (
-    Content,
+    SnapshotContent,
     Snapshots,
     SnapshotStored,
     decode,
@@ -39,7 +39,7 @@ def test_a_name_says_what_the_file_covers() -> None:
 
 def test_what_was_written_is_read_back() -> None:
     data = encode(NEW, VOTERS, 1, TOPICS)
-    assert decode(data) == (NEW, Content(VOTERS, 1, TOPICS))
+    assert decode(data) == (NEW, SnapshotContent(VOTERS, 1, TOPICS))
 
 
 def test_no_byte_of_it_may_change_or_be_missing() -> None:
@@ -84,7 +84,7 @@ def test_a_fetched_one_is_put_together_checked_and_stored() -> None:
     snapshots.receive(NEW, 20, memoryview(data)[20:], NOW, out)
     snapshots.install(NEW, NOW, out)
     assert stored(out) == SnapshotStored(NEW, len(data), True)
-    assert snapshots.arrived == (NEW, Content(VOTERS, 1, TOPICS))
+    assert snapshots.arrived == (NEW, SnapshotContent(VOTERS, 1, TOPICS))
 
 
 def test_a_fetched_one_that_is_another_is_refused() -> None:

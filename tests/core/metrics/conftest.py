@@ -3,20 +3,20 @@
 import pytest
 
 from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
-from tests.support.town import Town
+from tests.support.lab_cluster import LabCluster
 
 
 @pytest.fixture
-def town() -> Town:
+def town() -> LabCluster:
     """The topic `t` has one partition and a replica on each node."""
-    town = Town(3, min_insync_replicas="3")
+    town = LabCluster(3, min_insync_replicas="3")
     assert town.run(10_000, lambda: town.ready)
     topic = CreatableTopic(name="t", num_partitions=1, replication_factor=3)
-    assert town.ask(1, CreateTopicsRequest(topics=(topic,), timeout_ms=5000)).topics[0].error_code == 0
+    assert town.request(1, CreateTopicsRequest(topics=(topic,), timeout_ms=5000)).topics[0].error_code == 0
     return town
 
 
 @pytest.fixture
-def leader(town: Town) -> int:
+def leader(town: LabCluster) -> int:
     """The node that leads it."""
     return next(node for node, lab in town.labs.items() if lab.node.broker.topics["t"].leaders[0] is not None)

@@ -5,10 +5,10 @@ import pytest
 from odradek.core.errors import ErrorCode
 from odradek.core.metrics.clients import TABLES
 from odradek.core.wire.versions import ApiVersionsRequest
+from tests.support.exchanges import batch, booted, create, deletion, fetch, fetching, produce, produced, production
 from tests.support.lab import Lab
+from tests.support.lab_cluster import LabCluster
 from tests.support.readings import readings
-from tests.support.talk import batch, booted, create, deletion, fetch, fetching, produce, produced, production
-from tests.support.town import Town
 
 TOPIC = "kafka_server_brokertopicmetrics"
 
@@ -48,7 +48,7 @@ def test_sums_of_all_topics_do_not_fall_when_one_is_deleted() -> None:
     create(client, "t")
     produce(client, "t", batch(b"a"))
     before = of_topic(lab, "")
-    client.ask(deletion("t"))
+    client.request(deletion("t"))
     assert (of_topic(lab, "t"), of_topic(lab, "")) == ({}, before)
 
 
@@ -61,10 +61,10 @@ def test_only_unexpected_refusals_are_failed_requests() -> None:
     assert of_topic(lab, "t") == {"totalproducerequests": 2, "failedproducerequests": 1, "bytesrejected": len(large)}
 
 
-def test_requests_are_counted_by_api_and_version_and_fetches_also_by_sender(town: Town, leader: int) -> None:
+def test_requests_are_counted_by_api_and_version_and_fetches_also_by_sender(town: LabCluster, leader: int) -> None:
     data = batch(b"a")
-    town.ask(leader, production("t", data), 9)
-    town.ask(leader, fetching("t", (0, 0)), 12)
+    town.request(leader, production("t", data), 9)
+    town.request(leader, fetching("t", (0, 0)), 12)
     found = readings(town.labs[leader], TABLES)
     requests = {key.partition("{request=")[2][:-1]: value for key, value in found.items() if "{request=" in key}
     assert (requests["Produce,version=9"], requests["Fetch,version=12"], requests["FetchConsumer,version=12"]) == (
@@ -75,9 +75,9 @@ def test_requests_are_counted_by_api_and_version_and_fetches_also_by_sender(town
     assert requests["FetchFollower,version=18"] == requests["Fetch,version=18"] > 4
 
 
-def test_bytes_of_replicas_are_kept_apart_from_those_of_clients(town: Town, leader: int) -> None:
+def test_bytes_of_replicas_are_kept_apart_from_those_of_clients(town: LabCluster, leader: int) -> None:
     data = batch(b"a")
-    town.ask(leader, production("t", data), 9)
+    town.request(leader, production("t", data), 9)
     copied = {node: readings(lab, TABLES) for node, lab in town.labs.items()}
     assert copied[leader][f"{TOPIC}_replicationbytesout_total"] == 2 * len(data)
     for node, found in copied.items():
@@ -91,7 +91,7 @@ def test_bytes_of_replicas_are_kept_apart_from_those_of_clients(town: Town, lead
 
 def test_connections_are_counted_by_listener_and_client_library() -> None:
     lab, client = booted()
-    client.ask(ApiVersionsRequest(client_software_name="kcat", client_software_version="1.7"))
+    client.request(ApiVersionsRequest(client_software_name="kcat", client_software_version="1.7"))
     lab.connect().close()
     found = {
         key.removeprefix("kafka_server_socket_server_metrics_"): value for key, value in readings(lab, TABLES).items()
@@ -116,5 +116,5 @@ def test_an_unused_topic_has_no_counters() -> None:
     lab, client = booted()
     create(client, "t")
     assert not [key for key in readings(lab, TABLES) if "topic=t" in key]
-    assert produced(client.ask(production("t", batch(b"a")), 9)).error_code == 0
+    assert produced(client.request(production("t", batch(b"a")), 9)).error_code == 0
     assert [key for key in readings(lab, TABLES) if "topic=t" in key]

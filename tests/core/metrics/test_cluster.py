@@ -4,8 +4,8 @@ from odradek.core import events as ev
 from odradek.core.metrics.cluster import TABLES
 from odradek.core.types import Now
 from tests.support.lab import Lab
+from tests.support.lab_cluster import LabCluster
 from tests.support.readings import readings
-from tests.support.town import Town
 
 CONTROLLER = "kafka_controller_kafkacontroller_"
 STATE = "kafka_server_kafkaserver_brokerstate"
@@ -24,7 +24,7 @@ def test_a_node_can_be_surveyed_at_any_moment_of_its_life() -> None:
     assert list(dict.fromkeys(states)) == [1, 2, 3, 0]
 
 
-def test_one_controller_is_active_and_all_know_the_cluster(town: Town) -> None:
+def test_one_controller_is_active_and_all_know_the_cluster(town: LabCluster) -> None:
     active = {node: readings(lab, TABLES)[f"{CONTROLLER}activecontrollercount"] for node, lab in town.labs.items()}
     assert active == {node: int(node == town.controller) for node in town.labs}
     for lab in town.labs.values():
@@ -35,7 +35,7 @@ def test_one_controller_is_active_and_all_know_the_cluster(town: Town) -> None:
         assert known == [1, 1, 3]
 
 
-def test_partitions_without_their_preferred_leader_are_counted(town: Town, leader: int) -> None:
+def test_partitions_without_their_preferred_leader_are_counted(town: LabCluster, leader: int) -> None:
     town.kill(leader)
     assert town.run(30_000, lambda: town.controller)
     town.run(15_000)
@@ -47,7 +47,7 @@ def test_partitions_without_their_preferred_leader_are_counted(town: Town, leade
     )
 
 
-def test_the_nodes_agree_on_the_quorum(town: Town) -> None:
+def test_the_nodes_agree_on_the_quorum(town: LabCluster) -> None:
     found = [readings(lab, TABLES) for lab in town.labs.values()]
     for name in ("current_leader", "current_epoch", "high_watermark", "log_end_offset"):
         assert len({one[f"kafka_server_raftmetrics_{name}"] for one in found}) == 1, name
@@ -56,7 +56,7 @@ def test_the_nodes_agree_on_the_quorum(town: Town) -> None:
 
 
 def test_a_node_that_is_no_controller_has_no_figures_of_one() -> None:
-    town = Town(2, roles={2: "broker"})
+    town = LabCluster(2, roles={2: "broker"})
     assert town.run(10_000, lambda: town.ready)
     found = readings(town.labs[2], TABLES)
     assert [key for key in found if key.startswith(CONTROLLER) and found[key]] == []

@@ -30,12 +30,12 @@ def test_percentiles_forget_what_came_before_the_last_two_periods() -> None:
     times = Durations()
     assert dict(times.percentiles()) == {}
     times.add(100 * MS)
-    times.turn()
+    times.end_period()
     times.add(1 * MS)
     assert dict(times.percentiles())["0.99"] > 90
-    times.turn()
+    times.end_period()
     assert dict(times.percentiles())["0.99"] < 2
-    times.turn()
+    times.end_period()
     assert dict(times.percentiles()) == {}
     assert (times.count, times.total) == (2, 101 * MS)
 
@@ -50,11 +50,11 @@ def test_a_whole_histogram_counts_what_is_shorter_than_each_bound() -> None:
 def test_the_longest_and_the_mean_are_those_of_two_periods_also_in_a_sum():
     one, other = Durations(), Durations()
     one.add(9_000_000)
-    one.turn()
+    one.end_period()
     one.add(3_000_000)
     other.add(6_000_000)
     assert ((one + other).longest_ms, (one + other).mean_ms, (one + other).count) == (9, 6, 3)
-    one.turn()
+    one.end_period()
     assert (one.longest_ms, one.mean_ms) == (3, 3)
-    one.turn()
+    one.end_period()
     assert (one.longest_ms, one.mean_ms) == (0, 0)

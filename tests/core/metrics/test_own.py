@@ -10,10 +10,10 @@ from odradek.core.wire.topics import (
     CreateTopicsRequest,
 )
 from odradek.sim.report.marks import marks
+from tests.support.exchanges import batch, booted, create, fetching, produce, produced, production
 from tests.support.lab import Lab
+from tests.support.lab_cluster import LabCluster
 from tests.support.readings import readings
-from tests.support.talk import batch, booted, create, fetching, produce, produced, production
-from tests.support.town import Town
 
 
 def test_a_group_commit_is_counted_with_its_batches() -> None:
@@ -55,7 +55,7 @@ def test_each_note_is_a_counter() -> None:
     assert found["odradek_recoveries_total"] == found["odradek_notes_total{text=recovering after an unclean stop}"] == 1
 
 
-def test_an_unclean_election_is_reported_and_counted_once_in_the_cluster(town: Town) -> None:
+def test_an_unclean_election_is_reported_and_counted_once_in_the_cluster(town: LabCluster) -> None:
     last, first = [node for node in town.labs if node != town.controller]
     assignment = CreatableReplicaAssignment(partition_index=0, broker_ids=(first, last))
     settings = {"unclean.leader.election.enable": "true", "min.insync.replicas": "1"}
@@ -63,10 +63,10 @@ def test_an_unclean_election_is_reported_and_counted_once_in_the_cluster(town: T
     topic = CreatableTopic(
         name="u", num_partitions=-1, replication_factor=-1, assignments=(assignment,), configs=configs
     )
-    town.ask(town.controller, CreateTopicsRequest(topics=(topic,), timeout_ms=5000))
+    town.request(town.controller, CreateTopicsRequest(topics=(topic,), timeout_ms=5000))
     town.kill(last)
     town.run(15_000)
-    assert produced(town.ask(first, production("u", batch(b"a")), 9)).error_code == 0
+    assert produced(town.request(first, production("u", batch(b"a")), 9)).error_code == 0
     town.kill(first)
     town.up(last)
     town.run(20_000)

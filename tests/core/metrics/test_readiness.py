@@ -5,8 +5,8 @@ from odradek.core.features.metric_tables import TABLES
 from odradek.core.metrics.readiness import why_not_ready
 from odradek.core.types import Now
 from tests.support.lab import Lab
+from tests.support.lab_cluster import LabCluster
 from tests.support.readings import readings
-from tests.support.town import Town
 
 
 def test_every_step_of_a_life_has_figures_and_a_reason_unless_the_node_serves() -> None:
@@ -23,14 +23,14 @@ def test_every_step_of_a_life_has_figures_and_a_reason_unless_the_node_serves() 
 
 
 def test_without_a_quorum_a_broker_stays_ready_and_a_controller_does_not() -> None:
-    town = Town(3, roles={1: "controller", 2: "controller", 3: "broker"})
+    town = LabCluster(3, roles={1: "controller", 2: "controller", 3: "broker"})
     assert town.run(20_000, lambda: not any(why_not_ready(lab.node) for lab in town.labs.values()))
     town.kill(1)
     town.run(10_000)
     assert [why_not_ready(town.labs[node].node) for node in (2, 3)] == ["no controller leads the cluster", ""]
 
 
-def test_a_broker_is_not_ready_while_it_knows_that_it_is_fenced(town: Town) -> None:
+def test_a_broker_is_not_ready_while_it_knows_that_it_is_fenced(town: LabCluster) -> None:
     lab = next(lab for node, lab in town.labs.items() if node != town.controller)
     reasons = []
     lab.fail = lambda effect: reasons.append(why_not_ready(lab.node))  # Called for every effect; none fails.

@@ -1,9 +1,9 @@
 """Figures of partitions and their logs."""
 
 from odradek.core.metrics.replicas import TABLES
+from tests.support.exchanges import batch, booted, create, delete_records, produce
+from tests.support.lab_cluster import LabCluster
 from tests.support.readings import readings
-from tests.support.talk import batch, booted, create, delete_records, produce
-from tests.support.town import Town
 
 MANAGER = "kafka_server_replicamanager_"
 
@@ -23,7 +23,7 @@ def test_a_log_has_its_size_and_its_offsets() -> None:
     assert found[f"{MANAGER}partitioncount"] == found[f"{MANAGER}leadercount"] == 2
 
 
-def test_a_partition_without_some_of_its_replicas_shows_it(town: Town, leader: int) -> None:
+def test_a_partition_without_some_of_its_replicas_shows_it(town: LabCluster, leader: int) -> None:
     def partition() -> dict[str, int]:
         found = readings(town.labs[leader], TABLES)
         names = ("replicascount", "underreplicated", "underminisr", "atminisr")
@@ -38,18 +38,18 @@ def test_a_partition_without_some_of_its_replicas_shows_it(town: Town, leader: i
     assert partition() == short | {"underreplicatedpartitions": 1, "underminisrpartitioncount": 1}
 
 
-def test_a_replica_that_follows_has_a_log_and_no_in_sync_replicas(town: Town, leader: int) -> None:
+def test_a_replica_that_follows_has_a_log_and_no_in_sync_replicas(town: LabCluster, leader: int) -> None:
     found = readings(next(lab for node, lab in town.labs.items() if node != leader), TABLES)
     assert [key for key in found if "topic=t" in key and "partition_" in key] == []
     assert (found["kafka_log_log_logendoffset{topic=t,partition=0}"], found[f"{MANAGER}partitioncount"]) == (0, 1)
 
 
-def test_a_follower_lags_by_the_committed_records_that_it_lacks(town: Town, leader: int) -> None:
+def test_a_follower_lags_by_the_committed_records_that_it_lacks(town: LabCluster, leader: int) -> None:
     lab = next(lab for node, lab in town.labs.items() if node != leader)
     lag = "kafka_server_replicafetchermanager_maxlag{clientId=Replica}"
     assert readings(lab, TABLES)[lag] == 0
     for replica in lab.node.broker.replicas.by_partition.values():
-        replica.leader_high = replica.log.end + 7
+        replica.leader_high_watermark = replica.log.end + 7
     assert readings(lab, TABLES)[lag] == 7
 
 
@@ -63,7 +63,7 @@ def test_a_damaged_log_is_counted() -> None:
     assert (found["odradek_quarantined_logs"], found[f"{MANAGER}offlinereplicacount"]) == (1, 1)
 
 
-def test_a_replica_that_leaves_the_isr_and_returns_is_counted_once_each_way(town: Town, leader: int) -> None:
+def test_a_replica_that_leaves_the_isr_and_returns_is_counted_once_each_way(town: LabCluster, leader: int) -> None:
     def changes() -> tuple[int, int]:
         town.run(15_000)
         found = readings(town.labs[leader], TABLES)
@@ -78,6 +78,6 @@ def test_a_replica_that_leaves_the_isr_and_returns_is_counted_once_each_way(town
 
 def test_a_node_that_is_only_a_controller_is_not_counted_as_a_broker() -> None:
     """Dashboards count the series of `leadercount` to count brokers."""
-    town = Town(2, roles={1: "controller", 2: "broker"})
+    town = LabCluster(2, roles={1: "controller", 2: "broker"})
     town.run(5000)
     assert [node for node, lab in town.labs.items() if f"{MANAGER}leadercount" in readings(lab, TABLES)] == [2]

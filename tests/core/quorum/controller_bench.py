@@ -141,5 +141,5 @@ def check_sound(image: Image) -> None:
         leads[one.replicas[0]] = leads.get(one.replicas[0], 0) + 1
         for node in one.replicas:
             holds[node] = holds.get(node, 0) + 1
-    assert (image.holds, image.leads) == (holds, leads)
+    assert (image.replica_counts, image.preferred_leader_counts) == (holds, leads)
     assert image.partition_count == sum(len(topic.partitions) for topic in image.topics.values())

@@ -2,7 +2,7 @@
 learn of changes late.
 
 Knows: the whole truth, including what clients were told.  Does not know: how the controller decides.
-Each next event is one of `deeds()`, chosen by a number; `Wrong` names the invariant that was broken.
+Each next event is one of `deeds()`, chosen by a number; `InvariantBroken` names the invariant that was broken.
 
 The brokers follow the rules of replication (specs/PartitionReplication.tla): a leader waits for the maximal ISR, and
 acknowledges nothing while the ISR is smaller than min.insync.replicas.  A fetch copies the leader's log whole.
@@ -31,7 +31,7 @@ from odradek.core.wire.placement import (
     ReassignableTopic,
 )
 from tests.core.quorum.controller_bench import Cluster
-from tests.support.walks import Wrong
+from tests.support.walks import InvariantBroken
 
 Deed = Callable[[], None]
 LEAST = 2
@@ -209,7 +209,9 @@ class World:
         if one.leads:
             life = (one.node, one.epoch)
             if self.led.setdefault(now.leader_epoch, life) != life:
-                raise Wrong("OneLeaderPerEpoch", epoch=now.leader_epoch, first=self.led[now.leader_epoch], then=life)
+                raise InvariantBroken(
+                    "OneLeaderPerEpoch", epoch=now.leader_epoch, first=self.led[now.leader_epoch], then=life
+                )
         self.advance(one)
 
     def produce(self, leader: Replica) -> None:
@@ -232,7 +234,7 @@ class World:
         high = min([len(leader.log), *(leader.fetched.get(one, (0, 0))[0] for one in others)])
         if high > len(self.told):
             if leader.log[: len(self.told)] != self.told:
-                raise Wrong("ToldStable", told=self.told, log=leader.log)
+                raise InvariantBroken("ToldStable", told=self.told, log=leader.log)
             self.told = leader.log[:high]
 
     def ask(self, leader: Replica, isr: list[int]) -> None:
@@ -279,20 +281,20 @@ class World:
         image, now = self.cluster.image, self.part(0)
         facts = {"after": after_what, "before": before, "now": now}
         if now.leader != -1 and now.leader not in now.isr:
-            raise Wrong("LeaderInIsr", **facts)
+            raise InvariantBroken("LeaderInIsr", **facts)
         if any(one in now.elr for one in now.isr):
-            raise Wrong("IsrElrDisjoint", **facts)
+            raise InvariantBroken("IsrElrDisjoint", **facts)
         if now.elr and len(now.isr) >= LEAST:
-            raise Wrong("ElrOnlyBelowMinIsr", **facts)
+            raise InvariantBroken("ElrOnlyBelowMinIsr", **facts)
         live = image.live_brokers()
         if any(one not in live for one in now.isr):
-            raise Wrong("FencedNotInIsr", live=live, **facts)
+            raise InvariantBroken("FencedNotInIsr", live=live, **facts)
         if now.leader_epoch < before.leader_epoch or now.partition_epoch < before.partition_epoch:
-            raise Wrong("EpochMonotone", **facts)
+            raise InvariantBroken("EpochMonotone", **facts)
         if now != before and now.partition_epoch == before.partition_epoch:
-            raise Wrong("EpochMonotone", **facts)
+            raise InvariantBroken("EpochMonotone", **facts)
         if now.leader != before.leader and now.leader_epoch == before.leader_epoch:
-            raise Wrong("EpochMonotone", **facts)
+            raise InvariantBroken("EpochMonotone", **facts)
         if now.recovering and now.leader not in (-1, *before.isr, *before.elr):
             self.check_loss(facts)
         self.check_candidates(facts)
@@ -300,10 +302,10 @@ class World:
     def check_loss(self, facts: dict[str, Any]) -> None:
         """A leader was elected that may lack records: then too many had died."""
         if len(self.died) < LEAST:
-            raise Wrong("NoLossBelowMinIsrFailures", died=list(self.died), **facts)
+            raise InvariantBroken("NoLossBelowMinIsrFailures", died=list(self.died), **facts)
         leader = self.replicas[self.part(0).leader]
         if "lose" in self.without and leader.log[: len(self.told)] != self.told:
-            raise Wrong("KillsLoseNothing", told=self.told, log=leader.log, **facts)
+            raise InvariantBroken("KillsLoseNothing", told=self.told, log=leader.log, **facts)
         same = [a == b for a, b in zip(leader.log, self.told, strict=False)]
         self.told = self.told[: same.index(False) if False in same else len(same)]
 
@@ -313,19 +315,19 @@ class World:
         for one in (*now.isr, *now.elr):
             replica = self.replicas[one]
             if not replica.stopped and replica.log[: len(self.told)] != self.told:
-                raise Wrong("CandidateCompleteness", broker=one, log=replica.log, told=self.told, **facts)
+                raise InvariantBroken("CandidateCompleteness", broker=one, log=replica.log, told=self.told, **facts)
 
     def check_twin(self) -> None:
         """The image equals what the log says, and a controller makes the same decision on either."""
         image = self.cluster.image
         if self.twin != image:
-            raise Wrong("ImageIsFoldOfLog")
+            raise InvariantBroken("ImageIsFoldOfLog")
         if self.twin.copy() != image:
-            raise Wrong("CopyIsWhole")
+            raise InvariantBroken("CopyIsWhole")
         other = Controller(self.twin, self.controller.config(), Limits(), Random(1))
         request = ElectLeadersRequest(election_type=0, topic_partitions=None)
         if other.elect_leaders(request).records != self.controller.elect_leaders(request).records:
-            raise Wrong("DraftDecidesAsCommitted")
+            raise InvariantBroken("DraftDecidesAsCommitted")
 
 
 def wanted_of(request: AlterPartitionRequest) -> AlterPartitionRequestPartitionData:

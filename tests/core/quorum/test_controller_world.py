@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from odradek.core.quorum import brokers, in_sync, partitions
 from tests.core.quorum.controller_world import MAY_REST, World, walk
-from tests.support.walks import Bug, Wrong, named
+from tests.support.walks import Bug, InvariantBroken, named
 
 Patch = pytest.MonkeyPatch
 STEPS = 400
@@ -37,7 +37,7 @@ def wander(seed: int, durability: str, lives: int) -> tuple[int, str | None]:
         for step in range(STEPS):
             try:
                 walk(world, [rng.randrange(2**30)])
-            except Wrong as wrong:
+            except InvariantBroken as wrong:
                 return life * STEPS + step, wrong.name
         world.check_twin()
     return lives * STEPS, None

@@ -62,10 +62,10 @@ def test_a_cluster_that_has_levels_gets_no_other_by_itself(cluster: Any) -> None
 
 
 def test_a_controller_can_say_the_levels_again(cluster: Any) -> None:
-    assert cluster.controller.restate_levels().records == ()
+    assert cluster.controller.rewrite_levels().records == ()
     update(cluster, ("f", 4), ("g", 1))
     before = cluster.image.copy()
-    cluster.commit(cluster.controller.restate_levels())
+    cluster.commit(cluster.controller.rewrite_levels())
     assert cluster.image == before
 
 

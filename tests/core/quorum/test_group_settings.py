@@ -3,14 +3,14 @@ import pytest
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource, ListConfigResourcesRequest
 from tests.support.consumers import Scene
-from tests.support.talk import alter
+from tests.support.exchanges import alter
 
 GROUP = 32
 
 
 def described(scene):
     resource = DescribeConfigsResource(resource_type=GROUP, resource_name="g", configuration_keys=None)
-    result = scene.client.ask(DescribeConfigsRequest(resources=(resource,))).results[0]
+    result = scene.client.request(DescribeConfigsRequest(resources=(resource,))).results[0]
     return {one.name: (one.value, one.config_source) for one in result.configs}
 
 
@@ -21,10 +21,10 @@ def test_a_setting_of_a_group_replaces_the_brokers_from_the_next_heartbeat_on():
     assert not alter(scene.client, GROUP, "g", consumer_heartbeat_interval_ms="6000").error_code
     member.beat()
 
-    assert member.answer.heartbeat_interval_ms == 6_000
+    assert member.response.heartbeat_interval_ms == 6_000
     assert described(scene)["consumer.heartbeat.interval.ms"] == ("6000", 8)
     assert described(scene)["consumer.session.timeout.ms"] == ("45000", 5)
-    listed = scene.client.ask(ListConfigResourcesRequest(resource_types=(GROUP,))).config_resources
+    listed = scene.client.request(ListConfigResourcesRequest(resource_types=(GROUP,))).config_resources
     assert [one.resource_name for one in listed] == ["g"]
 
 

@@ -13,23 +13,23 @@ from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import Endpoint, ReplicaKey, Voter, voter_set
 from odradek.core.types import NodeId
 from odradek.core.wire.features import FeatureUpdateKey, UpdateFeaturesRequest, UpdateFeaturesResponse
-from tests.support.town import CONTROLLERS, Town
+from tests.support.lab_cluster import CONTROLLERS, LabCluster
 
 
-def raised(town: Town, by: int) -> ErrorCode:
+def raised(town: LabCluster, by: int) -> ErrorCode:
     """What comes of `odradek cluster upgrade`, asked of one node."""
     key = FeatureUpdateKey(feature=level.FEATURE, max_version_level=level.NEWEST)
-    answer = town.ask(by, UpdateFeaturesRequest(feature_updates=(key,)))
+    answer = town.request(by, UpdateFeaturesRequest(feature_updates=(key,)))
     assert isinstance(answer, UpdateFeaturesResponse)
     return ErrorCode(answer.error_code)
 
 
-def levels(town: Town) -> set[int]:
+def levels(town: LabCluster) -> set[int]:
     """The level as the nodes know it."""
     return {level.current(lab.node.broker.metadata.image) for lab in town.labs.values()}
 
 
-def restart(town: Town, node: int) -> None:
+def restart(town: LabCluster, node: int) -> None:
     town.stop(node)
     assert town.run(60_000, lambda: town.labs[node].halted is not None)
     town.kill(node)
@@ -52,13 +52,13 @@ def test_something_new_waits_for_the_level_that_has_it() -> None:
 
 
 def test_a_new_cluster_has_the_newest_level() -> None:
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     assert levels(town) == {level.NEWEST}
 
 
 def test_a_cluster_gets_a_level_when_its_last_node_supports_it_and_not_before() -> None:
-    town = Town(3, older=(1, 2, 3))
+    town = LabCluster(3, older=(1, 2, 3))
     assert town.run(10_000, lambda: town.ready)
     for node in (3, 2, 1):
         assert raised(town, by=node) is ErrorCode.INVALID_UPDATE_VERSION
@@ -72,7 +72,7 @@ def test_a_cluster_gets_a_level_when_its_last_node_supports_it_and_not_before() 
 
 
 def test_a_cluster_can_go_back_to_the_older_release_until_its_level_is_raised() -> None:
-    town = Town(3, older=(1, 2, 3))
+    town = LabCluster(3, older=(1, 2, 3))
     assert town.run(10_000, lambda: town.ready)
     town.older.clear()
     for node in (1, 2, 3):
@@ -85,7 +85,7 @@ def test_a_cluster_can_go_back_to_the_older_release_until_its_level_is_raised() 
 
 @pytest.mark.parametrize("role", ["broker", "controller"])
 def test_a_node_of_an_older_release_cannot_join_a_cluster_that_has_a_newer_level(role: str) -> None:
-    town = Town(4, roles={4: role})
+    town = LabCluster(4, roles={4: role})
     assert town.run(10_000, lambda: town.ready)
     town.kill(4)
     town.older.add(4)
@@ -98,7 +98,7 @@ def test_a_node_of_an_older_release_cannot_join_a_cluster_that_has_a_newer_level
 
 
 def test_a_node_does_not_start_on_metadata_of_a_newer_level(monkeypatch: pytest.MonkeyPatch) -> None:
-    town = Town(1)
+    town = LabCluster(1)
     assert town.run(10_000, lambda: town.ready)
     town.kill(1)
     monkeypatch.setattr(level, "NEWEST", level.NEWEST - 1)
@@ -108,7 +108,7 @@ def test_a_node_does_not_start_on_metadata_of_a_newer_level(monkeypatch: pytest.
 
 @pytest.mark.parametrize("role", ["broker,controller", "controller"])
 def test_a_level_waits_for_a_voter_that_never_registered_and_is_logged_once(role: str) -> None:
-    town = Town(3, roles={3: role}, older=(1, 2, 3))
+    town = LabCluster(3, roles={3: role}, older=(1, 2, 3))
     town.kill(3)
     assert town.run(30_000, lambda: town.ready)
     town.older.clear()
@@ -118,7 +118,7 @@ def test_a_level_waits_for_a_voter_that_never_registered_and_is_logged_once(role
     assert town.run(60_000, lambda: town.ready)
 
     key = FeatureUpdateKey(feature=level.FEATURE, max_version_level=level.NEWEST)
-    response = town.ask(1, UpdateFeaturesRequest(feature_updates=(key,)))
+    response = town.request(1, UpdateFeaturesRequest(feature_updates=(key,)))
     assert response.error_code == ErrorCode.INVALID_UPDATE_VERSION
     assert "Voter 3 is not registered, so its release is unknown: start it" in response.error_message
     assert not any(lab.noted(LEVEL_RAISED) for lab in town.labs.values())
@@ -131,7 +131,7 @@ def test_a_level_waits_for_a_voter_that_never_registered_and_is_logged_once(role
     assert dict(note.fields) == {"level": "warning", "feature": level.FEATURE, "before": 1, "after": level.NEWEST}
 
 
-def start_on_formatted_disk(town: Town, node: int) -> None:
+def start_on_formatted_disk(town: LabCluster, node: int) -> None:
     """Replace a node's disk by one as `odradek format --initial-controllers` leaves it, with all nodes as voters."""
     voters = [
         Voter(
@@ -147,7 +147,7 @@ def start_on_formatted_disk(town: Town, node: int) -> None:
 
 
 def test_formatted_controllers_have_the_newest_level_before_a_broker_registers() -> None:
-    town = Town(3, roles=dict.fromkeys((1, 2, 3), "controller"), dynamic=True)
+    town = LabCluster(3, roles=dict.fromkeys((1, 2, 3), "controller"), dynamic=True)
     for node in (1, 2, 3):
         start_on_formatted_disk(town, node)
 
@@ -157,7 +157,7 @@ def test_formatted_controllers_have_the_newest_level_before_a_broker_registers()
 
 @pytest.mark.parametrize("old_level", [level.FIRST, level.NEWEST - 1])
 def test_a_voter_that_is_formatted_again_leads_with_the_levels_of_its_cluster(old_level: int) -> None:
-    town = Town(3, dynamic=True, limits=Limits(level_max=old_level))
+    town = LabCluster(3, dynamic=True, limits=Limits(level_max=old_level))
     for node in (1, 2, 3):
         start_on_formatted_disk(town, node)
     assert town.run(30_000, lambda: town.ready)

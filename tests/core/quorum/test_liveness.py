@@ -9,9 +9,9 @@ ONE, TWO = NodeId(1), NodeId(2)
 def test_a_broker_that_is_silent_for_a_session_is_told_once() -> None:
     live = Liveness(9)
     assert live.deadline is None
-    live.heard(ONE, 10, 0)
-    live.heard(TWO, 20, 3 * MS)
-    live.heard(ONE, 10, 5 * MS)
+    live.renew(ONE, 10, 0)
+    live.renew(TWO, 20, 3 * MS)
+    live.renew(ONE, 10, 5 * MS)
     assert live.deadline == 12 * MS
     assert live.overdue(12 * MS - 1) == []
     assert live.overdue(12 * MS) == [(TWO, 20)]
@@ -21,8 +21,8 @@ def test_a_broker_that_is_silent_for_a_session_is_told_once() -> None:
 
 def test_the_session_of_an_ended_process_is_over_at_once() -> None:
     live = Liveness(9)
-    live.heard(ONE, 10, 0)
-    live.heard(TWO, 20, 0)
+    live.renew(ONE, 10, 0)
+    live.renew(TWO, 20, 0)
     live.end(TWO, 3 * MS)
     live.end(NodeId(3), 3 * MS)
     assert live.deadline == 3 * MS

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from odradek.core.quorum.names import collides, unified, why_invalid
+from odradek.core.quorum.names import collides, metric_name, why_invalid
 
 
 @pytest.mark.parametrize("name", ["a", "A-z_0.9", "...", "x" * 249, "__consumer_offsets", "-"])
@@ -30,5 +30,5 @@ def test_a_name_is_valid_just_when_the_pattern_says_so(name: str) -> None:
 
 
 def test_dots_and_underscores_look_alike_in_metrics() -> None:
-    assert unified("a.b") == unified("a_b")
+    assert metric_name("a.b") == metric_name("a_b")
     assert collides("a.b") and collides("a_b") and not collides("a-b")

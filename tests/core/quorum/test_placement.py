@@ -70,9 +70,9 @@ def test_many_small_topics_are_spread_evenly() -> None:
     image = up(*(None,) * 6)
     for topic in range(1, 601):
         hold(image, Placer(image, Random(topic)).place(1, 3), topic)
-    assert sum(image.leads.values()) * 3 == sum(image.holds.values()) == 1800
-    assert max(image.leads.values()) - min(image.leads.values()) <= 10
-    assert max(image.holds.values()) - min(image.holds.values()) <= 30
+    assert sum(image.preferred_leader_counts.values()) * 3 == sum(image.replica_counts.values()) == 1800
+    assert max(image.preferred_leader_counts.values()) - min(image.preferred_leader_counts.values()) <= 10
+    assert max(image.replica_counts.values()) - min(image.replica_counts.values()) <= 30
 
 
 def test_a_new_broker_gets_more_than_its_share_and_not_everything() -> None:

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from odradek.core.config.kafka import UNIMPLEMENTED
 from odradek.core.config.setting import ConfigType, Setting
-from odradek.core.config.topic import IDLE
+from odradek.core.config.topic import WITHOUT_EFFECT
 from odradek.core.configs import BROKER, TOPIC, check_broker_setting, parse_broker, topic_config
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
@@ -317,11 +317,11 @@ def test_a_resource_has_a_bounded_number_of_settings(cluster_of: Callable[..., A
 def test_all_settings_of_a_topic_are_shown_with_their_defaults_and_words(cluster: Any) -> None:
     cluster.image.features[level.FEATURE] = level.NEWEST
     entries = shown(cluster, TOPIC_TYPE, "t")
-    assert sorted(entries) == sorted({**TOPIC, **IDLE})
+    assert sorted(entries) == sorted({**TOPIC, **WITHOUT_EFFECT})
     for one in entries.values():
         assert one.value is not None
         assert one.documentation
-        assert one.config_type == {**TOPIC, **IDLE}[one.name].type
+        assert one.config_type == {**TOPIC, **WITHOUT_EFFECT}[one.name].type
         assert one.read_only == (one.name == "durability")
 
 

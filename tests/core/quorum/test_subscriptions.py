@@ -5,19 +5,19 @@ import pytest
 from odradek.core.limits import Limits
 from odradek.core.quorum import subscriptions
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource, ListConfigResourcesRequest
+from tests.support.exchanges import alter, altering, booted
 from tests.support.lab import Lab
 from tests.support.pushing import subscribe
-from tests.support.talk import alter, altering, booted
 
 
 def listed(client, version=0):
     request = ListConfigResourcesRequest(resource_types=(16,) if version else ())
-    return [one.resource_name for one in client.ask(request, version).config_resources]
+    return [one.resource_name for one in client.request(request, version).config_resources]
 
 
 def described(client, name):
     request = DescribeConfigsRequest(resources=(DescribeConfigsResource(resource_type=16, resource_name=name),))
-    return {one.name: (one.value, one.config_source) for one in client.ask(request).results[0].configs}
+    return {one.name: (one.value, one.config_source) for one in client.request(request).results[0].configs}
 
 
 def test_a_subscription_is_listed_and_described_after_a_restart_until_its_last_setting_is_deleted():
@@ -25,7 +25,7 @@ def test_a_subscription_is_listed_and_described_after_a_restart_until_its_last_s
     assert subscribe(client, "s", "a.") == 0
     appending = altering(16, "s", metrics="b.")
     appending.resources[0].configs[0].config_operation = 2
-    assert client.ask(appending).responses[0].error_code == 0
+    assert client.request(appending).responses[0].error_code == 0
 
     client = Lab(lab.files).boot().connect()
     assert listed(client) == listed(client, 1) == ["s"]

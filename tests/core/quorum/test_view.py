@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from odradek.core.quorum.partitions import Terms
+from odradek.core.quorum.partitions import ElectionSettings
 from odradek.sim.checkers.refinement.controllers import Decided
 from odradek.sim.checkers.refinement.decisions import Case, End, Known, Start
 from odradek.sim.checkers.refinement.eligible import Eligible
@@ -25,7 +25,7 @@ class Judged(World):
         """The run of its process in which each broker knows itself."""
         super().__init__(durability, without)
         image = self.cluster.image
-        terms = Terms(min_insync=2, unclean=False, synced=durability == "sync")
+        terms = ElectionSettings(min_insync=2, unclean=False, synced=durability == "sync")
         self.lives = {one.node: one.epoch for one in self.replicas}
         known = {node: Known(epoch, len(self.cluster.log)) for node, epoch in self.lives.items()}
         start = Start("t-0", terms, len(self.cluster.log), image, self.part(0), known)

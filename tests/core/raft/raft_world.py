@@ -1,7 +1,7 @@
 """A small simulation for the quorum: some replicas, their disks, a network that loses and delays, and the invariants.
 
 Knows: the whole truth, including disks that were lost.  Does not know: how the machine works inside, except its roles.
-Everything comes from one seed; `Wrong` names the invariant that was broken.
+Everything comes from one seed; `InvariantBroken` names the invariant that was broken.
 """
 
 from __future__ import annotations
@@ -28,8 +28,8 @@ from odradek.core.raft.ports import (
     Leading,
     LeadingEnded,
     RaftConfig,
-    SendAnswer,
     SendRequest,
+    SendResponse,
     SnapshotId,
     SnapshotInstalled,
 )
@@ -45,7 +45,7 @@ from odradek.core.wire import snapshots as s
 from odradek.core.wire.frames import decode_request, decode_response, encode_request, encode_response
 from odradek.core.wire.registry import NAMES
 from odradek.core.wire.versions import ApiVersionsRequest, ApiVersionsResponse, SupportedFeatureKey
-from tests.support.walks import Timed, Wrong
+from tests.support.walks import InvariantBroken, Timed
 
 CLUSTER = "walk"
 true_matches = matches
@@ -185,8 +185,8 @@ class FakeLog:
         if self.world.rng.random() < 0.2:
             self.world.later(1, self.node, self.node.feed, self.node.raft.moved)
             return False
-        if to < self.node.raft.high:
-            raise Wrong("NoTruncateBelowHw", node=self.node.id, to=to, high=self.node.raft.high)
+        if to < self.node.raft.high_watermark:
+            raise InvariantBroken("NoTruncateBelowHw", node=self.node.id, to=to, high=self.node.raft.high_watermark)
         self.generation += 1
         while self.disk.batches and self.disk.batches[-1].next > to:
             self.disk.batches.pop()
@@ -213,7 +213,7 @@ class FakeLog:
 
     def reset(self, at: SnapshotId, now: Now, out: Out) -> None:
         if isinstance(self.node.raft.role, RaftLeader):
-            raise Wrong("LeaderNeverLoadsSnapshot", node=self.node.id)
+            raise InvariantBroken("LeaderNeverLoadsSnapshot", node=self.node.id)
         self.generation += 1
         self.disk.begins = at
         self.disk.batches = []
@@ -327,7 +327,7 @@ class Node:
         self.seen = (self.raft.epoch, 0)
         self.world.began(self, disk.election_now())
         self.feed(self.raft.start)
-        self.seen = (self.raft.epoch, self.raft.high)
+        self.seen = (self.raft.epoch, self.raft.high_watermark)
 
     def feed(self, step: Callable[..., Any], *args: Any) -> None:
         """One step of the machine, and everything that must hold after it."""
@@ -370,7 +370,7 @@ class Node:
         before = self.disk.election_now()
         self.disk.election = effect.data
         if self.disk.election_now().epoch < before.epoch:
-            raise Wrong("EpochMonotone", node=self.id, disk=self.disk.election_now(), before=before)
+            raise InvariantBroken("EpochMonotone", node=self.id, disk=self.disk.election_now(), before=before)
         self.feed(self.raft.stored, effect.then)
 
     def crash(self, power: bool) -> None:
@@ -527,7 +527,9 @@ class World(Timed):
 
         def write() -> None:
             leader = self.leader()
-            if leader is not None and (not mark or not any(n.raft.high >= mark[-1] for n in self.nodes.values())):
+            if leader is not None and (
+                not mark or not any(n.raft.high_watermark >= mark[-1] for n in self.nodes.values())
+            ):
                 upto = self.propose(leader)
                 if upto is not None:
                     mark.append(upto)
@@ -536,13 +538,15 @@ class World(Timed):
         self.later(0, None, write)
         self.agenda.go(lambda: self.mono >= deadline or (bool(mark) and self._converged(mark[-1])))
         if not (mark and self._converged(mark[-1])):
-            state = {n.id: (type(n.raft.role).__name__, n.raft.epoch, n.raft.high, n.log.end) for n in self.all()}
-            raise Wrong("Converges", state=state, mark=mark[-1:])
+            state = {
+                n.id: (type(n.raft.role).__name__, n.raft.epoch, n.raft.high_watermark, n.log.end) for n in self.all()
+            }
+            raise InvariantBroken("Converges", state=state, mark=mark[-1:])
 
     def _converged(self, mark: Offset) -> bool:
         leaders = [node for node in self.all() if node.leading is not None]
         ends = {(node.log.end, node.raft.epoch) for node in self.all()}
-        return len(leaders) == 1 and len(ends) == 1 and all(node.raft.high >= mark for node in self.all())
+        return len(leaders) == 1 and len(ends) == 1 and all(node.raft.high_watermark >= mark for node in self.all())
 
     def all(self) -> Iterator[Node]:
         yield from self.nodes.values()
@@ -720,7 +724,7 @@ class World(Timed):
     def check_snapshot(self, of: SnapshotId, data: bytes) -> tuple[VoterSet, int]:
         """A snapshot that came over the network: it must be of a committed prefix."""
         if self.chain.get(of.end) != int.from_bytes(data[:4], "big"):
-            raise Wrong("SnapshotIdCommitted", id=of)
+            raise InvariantBroken("SnapshotIdCommitted", id=of)
         return decode_voters(data[5:]), data[4]
 
     # The network -------------------------------------------------------------------------------------------------
@@ -753,13 +757,13 @@ class World(Timed):
 
     def _unanswered(self, source: Node, life: int, ask: SendRequest) -> None:
         if source.life == life:
-            source.feed(source.raft.unanswered, ask.token)
+            source.feed(source.raft.damage_unconfirmed, ask.token)
 
     def deliver(self, node: Node, body: Any, ticket: Any) -> None:
         raft = node.raft
         if isinstance(body, ApiVersionsRequest):
             feature = SupportedFeatureKey(name="kraft.version", min_version=0, max_version=1)
-            self.answer(node, SendAnswer(ticket, ApiVersionsResponse(supported_features=(feature,))))
+            self.answer(node, SendResponse(ticket, ApiVersionsResponse(supported_features=(feature,))))
             return
         before = raft.ballot.election
         if isinstance(body, f.FetchRequest | s.FetchSnapshotRequest):
@@ -778,7 +782,7 @@ class World(Timed):
             asked = body.topics[0].partitions[0].replica_epoch
             now = raft.ballot.election
             if asked <= before.epoch and now != before and not isinstance(raft.role, Candidate | RaftLeader):
-                raise Wrong("PreVoteChangesNothing", node=node.id, before=before, now=now)
+                raise InvariantBroken("PreVoteChangesNothing", node=node.id, before=before, now=now)
 
     def _hears(self, node: Node, body: Any) -> None:
         part = body.topics[0].partitions[0]
@@ -788,7 +792,7 @@ class World(Timed):
                 replica = body.replica_state.replica_id
             node.heard[ReplicaKey(replica, bytes(part.replica_directory_id))] = self.mono
 
-    def answer(self, node: Node, answer: SendAnswer) -> None:
+    def answer(self, node: Node, answer: SendResponse) -> None:
         if answer.ticket in self.admin_waits:
             kind = self.admin_waits.pop(answer.ticket)
             key = f"{kind} {ErrorCode(answer.body.error_code).name}"
@@ -809,22 +813,22 @@ class World(Timed):
 
     def _answered(self, source: Node, life: int, ask: SendRequest, body: Any) -> None:
         if source.life == life:
-            source.feed(source.raft.answered, ask.token, body)
+            source.feed(source.raft.on_response, ask.token, body)
 
     # What must hold ----------------------------------------------------------------------------------------------
 
     def began(self, node: Node, election: VoteState) -> None:
         if node.raft.epoch < election.epoch:
-            raise Wrong("EpochMonotone", node=node.id)
+            raise InvariantBroken("EpochMonotone", node=node.id)
 
     def appended(self, node: Node, batch: Batch, before: int) -> None:
         """LogMatching, by induction: the same epoch and offset mean the same record with the same one before it."""
         known = self.written.setdefault((batch.epoch, batch.base), (batch.crc, before, batch.next))
         mine = (batch.crc, before if before >= 0 else known[1], batch.next)
         if mine != known:
-            raise Wrong("LogMatching", node=node.id, at=batch.base, epoch=batch.epoch, mine=mine, known=known)
+            raise InvariantBroken("LogMatching", node=node.id, at=batch.base, epoch=batch.epoch, mine=mine, known=known)
         if before > batch.epoch:
-            raise Wrong("LogMatching", node=node.id, at=batch.base, epochs=(before, batch.epoch))
+            raise InvariantBroken("LogMatching", node=node.id, at=batch.base, epochs=(before, batch.epoch))
 
     def unwritten(self, batch: Batch) -> None:
         """No other node has seen it: the same offset may hold something else later."""
@@ -835,51 +839,61 @@ class World(Timed):
         role = raft.role
         kind = type(role)
         self.roles_seen[kind.__name__] = self.roles_seen.get(kind.__name__, 0) + 1
-        if raft.epoch < node.seen[0] or raft.high < node.seen[1]:
-            raise Wrong("EpochMonotone" if raft.epoch < node.seen[0] else "HwMonotone", node=node.id, seen=node.seen)
-        node.seen = (raft.epoch, raft.high)
+        if raft.epoch < node.seen[0] or raft.high_watermark < node.seen[1]:
+            raise InvariantBroken(
+                "EpochMonotone" if raft.epoch < node.seen[0] else "HwMonotone", node=node.id, seen=node.seen
+            )
+        node.seen = (raft.epoch, raft.high_watermark)
         entries = raft.history.entries
-        possible = entries[-2:] if entries[-1][0] >= raft.high else entries[-1:]  # The newest may be lost yet.
+        possible = (
+            entries[-2:] if entries[-1][0] >= raft.high_watermark else entries[-1:]
+        )  # The newest may be lost yet.
         known = [voter for _, voters in possible for voter in voters.voters]
         if isinstance(role, Candidate | Prospective) and not any(true_matches(voter.key, raft.key) for voter in known):
-            raise Wrong("OnlyVotersElectOrCount", node=node.id, voters=raft.voters.ids)
+            raise InvariantBroken("OnlyVotersElectOrCount", node=node.id, voters=raft.voters.ids)
         if kind is Prospective and raft.epoch != epoch and len(raft.voters.voters) > 1:
-            raise Wrong("PreVoteChangesNothing", node=node.id, epoch=raft.epoch, before=epoch)
+            raise InvariantBroken("PreVoteChangesNothing", node=node.id, epoch=raft.epoch, before=epoch)
         if isinstance(role, RaftLeader):
             if was is not RaftLeader or self.leaders.get(raft.epoch) != (raft.key, node.life):
                 self._elected(node, role)
             self._check_leader(node, role)
         if isinstance(role, RaftFollower) and role.leader == node.id:
-            raise Wrong("ValidRoles", node=node.id)
+            raise InvariantBroken("ValidRoles", node=node.id)
 
     def _elected(self, node: Node, role: RaftLeader) -> None:
         raft = node.raft
         if raft.epoch in self.leaders:
             other, life = self.leaders[raft.epoch]
             name = "NotLeaderAfterRestartSameEpoch" if other == raft.key else "ElectionSafety"
-            raise Wrong(name, epoch=raft.epoch, leader=raft.key.id, other=other.id)
+            raise InvariantBroken(name, epoch=raft.epoch, leader=raft.key.id, other=other.id)
         if self.plan.only_flaps and self.leaders and not self.calm:
-            raise Wrong("NoDisruptionByIsolatedVoter", epoch=raft.epoch, leader=raft.key.id)
+            raise InvariantBroken("NoDisruptionByIsolatedVoter", epoch=raft.epoch, leader=raft.key.id)
         self.leaders[raft.epoch] = (raft.key, node.life)
         node.heard = {}
         node.led_since = self.mono
         voters = raft.voters
         by = [v for v in voters.voters if v.key == raft.key or self.votes.get((v.key, raft.epoch)) == raft.key]
         if len(by) < voters.majority:
-            raise Wrong("ElectedByMajority", epoch=raft.epoch, votes=[v.key.id for v in by], voters=voters.ids)
+            raise InvariantBroken(
+                "ElectedByMajority", epoch=raft.epoch, votes=[v.key.id for v in by], voters=voters.ids
+            )
         if self.committed_epoch < raft.epoch and self.committed_end > node.log.start:
             end = self.committed_end
             if role.start < end or node.disk.epoch_before(end) != self.committed_epoch:
-                raise Wrong("LeaderCompleteness", leader=node.id, epoch=raft.epoch, start=role.start, committed=end)
+                raise InvariantBroken(
+                    "LeaderCompleteness", leader=node.id, epoch=raft.epoch, start=role.start, committed=end
+                )
 
     def _check_leader(self, node: Node, role: RaftLeader) -> None:
         raft = node.raft
         open_sets = [offset for offset, _ in raft.history.entries if offset >= self.committed_end]
         if len(open_sets) > 1:
-            raise Wrong("AtMostOneUncommittedConfig", leader=node.id, at=open_sets, committed=self.committed_end)
+            raise InvariantBroken(
+                "AtMostOneUncommittedConfig", leader=node.id, at=open_sets, committed=self.committed_end
+            )
         first = max((batch.next for batch in node.disk.batches if batch.base == role.start), default=role.start)
         if any(offset >= first for offset in open_sets) and self.committed_end <= role.start:
-            raise Wrong("QuorumsIntersect", leader=node.id, start=role.start, committed=self.committed_end)
+            raise InvariantBroken("QuorumsIntersect", leader=node.id, start=role.start, committed=self.committed_end)
         voters = raft.voters
         times = [node.heard.get(v.key, node.led_since) for v in voters.voters if v.key.id != node.id]
         if voters.has(raft.key):
@@ -887,15 +901,15 @@ class World(Timed):
         times.sort(reverse=True)
         silent = self.mono - times[voters.majority - 1]
         if silent > (CONFIG.fetch_timeout_ms * 3 // 2 + 20) * MS:
-            raise Wrong("StaleLeaderResigns", leader=node.id, silent_ms=silent // MS)
+            raise InvariantBroken("StaleLeaderResigns", leader=node.id, silent_ms=silent // MS)
 
     def fact(self, node: Node, fact: Any) -> None:
-        if not node.up and not isinstance(fact, SendRequest | SendAnswer):
+        if not node.up and not isinstance(fact, SendRequest | SendResponse):
             return
         match fact:
             case SendRequest():
                 self.send(node, fact)
-            case SendAnswer():
+            case SendResponse():
                 self.answer(node, fact)
             case Committed(high):
                 self._committed(node, high)
@@ -903,8 +917,14 @@ class World(Timed):
                 node.applied = max(node.applied, of.end)
             case Leading(epoch):
                 role = node.raft.role
-                if not isinstance(role, RaftLeader) or node.applied <= role.start or node.raft.high <= role.start:
-                    raise Wrong("ActiveOnlyAtLeo", node=node.id, applied=node.applied, role=type(role).__name__)
+                if (
+                    not isinstance(role, RaftLeader)
+                    or node.applied <= role.start
+                    or node.raft.high_watermark <= role.start
+                ):
+                    raise InvariantBroken(
+                        "ActiveOnlyAtLeo", node=node.id, applied=node.applied, role=type(role).__name__
+                    )
                 node.leading = epoch
             case LeadingEnded():
                 node.leading = None
@@ -925,39 +945,43 @@ class World(Timed):
         known = self.committed.get(batch.base)
         if known is None:
             if batch.base != self.committed_end:
-                raise Wrong("StateMachineSafety", node=node.id, at=batch.base, committed=self.committed_end)
+                raise InvariantBroken("StateMachineSafety", node=node.id, at=batch.base, committed=self.committed_end)
             self.committed[batch.base] = batch
             self.committed_end, self.committed_epoch = batch.next, batch.epoch
             self.chain[batch.next] = crc32c(batch.data, self.chain[batch.base])
         elif known.data != batch.data:
-            raise Wrong("StateMachineSafety", node=node.id, at=batch.base, mine=batch.epoch, known=known.epoch)
+            raise InvariantBroken(
+                "StateMachineSafety", node=node.id, at=batch.base, mine=batch.epoch, known=known.epoch
+            )
 
     def _check_majority(self, node: Node, high: Offset) -> None:
         raft = node.raft
         epoch = node.disk.epoch_before(high)
         if epoch != raft.epoch:
-            raise Wrong("NeverCommitOldEpochDirectly", leader=node.id, high=high, of=epoch, epoch=raft.epoch)
+            raise InvariantBroken("NeverCommitOldEpochDirectly", leader=node.id, high=high, of=epoch, epoch=raft.epoch)
         assert epoch is not None
         voters = raft.voters
         holders = [v.key.id for v in voters.voters if self.disks[v.key].holds(high, epoch)]
         if len(holders) < voters.majority:
-            raise Wrong("HwMajority", leader=node.id, high=high, holders=holders, voters=voters.ids)
+            raise InvariantBroken("HwMajority", leader=node.id, high=high, holders=holders, voters=voters.ids)
 
     def _check_vote(self, node: Node, request: q.VoteRequest, response: q.VoteResponse) -> None:
         if response.error_code or not response.topics[0].partitions[0].vote_granted:
             return
         part = request.topics[0].partitions[0]
         if bytes(part.voter_directory_id) != node.disk.key.directory:
-            raise Wrong("NewDirIsNewVoter", node=node.id, asked=part.voter_directory_id)
+            raise InvariantBroken("NewDirIsNewVoter", node=node.id, asked=part.voter_directory_id)
         if part.pre_vote:
             return
         candidate = ReplicaKey(NodeId(part.replica_id), bytes(part.replica_directory_id))
         kept = node.disk.election_now()
         if kept.epoch < part.replica_epoch or (kept.epoch == part.replica_epoch and kept.voted != candidate):
-            raise Wrong("VotePersistedBeforeReply", node=node.id, told=part.replica_epoch, kept=kept)
+            raise InvariantBroken("VotePersistedBeforeReply", node=node.id, told=part.replica_epoch, kept=kept)
         first = self.votes.setdefault((node.disk.key, part.replica_epoch), candidate)
         if first != candidate:
-            raise Wrong("OneVotePerEpoch", node=node.id, epoch=part.replica_epoch, first=first, second=candidate)
+            raise InvariantBroken(
+                "OneVotePerEpoch", node=node.id, epoch=part.replica_epoch, first=first, second=candidate
+            )
 
 
 def encode_voters(voters: VoterSet) -> bytes:

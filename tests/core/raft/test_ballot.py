@@ -26,10 +26,10 @@ def test_a_damaged_file_is_refused_and_a_missing_one_is_the_beginning():
 
 def test_a_message_waits_for_the_newest_state_and_one_write_is_in_flight():
     ballot, out = Ballot(VoteState(), 10), Out()
-    ballot.cast(VoteState(1, voted=ME), out)
-    ballot.say("first", out)
-    ballot.cast(VoteState(2), out)
-    ballot.say("second", out)
+    ballot.set_state(VoteState(1, voted=ME), out)
+    ballot.send("first", out)
+    ballot.set_state(VoteState(2), out)
+    ballot.send("second", out)
     assert len(out.effects) == 1 and out.facts == []
     ballot.stored(ElectionStored(1), out)
     assert out.facts == ["first"] and len(out.effects) == 2
@@ -40,25 +40,25 @@ def test_a_message_waits_for_the_newest_state_and_one_write_is_in_flight():
 def test_an_epoch_never_falls_and_a_vote_is_never_changed():
     ballot = Ballot(VoteState(4, voted=ME), 10)
     with pytest.raises(AssertionError):
-        ballot.cast(VoteState(3), Out())
+        ballot.set_state(VoteState(3), Out())
     with pytest.raises(AssertionError):
-        ballot.cast(VoteState(4, voted=ReplicaKey(NodeId(9))), Out())
+        ballot.set_state(VoteState(4, voted=ReplicaKey(NodeId(9))), Out())
 
 
 def test_held_messages_are_bounded():
     ballot, out = Ballot(VoteState(), 1), Out()
-    ballot.cast(VoteState(1), out)
-    ballot.say("kept", out)
-    ballot.say("dropped", out)
+    ballot.set_state(VoteState(1), out)
+    ballot.send("kept", out)
+    ballot.send("dropped", out)
     ballot.stored(ElectionStored(1), out)
     assert out.facts == ["kept"]
 
 
 def test_what_is_withdrawn_is_never_told():
     ballot, out = Ballot(VoteState(), 10), Out()
-    ballot.cast(VoteState(1), out)
-    ballot.say("an answer", out)
-    ballot.say(1, out)
+    ballot.set_state(VoteState(1), out)
+    ballot.send("an answer", out)
+    ballot.send(1, out)
     ballot.withdraw(int)
     ballot.stored(ElectionStored(1), out)
     assert out.facts == ["an answer"]
@@ -66,7 +66,7 @@ def test_what_is_withdrawn_is_never_told():
 
 def test_a_full_disk_is_tried_again():
     ballot, out = Ballot(VoteState(), 1), Out()
-    ballot.cast(VoteState(1), out)
+    ballot.set_state(VoteState(1), out)
     ballot.not_stored(out)
     assert ballot.retry and not ballot.durable
     ballot.write(out)

@@ -23,8 +23,8 @@ def test_only_a_leader_describes_voters_and_observers():
     part = describe(leader.raft, request, leader.world.now).topics[0].partitions[0]
     assert [state.replica_id for state in part.current_voters] == [1, 2, 3]
     ends = {state.replica_id: state.log_end_offset for state in part.current_voters}
-    assert ends[leader.id] == leader.raft.log.end and part.high_watermark == leader.raft.high
-    assert sorted(ends.values())[1] >= leader.raft.high
+    assert ends[leader.id] == leader.raft.log.end and part.high_watermark == leader.raft.high_watermark
+    assert sorted(ends.values())[1] >= leader.raft.high_watermark
     assert [state.replica_id for state in part.observers] == [4]
     leader.raft.resign(leader.raft.epoch, leader.world.now, Out())
     part = describe(leader.raft, request, leader.world.now).topics[0].partitions[0]

@@ -45,7 +45,7 @@ def test_a_cut_below_the_high_watermark_halts_the_node(follower):
     raft = follower.raft
     with pytest.raises(Broken):
         following.truncate(raft, 0, 0, follower.world.now, Out())
-    assert raft.log.end >= raft.high > 0
+    assert raft.log.end >= raft.high_watermark > 0
 
 
 def test_a_follower_does_not_fetch_on_before_its_log_is_durable(follower):
@@ -64,16 +64,16 @@ def test_a_follower_does_not_fetch_on_before_its_log_is_durable(follower):
 def test_what_is_committed_elsewhere_is_committed_here_once_it_is_written(follower):
     raft, out = follower.raft, Out()
     end = raft.log.end
-    raft.high = end - 1
+    raft.high_watermark = end - 1
     raft.log.written = end - 1
 
-    raft.role.told = end + 5
+    raft.role.leader_high_watermark = end + 5
     raft.moved(follower.world.now, out)
     assert not [fact for fact in out.facts if isinstance(fact, Committed)]
 
     raft.log.written = end
     raft.moved(follower.world.now, out)
-    assert [fact.high for fact in out.facts if isinstance(fact, Committed)] == [end]
+    assert [fact.high_watermark for fact in out.facts if isinstance(fact, Committed)] == [end]
 
 
 def test_a_silent_leader_is_given_up_for_a_pre_vote(follower):

@@ -33,8 +33,8 @@ def test_the_newest_set_is_in_force_from_its_append_until_it_is_cut(history):
 def test_the_set_before_the_newest_may_be_in_force_until_the_newest_is_committed(history):
     learn(history, 5, control.voters_record(SET))
     learn(history, 9, control.voters_record(ONE))
-    assert history.possible(0) == history.possible(9) == (SET, ONE)
-    assert history.possible(10) == (ONE,)
+    assert history.possibly_in_force(0) == history.possibly_in_force(9) == (SET, ONE)
+    assert history.possibly_in_force(10) == (ONE,)
 
 
 def test_what_a_snapshot_covers_is_kept_as_one_entry(history):

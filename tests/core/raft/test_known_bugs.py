@@ -13,7 +13,7 @@ from odradek.core.raft.peers import Peers
 from odradek.core.raft.roles import Prospective
 from odradek.core.raft.voters import ReplicaKey
 from tests.core.raft.raft_world import World, drawn
-from tests.support.walks import Bug, Wrong, always, named
+from tests.support.walks import Bug, InvariantBroken, always, named
 
 pytestmark = pytest.mark.extended
 
@@ -104,7 +104,7 @@ def pre_vote_while_following(patch: Patch) -> None:
 
 def pre_vote_begins_an_epoch(patch: Patch) -> None:
     def prospect(self: raft.Raft, now: Any, out: Any) -> None:
-        role = Prospective(self.patience(now))
+        role = Prospective(self.random_timeout_at(now))
         self._become(role, ballot.VoteState(self.epoch + 1), out)
         role.poll.count(self.my_voter_key(), True)
 
@@ -163,7 +163,7 @@ def found_by(bug: Bug, seeds: int, seconds: float = 4) -> list[tuple[int, int, s
         world = World(seed, drawn(seed, **(bug.plan | {"seconds": seconds})))
         try:
             world.run()
-        except Wrong as fallen:
+        except InvariantBroken as fallen:
             wrong.append((seed, world.agenda.steps, fallen.name))
     return wrong
 
@@ -175,7 +175,7 @@ def test_a_planted_bug_is_found_by_name(bug: Bug, monkeypatch: Patch) -> None:
         world = World(seed, drawn(seed, **(bug.plan | {"seconds": 4})))
         try:
             world.run()
-        except Wrong as fallen:
+        except InvariantBroken as fallen:
             assert fallen.name in bug.names
             return
     raise AssertionError(f"{bug.seeds} seeds did not find {bug.id}")

@@ -17,7 +17,7 @@ def leader():
 
 
 def fetch(leader, key, end, mono=200):
-    leader.heard_from(key, THREE, 1000, Now(mono, mono)).fetched(end, 50, Now(mono, mono))
+    leader.record_fetch(key, THREE, 1000, Now(mono, mono)).fetched(end, 50, Now(mono, mono))
 
 
 def test_the_high_watermark_needs_a_majority(leader):
@@ -41,13 +41,13 @@ def test_a_leader_that_is_removed_does_not_count_itself(leader):
 
 
 def test_a_majority_fetched_when_the_second_of_three_did(leader):
-    assert leader.majority_heard(THREE, A, 500) == 100
+    assert leader.majority_fetched_at(THREE, A, 500) == 100
     fetch(leader, B, 30, mono=300)
-    assert leader.majority_heard(THREE, A, 500) == 300
+    assert leader.majority_fetched_at(THREE, A, 500) == 300
 
 
 def test_a_single_voter_needs_no_fetches_of_others(leader):
-    assert leader.majority_heard(voter_set(Voter(A)), A, 500) is None
+    assert leader.majority_fetched_at(voter_set(Voter(A)), A, 500) is None
 
 
 def test_successors_are_those_with_the_longest_logs(leader):
@@ -58,14 +58,14 @@ def test_successors_are_those_with_the_longest_logs(leader):
 
 def test_observers_are_bounded_and_forgotten(leader):
     one, two = (ReplicaKey(NodeId(n), b"o" * 16) for n in (8, 9))
-    assert leader.heard_from(one, THREE, 1000, Now(200, 0)) is not None
-    assert leader.heard_from(two, THREE, 1000, Now(300, 0)) is None
-    assert leader.heard_from(two, THREE, 1000, Now(5000, 0)) is not None
+    assert leader.record_fetch(one, THREE, 1000, Now(200, 0)) is not None
+    assert leader.record_fetch(two, THREE, 1000, Now(300, 0)) is None
+    assert leader.record_fetch(two, THREE, 1000, Now(5000, 0)) is not None
 
 
 def test_a_replica_is_caught_up_when_it_reaches_where_the_leader_was(leader):
-    position = leader.heard_from(B, THREE, 1000, Now(200, 200))
+    position = leader.record_fetch(B, THREE, 1000, Now(200, 200))
     position.fetched(40, 50, Now(200, 200))
-    assert position.caught_up is None
+    assert position.caught_up_at is None
     position.fetched(50, 60, Now(300, 300))
-    assert position.caught_up == 200
+    assert position.caught_up_at == 200

@@ -6,7 +6,7 @@ from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
 from odradek.core.raft import messages as m
 from odradek.core.raft.leader import RaftLeader
-from odradek.core.raft.ports import SendAnswer, SnapshotId
+from odradek.core.raft.ports import SendResponse, SnapshotId
 from odradek.core.raft.roles import Resigned
 from odradek.core.raft.voters import ReplicaKey
 from odradek.core.types import NodeId
@@ -26,8 +26,8 @@ def leader():
 def fetch(node, at, *, epoch=None, key=STRANGER, wait=0):
     raft, out = node.raft, Out()
     epoch = raft.epoch if epoch is None else epoch
-    raft.fetch(m.fetch_request(CLUSTER, key, epoch, at, raft.high, wait, 1 << 20), "t", node.world.now, out)
-    found = [fact.body for fact in out.facts if isinstance(fact, SendAnswer) and fact.ticket == "t"]
+    raft.fetch(m.fetch_request(CLUSTER, key, epoch, at, raft.high_watermark, wait, 1 << 20), "t", node.world.now, out)
+    found = [fact.body for fact in out.facts if isinstance(fact, SendResponse) and fact.ticket == "t"]
     return found[0].responses[0].partitions[0] if found else None
 
 
@@ -40,7 +40,7 @@ def test_a_fetch_of_another_epoch_is_refused(leader, off, code):
 
 def test_a_fetch_from_the_start_brings_records(leader):
     part = fetch(leader, (0, 0))
-    assert len(part.records) > 0 and part.high_watermark == leader.raft.high
+    assert len(part.records) > 0 and part.high_watermark == leader.raft.high_watermark
 
 
 def test_a_log_that_is_longer_than_ours_in_our_epoch_diverges(leader):
@@ -51,7 +51,7 @@ def test_a_log_that_is_longer_than_ours_in_our_epoch_diverges(leader):
 
 def test_a_fetcher_behind_the_start_is_sent_to_the_snapshot(leader):
     raft = leader.raft
-    of = SnapshotId(raft.high, raft.epoch)
+    of = SnapshotId(raft.high_watermark, raft.epoch)
     leader.disk.snapshot = (of, b"snapshot", raft.voters, 1)
     leader.log.drop_before(of)
     part = fetch(leader, (0, 0))
@@ -61,7 +61,7 @@ def test_a_fetcher_behind_the_start_is_sent_to_the_snapshot(leader):
 
 def test_a_snapshot_is_given_by_position_and_not_beyond_its_end(leader):
     raft = leader.raft
-    of = SnapshotId(raft.high, raft.epoch)
+    of = SnapshotId(raft.high_watermark, raft.epoch)
     leader.disk.snapshot = (of, b"snapshot", raft.voters, 1)
 
     def ask(position, snapshot=of):
@@ -80,15 +80,17 @@ def test_a_fetch_with_nothing_new_waits_and_a_newer_one_takes_its_place(leader):
     at = (raft.log.end, raft.log.last_epoch)
     assert fetch(leader, at, wait=50) is None
     out = Out()
-    raft.fetch(m.fetch_request(CLUSTER, STRANGER, raft.epoch, at, raft.high, 50, 100), "u", leader.world.now, out)
-    assert [fact.ticket for fact in out.facts if isinstance(fact, SendAnswer)] == ["t"]
+    raft.fetch(
+        m.fetch_request(CLUSTER, STRANGER, raft.epoch, at, raft.high_watermark, 50, 100), "u", leader.world.now, out
+    )
+    assert [fact.ticket for fact in out.facts if isinstance(fact, SendResponse)] == ["t"]
 
 
 def test_parked_fetches_are_sent_elsewhere_when_the_leader_resigns(leader):
     raft, out = leader.raft, Out()
     fetch(leader, (raft.log.end, raft.log.last_epoch), wait=50)
     raft.resign(raft.epoch, leader.world.now, out)
-    bodies = [fact.body for fact in out.facts if isinstance(fact, SendAnswer) and fact.ticket == "t"]
+    bodies = [fact.body for fact in out.facts if isinstance(fact, SendResponse) and fact.ticket == "t"]
     assert bodies[0].responses[0].partitions[0].error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     assert isinstance(raft.role, Resigned)
 

@@ -9,7 +9,7 @@ from odradek.core.types import NodeId
 from tests.core.raft.raft_world import through_the_wire_request
 
 ME, YOU = ReplicaKey(NodeId(1), b"m" * 16), ReplicaKey(NodeId(2), b"y" * 16)
-STANDING = m.Standing(ME.id, 4, (Endpoint("C", "h", 1),))
+STANDING = m.KnownLeader(ME.id, 4, (Endpoint("C", "h", 1),))
 REQUESTS = (
     m.vote_request("c", ME, YOU, 4, (3, 10), True),
     m.begin_request("c", ME.id, YOU, STANDING),

@@ -59,7 +59,7 @@ def test_a_leader_is_told_again_when_its_address_becomes_known():
     raft = next(node.raft for node in world.all() if isinstance(node.raft.role, RaftFollower))
     endpoints, stranger, epoch, now = raft.role.endpoints, 77, raft.epoch + 1, Now(world.mono, 0)
     raft.follow(stranger, epoch, (), now, Out())
-    raft.unattach(epoch, now, Out())
+    raft.become_unattached(epoch, now, Out())
     out = Out()
 
     raft.follow(stranger, epoch, endpoints, now, out)
@@ -78,7 +78,7 @@ def test_messages_pass_through_their_bytes():
 
 def test_a_leader_commits_what_it_is_given_and_all_nodes_learn_of_it():
     world = calm(writes=10)
-    assert {node.raft.high for node in world.all()} == {world.committed_end}
+    assert {node.raft.high_watermark for node in world.all()} == {world.committed_end}
 
 
 def test_only_the_leader_of_the_epoch_takes_batches():
@@ -128,7 +128,7 @@ def test_a_candidate_whose_last_record_was_undone_runs_no_more():
     follower = next(node for node in world.all() if isinstance(node.raft.role, RaftFollower))
     out = Out()
     follower.raft.prospect(world.now, out)
-    follower.raft.campaign(world.now, out)
+    follower.raft.become_candidate(world.now, out)
 
     follower.raft.undone(follower.raft.log.end - 1, world.now, out)
 
@@ -140,10 +140,10 @@ def test_a_candidate_that_gave_up_before_its_vote_was_durable_asks_for_no_votes(
     follower = next(node for node in world.all() if isinstance(node.raft.role, RaftFollower))
     out = Out()
     follower.raft.prospect(world.now, out)
-    follower.raft.campaign(world.now, out)
+    follower.raft.become_candidate(world.now, out)
     follower.raft.wake(world.now, out)
     assert any(isinstance(message, SendRequest) for _, message in follower.raft.ballot.held)
 
-    follower.raft.unattach(follower.raft.epoch, world.now, out)
+    follower.raft.become_unattached(follower.raft.epoch, world.now, out)
 
     assert not any(isinstance(message, SendRequest) for _, message in follower.raft.ballot.held)

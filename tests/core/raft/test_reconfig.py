@@ -6,7 +6,7 @@ from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.messages import q
-from odradek.core.raft.ports import SendAnswer, SendRequest
+from odradek.core.raft.ports import SendRequest, SendResponse
 from odradek.core.wire.versions import ApiVersionsRequest, ApiVersionsResponse, SupportedFeatureKey
 from tests.core.raft.raft_world import CLUSTER, Plan, World
 
@@ -40,7 +40,7 @@ def add(node, key):
 
 
 def code(out):
-    return [fact.body.error_code for fact in out.facts if isinstance(fact, SendAnswer)]
+    return [fact.body.error_code for fact in out.facts if isinstance(fact, SendResponse)]
 
 
 def other(node):
@@ -62,7 +62,7 @@ def test_a_second_change_waits_for_the_first(leader):
 
 
 def test_a_new_leader_changes_nothing_before_it_has_committed_in_its_epoch(leader):
-    leader.raft.role.start = leader.raft.high
+    leader.raft.role.start = leader.raft.high_watermark
     assert code(remove(leader, other(leader))) == [ErrorCode.REQUEST_TIMED_OUT]
 
 
@@ -75,7 +75,7 @@ def test_an_observer_becomes_a_voter_when_it_is_able_and_caught_up(leader):
     asked = [fact for fact in add(leader, observer.raft.key).facts if isinstance(fact, SendRequest)]
     assert [type(ask.body) for ask in asked] == [ApiVersionsRequest]
     features = (SupportedFeatureKey(name="kraft.version", min_version=0, max_version=1),)
-    leader.raft.answered(asked[0].token, ApiVersionsResponse(supported_features=features), leader.world.now, Out())
+    leader.raft.on_response(asked[0].token, ApiVersionsResponse(supported_features=features), leader.world.now, Out())
     assert leader.raft.voters.has(observer.raft.key)
 
 
@@ -83,7 +83,7 @@ def test_a_node_that_knows_no_reconfiguration_or_never_fetched_is_not_added(lead
     stranger = leader.world.nodes[4].raft.key._replace(directory=b"?" * 16)
     ask = next(fact for fact in add(leader, stranger).facts if isinstance(fact, SendRequest))
     out = Out()
-    leader.raft.answered(ask.token, ApiVersionsResponse(), leader.world.now, out)
+    leader.raft.on_response(ask.token, ApiVersionsResponse(), leader.world.now, out)
     assert code(out) == [ErrorCode.INVALID_REQUEST]
 
 
@@ -96,7 +96,7 @@ def test_a_pending_change_is_answered_when_the_leader_resigns(leader):
     out = Out()
     leader.raft.resign(leader.raft.epoch, leader.world.now, out)
     assert ErrorCode.NOT_LEADER_OR_FOLLOWER in [
-        fact.body.error_code for fact in out.facts if isinstance(fact, SendAnswer) and fact.ticket == "remove"
+        fact.body.error_code for fact in out.facts if isinstance(fact, SendResponse) and fact.ticket == "remove"
     ]
 
 

@@ -14,7 +14,7 @@ def test_a_vote_counts_once():
     poll.count(A, True)
     poll.count(B, False)
     poll.count(B, True)
-    assert not poll.won(THREE) and not poll.lost(THREE) and not poll.open(B)
+    assert not poll.won(THREE) and not poll.lost(THREE) and not poll.is_pending(B)
     poll.count(C, False)
     assert poll.lost(THREE)
 
@@ -22,7 +22,7 @@ def test_a_vote_counts_once():
 def test_a_candidate_waits_for_a_dead_voter_until_another_rejects():
     poll = Poll()
     poll.count(A, True)
-    poll.miss(C)
+    poll.mark_unreachable(C)
     assert not poll.lost(THREE)
     poll.count(B, False)
     assert poll.lost(THREE)
@@ -31,10 +31,10 @@ def test_a_candidate_waits_for_a_dead_voter_until_another_rejects():
 def test_a_voter_that_was_not_there_may_answer_yet():
     poll = Poll()
     poll.count(A, True)
-    poll.miss(C)
+    poll.mark_unreachable(C)
     poll.count(C, True)
-    poll.miss(C)
-    assert poll.won(THREE) and not poll.away
+    poll.mark_unreachable(C)
+    assert poll.won(THREE) and not poll.unreachable
 
 
 def test_no_node_leads_without_votes_or_runs_without_a_pre_vote():

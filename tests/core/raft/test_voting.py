@@ -6,7 +6,7 @@ from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
 from odradek.core.raft import messages as m
 from odradek.core.raft.ballot import ElectionStored
-from odradek.core.raft.ports import SendAnswer, SendRequest
+from odradek.core.raft.ports import SendRequest, SendResponse
 from odradek.core.raft.roles import Candidate, RaftFollower
 from odradek.core.raft.voters import ReplicaKey
 from odradek.core.raft.voting import up_to_date
@@ -33,13 +33,13 @@ def ask(node, epoch, *, pre=False, candidate=None, last=None, voter=None, cluste
 
 
 def answer(out):
-    found = [fact.body for fact in out.facts if isinstance(fact, SendAnswer)]
+    found = [fact.body for fact in out.facts if isinstance(fact, SendResponse)]
     return found[0].topics[0].partitions[0] if found else None
 
 
 def store(node):
     out = Out()
-    node.raft.stored(ElectionStored(node.raft.ballot.asked), node.world.now, out)
+    node.raft.stored(ElectionStored(node.raft.ballot.writing), node.world.now, out)
     return out
 
 
@@ -60,7 +60,7 @@ def test_an_epoch_has_one_vote(follower):
 def test_a_pre_vote_is_refused_while_the_leader_answers_and_changes_nothing(follower):
     before = follower.raft.ballot.election
     assert not answer(ask(follower, follower.raft.epoch, pre=True)).vote_granted
-    follower.raft.role.heard = False
+    follower.raft.role.leader_responded = False
     assert answer(ask(follower, follower.raft.epoch, pre=True)).vote_granted
     assert follower.raft.ballot.election == before
 
@@ -104,7 +104,7 @@ def test_a_candidate_waits_for_no_dead_voter_once_another_rejected(follower):
     assert isinstance(raft.role, Candidate)
     asked = [fact for fact in store(follower).facts if isinstance(fact, SendRequest)]
 
-    raft.unanswered(next(ask.token for ask in asked if ask.to == dead), now, Out(), gone=True)
+    raft.damage_unconfirmed(next(ask.token for ask in asked if ask.to == dead), now, Out(), disconnected=True)
     assert raft.role.backoff is None
     raft.role.poll.count(follower.other, False)
     raft.wake(now, Out())

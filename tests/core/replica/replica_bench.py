@@ -5,7 +5,7 @@ from typing import Any
 
 import attrs
 
-from odradek.core.base.facts import IsrWanted
+from odradek.core.base.facts import IsrProposed
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
@@ -14,15 +14,15 @@ from odradek.core.log.store import Store
 from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.batch import Header, parse
 from odradek.core.replica.config import ReplicaConfig
-from odradek.core.replica.fetcher import ReplicaAsker
+from odradek.core.replica.context import ReplicaContext
+from odradek.core.replica.fetcher import ReplicaRequester
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.following import Following
 from odradek.core.replica.leader import Leader
-from odradek.core.replica.member import ReplicaContext
 from odradek.core.types import MS, NodeId, Now, TopicPartition
 from odradek.core.wire.fetch import FetchPartition
 from tests.core.log.log_world import World
-from tests.support.talk import batch
+from tests.support.exchanges import batch
 
 HERE = TopicPartition(bytes(16), 3)
 ME, SECOND, THIRD = NodeId(0), NodeId(1), NodeId(2)
@@ -111,8 +111,8 @@ class Bench:
         self.leader.fetched(node, broker_epoch, asked, None, self.now, self.out)
 
     @property
-    def wishes(self) -> list[IsrWanted]:
-        return [fact for fact in self.out.facts if isinstance(fact, IsrWanted)]
+    def wishes(self) -> list[IsrProposed]:
+        return [fact for fact in self.out.facts if isinstance(fact, IsrProposed)]
 
     # A waiter, a listener
 
@@ -132,14 +132,14 @@ class Ways:
     def __init__(self) -> None:
         self.world = World(3).boot()
         self.asked: list[tuple[NodeId, Any]] = []
-        self.askers: dict[NodeId, ReplicaAsker] = {}
+        self.askers: dict[NodeId, ReplicaRequester] = {}
         self.following = Following(ReplicaContext(ME, {}, CONFIG), self.way_to)
 
     def way_to(self, node: NodeId) -> Any:
         ways = self
 
         class Way:
-            def ask(self, body: Any, timeout_ms: int, asker: ReplicaAsker, now: Now, out: Out) -> None:
+            def send_request(self, body: Any, timeout_ms: int, asker: ReplicaRequester, now: Now, out: Out) -> None:
                 ways.asked.append((node, body))
                 ways.askers[node] = asker
 

@@ -1,7 +1,7 @@
 """The truth about replicated partitions: the controller's decisions and every log's content.
 
 Knows: the invariants of `specs/PartitionReplication.tla`, by name.  Does not know: messages, time, the insides of
-machines.  `Wrong` names the invariant that was broken.
+machines.  `InvariantBroken` names the invariant that was broken.
 """
 
 from __future__ import annotations
@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from odradek.core.base.facts import IsrWanted
+from odradek.core.base.facts import IsrProposed
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.batch import Header
 from odradek.core.types import NodeId, Offset, TopicPartition
-from tests.support.walks import Wrong
+from tests.support.walks import InvariantBroken
 
 NO_LEADER = NodeId(-1)
 
@@ -126,7 +126,7 @@ class Controller:
         self.without(node, even_last=not self.sync)
         return self.epochs
 
-    def alter(self, wanted: IsrWanted, by: NodeId) -> ErrorCode:
+    def alter(self, wanted: IsrProposed, by: NodeId) -> ErrorCode:
         """What a leader asks for; NONE: it is so now."""
         state = self.partitions[wanted.partition]
         if state.leader != by or state.leader_epoch != wanted.leader_epoch:
@@ -143,7 +143,7 @@ class Controller:
         self.partitions[wanted.partition] = state._replace(isr=isr, partition_epoch=state.partition_epoch + 1)
         return ErrorCode.NONE
 
-    def is_current(self, wanted: IsrWanted, state: PartitionImage) -> bool:
+    def is_current(self, wanted: IsrProposed, state: PartitionImage) -> bool:
         return wanted.partition_epoch == state.partition_epoch
 
     def is_eligible(self, node: NodeId, broker_epoch: int) -> bool:
@@ -167,13 +167,13 @@ class Truth:
     def led(self, epoch: int, node: NodeId, life: int) -> None:
         first = self.leaders.setdefault(epoch, (node, life))
         if first != (node, life):
-            raise Wrong("OneLeaderPerEpoch", epoch=epoch, first=first, second=(node, life))
+            raise InvariantBroken("OneLeaderPerEpoch", epoch=epoch, first=first, second=(node, life))
 
     def appended(self, batch: Batch, before: Batch | None, node: NodeId) -> None:
         """Where two logs have a batch of one epoch at one place, it is the same, and so is everything before it."""
         known = self.before.setdefault((batch.epoch, batch.base), (batch, before))
         if known[0] != batch or (before is not None and known[1] is not None and known[1] != before):
-            raise Wrong("LogMatching", node=node, now=(before, batch), first=known)
+            raise InvariantBroken("LogMatching", node=node, now=(before, batch), first=known)
         if known[1] is None:
             self.before[batch.epoch, batch.base] = (batch, before)
 
@@ -187,7 +187,7 @@ class Truth:
                 self.told[batch.base] = self.told_last = batch
                 self.told_end = batch.next
             elif known != batch:
-                raise Wrong("ToldStable", node=node, now=batch, told=known)
+                raise InvariantBroken("ToldStable", node=node, now=batch, told=known)
 
     def held_by(self, content: Content) -> bool:
         """Whether a log has all that clients were told: the last of it, since logs match."""

@@ -15,7 +15,7 @@ from typing import Any
 
 import attrs
 
-from odradek.core.base.facts import IsrWanted
+from odradek.core.base.facts import IsrProposed
 from odradek.core.base.machine import FileToken, Out
 from odradek.core.base.traffic import Traffic
 from odradek.core.configs import parse_broker
@@ -43,18 +43,18 @@ from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.batch import scan
 from odradek.core.records.build import Record, build
 from odradek.core.replica.config import ReplicaConfig
-from odradek.core.replica.fetcher import ReplicaAsker
+from odradek.core.replica.context import ReplicaContext
+from odradek.core.replica.fetcher import ReplicaRequester
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.followers import Followers
 from odradek.core.replica.leader import Leader, Wait
-from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.replicas import Replicas
 from odradek.core.requests import replication
 from odradek.core.types import MS, ConnId, NodeId, Now, Offset, TopicPartition
 from odradek.core.wire.frames import decode_request, decode_response, encode_request
 from tests.core.log.disk_model import Disk
 from tests.core.replica.replica_truth import NO_LEADER, Content, Controller, Registration, Truth, batch_of
-from tests.support.walks import Timed, Wrong
+from tests.support.walks import InvariantBroken, Timed
 
 FETCH, FETCH_VERSION = 1, 18
 ROT = "rot"
@@ -151,14 +151,14 @@ class Way:
         self.source, self.target = source, target
         self.life = source.life
         self.conn = 0
-        self.open: dict[int, ReplicaAsker] = {}
+        self.open: dict[int, ReplicaRequester] = {}
         self.number = 0
         self.there = 0
         """The run of the other node's process to which this connection leads."""
         self.refused = self.broken = 0
         self.there_at = self.back_at = 0
 
-    def ask(self, body: Any, timeout_ms: int, asker: ReplicaAsker, now: Now, out: Out) -> None:
+    def send_request(self, body: Any, timeout_ms: int, asker: ReplicaRequester, now: Now, out: Out) -> None:
         world, node = self.source.world, self.source
         self.number += 1
         self.open[self.number] = asker
@@ -195,7 +195,7 @@ class Way:
         if self.life == self.source.life and conn == self.conn:
             number, body = decode_response(FETCH, FETCH_VERSION, memoryview(bytearray(frame))[4:])
             assert number == next(iter(self.open)), "answers come in the order of requests"
-            self.source.feed(self.open.pop(number).answered, body)
+            self.source.feed(self.open.pop(number).on_response, body)
 
     def give_up(self, number: int) -> None:
         if number in self.open:
@@ -210,7 +210,7 @@ class Way:
         world.later(world.delay() * 3, None, world.nodes[self.target].hang_up, conn)
         askers, self.open = self.open, {}
         for asker in askers.values():
-            self.source.feed(asker.unanswered, why)
+            self.source.feed(asker.damage_unconfirmed, why)
 
 
 class Node:
@@ -309,13 +309,13 @@ class Node:
                     replica = self.replicas.by_log.get(name)
                     if isinstance(replica, Leader):
                         replica.cut(to, out)
-                case IsrWanted():
+                case IsrProposed():
                     self.world.later(self.world.altering(), None, self.world.alter, self, self.life, fact)
                     known = self.world.controller.partitions[fact.partition].isr
                     self.world.tempt([one.node for one in fact.isr if one.node not in known])
                 case LogQuarantined(name, why):
                     if why != ROT:
-                        raise Wrong("NoRot", node=self.id, log=name, why=why)
+                        raise InvariantBroken("NoRot", node=self.id, log=name, why=why)
                     self.replicas.damaged(name, now, out)
                 case DirectoryOpened():
                     config = LogConfig(
@@ -361,7 +361,7 @@ class Node:
         log = self.store.logs[name]
         left = (log.end, log.latest_epoch, self.replicas.by_log[name].epoch)
         if log.end == end and self.left.get(name) == left:
-            raise Wrong("TruncationTerminates", node=self.id, left=left)
+            raise InvariantBroken("TruncationTerminates", node=self.id, left=left)
         self.left[name] = left
 
     def _appended(self, name: str, data: memoryview) -> None:
@@ -456,7 +456,7 @@ class Node:
         """A consumer waits at every replica, and reads at once what it is told of (see `view.Listener`)."""
         replica = self.replicas.by_partition.get(partition)
         if replica is not None and replica.failure is None:
-            self.world.tell(self, partition, min(replica.high, replica.log.written))
+            self.world.tell(self, partition, min(replica.high_watermark, replica.log.written))
 
 
 class Produce:
@@ -544,7 +544,7 @@ class World(Timed):
         self.later(0, None, write)
         self.agenda.go(lambda: self.mono >= deadline or self._converged(last))
         if not self._converged(last):
-            raise Wrong("Converges", state=self.view(), outcomes=self.outcomes)
+            raise InvariantBroken("Converges", state=self.view(), outcomes=self.outcomes)
 
     def _converged(self, last: list[Produce]) -> bool:
         if not all(any(one.done for one in last if one.at == at) for at in self.truth):
@@ -553,7 +553,7 @@ class World(Timed):
             replicas = [node.replicas.by_partition.get(at) for node in self.nodes.values()]
             if len(state.isr) < len(self.nodes) or None in replicas:
                 return False
-            if len({(one.log.end, one.high, one.epoch) for one in replicas if one is not None}) > 1:
+            if len({(one.log.end, one.high_watermark, one.epoch) for one in replicas if one is not None}) > 1:
                 return False
         return True
 
@@ -561,7 +561,10 @@ class World(Timed):
         return {
             at.topic_id[0]: (
                 state,
-                {n.id: (type(r).__name__, r.epoch, r.log.start, r.high, r.log.end) for n, r in self.at_all(at)},
+                {
+                    n.id: (type(r).__name__, r.epoch, r.log.start, r.high_watermark, r.log.end)
+                    for n, r in self.at_all(at)
+                },
             )
             for at, state in self.controller.partitions.items()
         }
@@ -608,13 +611,13 @@ class World(Timed):
             if not any(node.id in state.isr for node in sound):
                 whole = [node.id for node in sound if self.truth[at].held_by(node.contents[at])]
                 if not whole:
-                    raise Wrong("NoLossBelowMinIsrFailures", at=at, told=self.truth[at].told_last)
+                    raise InvariantBroken("NoLossBelowMinIsrFailures", at=at, told=self.truth[at].told_last)
                 usable = [node for node in whole if self.controller.usable(node)]
                 if usable:
                     self.controller.set(at, (usable[0],), usable[0])
                     self.changed()
 
-    def alter(self, node: Node, life: int, wanted: IsrWanted) -> None:
+    def alter(self, node: Node, life: int, wanted: IsrProposed) -> None:
         """AlterPartition, and its answer; either may be lost, and then the node's sender asks again."""
         lost = self.rng.random() < self.plan.drop
         if not (lost and self.rng.random() < 0.5):
@@ -638,11 +641,11 @@ class World(Timed):
         for at, state in self.controller.partitions.items():
             for node in state.isr:
                 if brokers[node].fenced and state.isr != (node,):
-                    raise Wrong("FencedNotInMultiIsr", node=node, state=state)
+                    raise InvariantBroken("FencedNotInMultiIsr", node=node, state=state)
                 if self.nodes[node].registered:
                     self._check_candidate(self.nodes[node], at)
             if state.leader != NO_LEADER and state.leader not in state.isr:
-                raise Wrong("LeaderInIsr", state=state)
+                raise InvariantBroken("LeaderInIsr", state=state)
 
     # What happens ------------------------------------------------------------------------------------------------
 
@@ -717,7 +720,7 @@ class World(Timed):
         return [produce]
 
     def _append(self, leader: Leader, produce: Produce, now: Now, out: Out) -> None:
-        if produce.acks == -1 and leader.short:
+        if produce.acks == -1 and leader.under_min_isr:
             produce.lost(0, ErrorCode.NOT_ENOUGH_REPLICAS, out)
             return
         count = self.rng.randrange(1, 4)
@@ -738,7 +741,7 @@ class World(Timed):
         if found:
             node, replica = self.rng.choice(found)
             if replica.failure is None:
-                self.tell(node, at, min(replica.high, replica.log.written))
+                self.tell(node, at, min(replica.high_watermark, replica.log.written))
 
     # What must hold ----------------------------------------------------------------------------------------------
 
@@ -754,7 +757,7 @@ class World(Timed):
     def _check_candidate(self, node: Node, at: TopicPartition) -> None:
         if not self.truth[at].held_by(node.contents[at]):
             state = self.controller.partitions[at]
-            raise Wrong("CandidateCompleteness", node=node.id, told=self.truth[at].told_last, state=state)
+            raise InvariantBroken("CandidateCompleteness", node=node.id, told=self.truth[at].told_last, state=state)
 
     def check(self, node: Node) -> None:
         """After each step of a node."""
@@ -762,40 +765,40 @@ class World(Timed):
             content, truth = node.contents[at], self.truth[at]
             content.cut(replica.log.end)
             state = self.controller.partitions[at]
-            if replica.high > replica.log.end:
-                raise Wrong("HwWithinLog", node=node.id, high=replica.high, end=replica.log.end)
-            if not truth.agrees(content, replica.high):
-                raise Wrong("ConsistentRead", node=node.id, high=replica.high, told=truth.told_end)
+            if replica.high_watermark > replica.log.end:
+                raise InvariantBroken("HwWithinLog", node=node.id, high=replica.high_watermark, end=replica.log.end)
+            if not truth.agrees(content, replica.high_watermark):
+                raise InvariantBroken("ConsistentRead", node=node.id, high=replica.high_watermark, told=truth.told_end)
             if node.id in state.isr:
                 self._check_candidate(node, at)
             if isinstance(replica, Leader):
                 self._check_leader(node, replica, state)
             elif replica.fenced and state.leader_epoch <= replica.epoch:
-                raise Wrong("FencedByNewerEpoch", node=node.id, epoch=replica.epoch)
+                raise InvariantBroken("FencedByNewerEpoch", node=node.id, epoch=replica.epoch)
 
     def _check_leader(self, node: Node, leader: Leader, state: PartitionImage) -> None:
         last = node.highs.get(leader, 0)
-        if leader.high < last:
-            raise Wrong("HwMonotonePerLeader", node=node.id, high=leader.high, last=last)
-        node.highs[leader] = leader.high
+        if leader.high_watermark < last:
+            raise InvariantBroken("HwMonotonePerLeader", node=node.id, high=leader.high_watermark, last=last)
+        node.highs[leader] = leader.high_watermark
         followers = leader.followers
         assert followers is not None
-        maximal = {*leader.isr, *followers.asked}
+        maximal = {*leader.isr, *followers.proposed_isr}
         if (state.leader, state.leader_epoch) == (node.id, leader.epoch) and not maximal.issuperset(state.isr):
-            raise Wrong("QuorumSuperset", node=node.id, known=maximal, isr=state.isr)
+            raise InvariantBroken("QuorumSuperset", node=node.id, known=maximal, isr=state.isr)
         self._check_resolved(node, leader, followers, maximal)
 
     def _check_resolved(self, node: Node, leader: Leader, followers: Followers, maximal: set[NodeId]) -> None:
         """What the whole maximal ISR has is committed, unless a replica is about to join."""
         ends = [one.end for one in followers.by_node.values() if one.node in maximal]
         due = min([leader.log.acked_end, *ends])
-        if leader.high >= due or len(leader.isr) < min(self.plan.min_isr, len(leader.replicas)):
+        if leader.high_watermark >= due or len(leader.isr) < min(self.plan.min_isr, len(leader.replicas)):
             return
         for one in followers.by_node.values():
             known = node.brokers.get(one.node)
             if one.node not in maximal and one.end < due and known == Registration(one.broker_epoch, fenced=False):
                 return
-        raise Wrong("WriteResolved", node=node.id, high=leader.high, due=due, isr=maximal)
+        raise InvariantBroken("WriteResolved", node=node.id, high=leader.high_watermark, due=due, isr=maximal)
 
     def connect(self, way: Way) -> int:
         conn = len(self.ways) + 1
@@ -822,4 +825,6 @@ class World(Timed):
                     and asked.current_leader_epoch != replica.epoch
                     and self.heard(node, body).get(at) != before.get(at)
                 ):
-                    raise Wrong("FetchFenced", node=node.id, asked=asked.current_leader_epoch, epoch=replica.epoch)
+                    raise InvariantBroken(
+                        "FetchFenced", node=node.id, asked=asked.current_leader_epoch, epoch=replica.epoch
+                    )

@@ -12,19 +12,19 @@ from odradek.core.wire.placement import (
     ReassignableTopic,
 )
 from tests.support.compacting import EAGER, LARGE, keyed, read_through
-from tests.support.talk import TOPIC, altering, creation, produced, production
-from tests.support.town import Town
+from tests.support.exchanges import TOPIC, altering, creation, produced, production
+from tests.support.lab_cluster import LabCluster
 
 COPIED_AGAIN = "replica missed expired tombstones, it is copied again"
 
 
 class Replicated:
     def __init__(self, factor: int = 3, **settings: str) -> None:
-        self.town = town = Town(3, log_cleaner_backoff_ms="500", replica_fetch_max_bytes="100")
+        self.town = town = LabCluster(3, log_cleaner_backoff_ms="500", replica_fetch_max_bytes="100")
         assert town.run(10_000, lambda: town.ready)
         request = creation("t", **EAGER, **settings)
         request.topics[0].replication_factor = factor
-        assert town.ask(1, request).topics[0].error_code == 0
+        assert town.request(1, request).topics[0].error_code == 0
 
     @property
     def state(self) -> Any:
@@ -32,7 +32,9 @@ class Replicated:
 
     def write(self, *batches: str) -> None:
         for text in batches:
-            assert produced(self.town.ask(self.state.leader, production("t", bytes(keyed(text))), 12)).error_code == 0
+            assert (
+                produced(self.town.request(self.state.leader, production("t", bytes(keyed(text))), 12)).error_code == 0
+            )
         self.town.run(3000)
 
     def kill(self, node: int) -> int:
@@ -47,7 +49,7 @@ class Replicated:
 
     def move(self, *nodes: int) -> None:
         topic = ReassignableTopic(name="t", partitions=(ReassignablePartition(partition_index=0, replicas=nodes),))
-        self.town.ask(nodes[0], AlterPartitionReassignmentsRequest(topics=(topic,)))
+        self.town.request(nodes[0], AlterPartitionReassignmentsRequest(topics=(topic,)))
         assert self.town.run(60_000, lambda: self.state.replicas == nodes)
 
     def read(self, node: int) -> str:
@@ -115,10 +117,10 @@ def test_a_copy_goes_on_beyond_the_high_watermark_of_a_leader_that_has_just_rest
     topic.write("b=1", "a=1")
     topic.kill(second)
     topic.write("c=1", "a", LARGE)
-    topic.town.ask(first, altering(TOPIC, "t", min_insync_replicas="2"))
+    topic.town.request(first, altering(TOPIC, "t", min_insync_replicas="2"))
     topic.town.kill(first)
     topic.bring_back(first)
-    assert topic.town.labs[first].node.broker.leader_of("t", 0).high == 0
+    assert topic.town.labs[first].node.broker.leader_of("t", 0).high_watermark == 0
     topic.bring_back(second)
     assert topic.read(second) == "0:b=1 2:c=1"
 
@@ -130,7 +132,7 @@ def test_a_follower_searches_only_the_first_batches_of_a_costly_answer() -> None
 
     small, costly = (memoryview(b"".join(thinned(3 * n, bytes(size)) for n in range(20))) for size in (9, 1 << 20))
 
-    assert compacted.affordable(small) == small
-    assert [header.base_offset for _, header in scan(compacted.affordable(costly))] == [0, 3]
+    assert compacted.within_work_budget(small) == small
+    assert [header.base_offset for _, header in scan(compacted.within_work_budget(costly))] == [0, 3]
     assert not compacted.lacks_deletions(costly)
     assert compacted.lacks_deletions(memoryview(thinned(0, bytes(compacted.UNPACKED_BYTES_MAX))))

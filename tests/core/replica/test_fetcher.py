@@ -8,9 +8,9 @@ from odradek.core.base.machine import Out
 from odradek.core.effects import Note
 from odradek.core.errors import ErrorCode
 from odradek.core.log.facts import LogMoved, StartKept
-from odradek.core.replica.fetcher import Fetcher, ReplicaAsker
+from odradek.core.replica.context import ReplicaContext
+from odradek.core.replica.fetcher import Fetcher, ReplicaRequester
 from odradek.core.replica.follower import Follower
-from odradek.core.replica.member import ReplicaContext
 from odradek.core.types import Now, TopicPartition
 from odradek.core.wire.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData
 from tests.core.log.log_world import World
@@ -26,7 +26,7 @@ class Pair:
     def __init__(self) -> None:
         self.world = World(3).boot()
         self.asked: list[FetchRequest] = []
-        self.askers: list[ReplicaAsker] = []
+        self.askers: list[ReplicaRequester] = []
         self.member = ReplicaContext(ME, {}, CONFIG)
         self.fetcher = Fetcher(self.member, self)
         self.followers = {}
@@ -34,9 +34,9 @@ class Pair:
             log = self.world.create(at.topic_id.hex())
             self.followers[at] = Follower(at, "t", log, 4, self.member, self)
             self.fetcher.follow(self.followers[at])
-        self.fetcher.go_on(self.world.now, Out())
+        self.fetcher.fetch_if_due(self.world.now, Out())
 
-    def ask(self, body: FetchRequest, timeout_ms: int, asker: ReplicaAsker, now: Now, out: Out) -> None:
+    def send_request(self, body: FetchRequest, timeout_ms: int, asker: ReplicaRequester, now: Now, out: Out) -> None:
         self.asked.append(body)
         self.askers.append(asker)
 
@@ -47,7 +47,7 @@ class Pair:
         """Also performs what follows, but for syncs that are under way."""
         topics = tuple([FetchableTopicResponse(topic_id=at.topic_id, partitions=(one,)) for at, one in data])
         body = FetchResponse(error_code=code, session_id=session, responses=topics)
-        self.step(lambda asker, out: asker.answered(body, self.world.now, out))
+        self.step(lambda asker, out: asker.on_response(body, self.world.now, out))
 
     def step(self, act: Any) -> None:
         out = Out()
@@ -120,7 +120,7 @@ def test_an_answer_to_a_follower_of_an_older_epoch_is_ignored() -> None:
     pair.followers[A] = Follower(A, "t", old.log, 5, pair.member, pair)
     pair.fetcher.follow(pair.followers[A])
     pair.answer((A, data(records=records(0), high_watermark=2)), (B, data()))
-    assert (old.log.end, old.leader_high, pair.followers[A].leader_high) == (0, 0, 0)
+    assert (old.log.end, old.leader_high_watermark, pair.followers[A].leader_high_watermark) == (0, 0, 0)
     assert pair.asked[-1].topics[0].partitions[0].current_leader_epoch == 5
 
 
@@ -138,7 +138,7 @@ def test_a_leader_that_is_no_longer_followed_is_forgotten() -> None:
 def test_a_lost_answer_is_followed_by_a_rest_and_a_new_session() -> None:
     pair = Pair()
     pair.answer((A, data()), (B, data()))
-    pair.step(lambda asker, out: asker.unanswered("closed", pair.world.now, out))
+    pair.step(lambda asker, out: asker.damage_unconfirmed("closed", pair.world.now, out))
     assert pair.askers == []
     pair.pass_time(20)
     assert (pair.asked[-1].session_id, pair.asked[-1].session_epoch, pair.last) == (9, 0, {b"a": 0, b"b": 0})
@@ -160,11 +160,11 @@ def test_a_partition_that_is_followed_anew_does_not_wait_for_the_last_fetch_to_e
     pair = Pair()
     pair.answer((A, data()), (B, data()))
     pair.fetcher.leave(B)
-    pair.fetcher.go_on(pair.world.now, Out())
+    pair.fetcher.fetch_if_due(pair.world.now, Out())
     assert len(pair.askers) == 1
     for epoch in (5, 6):
         pair.fetcher.follow(Follower(B, "t", pair.followers[B].log, epoch, pair.member, pair))
-        pair.fetcher.go_on(pair.world.now, Out())
+        pair.fetcher.fetch_if_due(pair.world.now, Out())
         assert (len(pair.askers), pair.last) == (2, {b"b": 0})
     assert pair.asked[-1].topics[0].partitions[0].current_leader_epoch == 5
 
@@ -175,7 +175,7 @@ def test_records_that_come_twice_are_not_waited_for() -> None:
     pair.answer((A, data()), (B, data()))
     pair.followers[B] = Follower(B, "t", pair.followers[B].log, 5, pair.member, pair)
     pair.fetcher.follow(pair.followers[B])
-    pair.fetcher.go_on(pair.world.now, Out())
+    pair.fetcher.fetch_if_due(pair.world.now, Out())
     assert len(pair.asked) == 3
     pair.answer((A, data(records=records(0))))
     pair.moved()
@@ -189,7 +189,7 @@ def test_an_answer_to_an_earlier_fetch_is_not_about_what_was_asked_since() -> No
     pair.fetcher.leave(A)
     pair.answer()
     pair.fetcher.follow(pair.followers[A])
-    pair.fetcher.go_on(pair.world.now, Out())
+    pair.fetcher.fetch_if_due(pair.world.now, Out())
     assert len(pair.askers) == 2
     pair.answer((A, data(error_code=ErrorCode.FENCED_LEADER_EPOCH)))
     assert not pair.followers[A].fenced
@@ -211,7 +211,7 @@ def test_that_records_are_deleted_is_said_at_once() -> None:
 def test_a_leader_that_keeps_no_session_is_noted_once() -> None:
     pair, out = Pair(), Out()
     for _ in range(3):
-        pair.askers.pop(0).answered(FetchResponse(session_id=0), pair.world.now, out)
+        pair.askers.pop(0).on_response(FetchResponse(session_id=0), pair.world.now, out)
 
     notes = [effect.text for effect in out.effects if isinstance(effect, Note)]
     assert notes == ["the leader keeps no fetch session, partitions take turns"]

@@ -7,8 +7,8 @@ from odradek.core.effects import Note, Read
 from odradek.core.errors import ErrorCode
 from odradek.core.log.config import Durability
 from odradek.core.records.batch import place
+from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.follower import Follower
-from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.throttle import Throttle
 from odradek.core.types import MS, Now, Offset, TopicPartition
 from odradek.core.wire.fetch import EpochEndOffset, PartitionData
@@ -55,7 +55,7 @@ class Place:
         assert asked is not None
         out = Out()
         data.setdefault("high_watermark", 0)
-        self.follower.answered(asked, PartitionData(partition_index=3, **data), self.now, out)
+        self.follower.on_response(asked, PartitionData(partition_index=3, **data), self.now, out)
         self.do(out)
         return out
 
@@ -99,24 +99,24 @@ def test_what_it_reads_out_is_committed_and_written_here() -> None:
     place = Place(Durability.REPLICATED)
     place.follower.listen(place)
     place.answer(records=records(0), high_watermark=9)
-    assert (place.follower.high, place.poked) == (0, 0)
+    assert (place.follower.high_watermark, place.poked) == (0, 0)
     place.run()
-    assert (place.follower.high, place.poked) == (2, 1)
+    assert (place.follower.high_watermark, place.poked) == (2, 1)
     place.follower.unlisten(place)
     place.answer(records=records(2), high_watermark=3)
     place.run()
-    assert (place.follower.high, place.poked) == (3, 1)
+    assert (place.follower.high_watermark, place.poked) == (3, 1)
     place.answer(high_watermark=1)
-    assert place.follower.high == 3
+    assert place.follower.high_watermark == 3
 
 
 def test_where_the_logs_part_it_is_cut_before_the_high_watermark_is_believed() -> None:
     place = Place(epochs=(1, 1, 3))
     assert place.at == (6, 3)
     place.answer(diverging_epoch=EpochEndOffset(epoch=2, end_offset=4), high_watermark=9)
-    assert (place.log.end, place.follower.high) == (4, 4)
+    assert (place.log.end, place.follower.high_watermark) == (4, 4)
     place.run()
-    assert (place.at, place.follower.high) == ((4, 1), 4)
+    assert (place.at, place.follower.high_watermark) == ((4, 1), 4)
     place.answer(diverging_epoch=EpochEndOffset(epoch=1, end_offset=2))
     place.run()
     assert place.at == (2, 1)
@@ -144,8 +144,8 @@ def test_an_answer_that_was_asked_for_with_another_log_changes_nothing() -> None
     place.answer(records=records(0))
     place.run()
     out = Out()
-    place.follower.answered(asked, PartitionData(records=records(0, fill=1), high_watermark=2), place.now, out)
-    assert (place.log.end, place.follower.high) == (2, 0)
+    place.follower.on_response(asked, PartitionData(records=records(0, fill=1), high_watermark=2), place.now, out)
+    assert (place.log.end, place.follower.high_watermark) == (2, 0)
 
 
 @pytest.mark.parametrize("start", [0, 20])
@@ -156,7 +156,7 @@ def test_a_log_that_the_leaders_does_not_follow_begins_anew(start: Offset) -> No
         place.run()
     place.answer(error_code=ErrorCode.OFFSET_OUT_OF_RANGE, log_start_offset=start)
     place.run()
-    assert (place.at, place.log.start, place.follower.high) == ((start, -1), start, start)
+    assert (place.at, place.log.start, place.follower.high_watermark) == ((start, -1), start, start)
 
 
 def test_the_start_follows_the_leaders() -> None:
@@ -171,7 +171,7 @@ def test_a_batch_in_whose_middle_the_leaders_log_begins_is_taken_whole() -> None
     place.run()
     place.answer(records=records(4), log_start_offset=5, high_watermark=6)
     place.run()
-    assert (place.log.start, place.log.end, place.follower.high) == (5, 6, 6)
+    assert (place.log.start, place.log.end, place.follower.high_watermark) == (5, 6, 6)
 
 
 def test_a_log_that_was_emptied_for_a_batch_that_is_refused_stands_where_it_stood() -> None:
@@ -181,7 +181,7 @@ def test_a_log_that_was_emptied_for_a_batch_that_is_refused_stands_where_it_stoo
     place.answer(log_start_offset=5, high_watermark=5)
     place.answer(records=records(4)[:-1], log_start_offset=5, high_watermark=6)
     place.run()
-    assert (place.log.start, place.log.end, place.follower.high) == (5, 5, 5)
+    assert (place.log.start, place.log.end, place.follower.high_watermark) == (5, 5, 5)
 
 
 def test_a_log_that_was_emptied_for_a_batch_that_a_full_disk_undoes_stands_where_it_stood() -> None:
@@ -193,18 +193,18 @@ def test_a_log_that_was_emptied_for_a_batch_that_a_full_disk_undoes_stands_where
     place.run()
     place.follower.undone(place.now, Out())
     place.run()
-    assert (place.log.start, place.log.end, place.follower.high) == (5, 5, 5)
+    assert (place.log.start, place.log.end, place.follower.high_watermark) == (5, 5, 5)
 
 
 def test_what_the_leader_has_deleted_goes_before_the_batch_in_whose_middle_it_begins() -> None:
     place = Place(epochs=(1, 1))
     place.answer(records=records(3), log_start_offset=4, high_watermark=5)
-    assert (place.log.end, place.follower.high) == (4, 4)
+    assert (place.log.end, place.follower.high_watermark) == (4, 4)
     place.run()
     assert place.at == (4, -1)
     place.answer(records=records(3), log_start_offset=4, high_watermark=5)
     place.run()
-    assert (place.log.start, place.log.end, place.follower.high) == (4, 5, 5)
+    assert (place.log.start, place.log.end, place.follower.high_watermark) == (4, 5, 5)
 
 
 def test_after_errors_it_rests_longer_and_longer() -> None:
@@ -213,7 +213,7 @@ def test_after_errors_it_rests_longer_and_longer() -> None:
     for _ in range(4):
         place.answer(error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER)
         assert place.at is None
-        rests.append((place.follower.rests_until - place.now.mono) // MS)
+        rests.append((place.follower.backoff_until - place.now.mono) // MS)
         place.world.pass_time(rests[-1])
     assert rests == [20, 40, 80, 160]
     place.answer(records=records(0)[:-1])
@@ -221,7 +221,7 @@ def test_after_errors_it_rests_longer_and_longer() -> None:
     place.world.pass_time(CONFIG.backoff_ms)
     place.answer()
     place.answer(error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER)
-    assert (place.follower.rests_until - place.now.mono) // MS == 20
+    assert (place.follower.backoff_until - place.now.mono) // MS == 20
 
 
 def test_a_fenced_follower_asks_for_nothing_more() -> None:
@@ -237,7 +237,7 @@ def test_a_follower_that_fails_tells_its_readers_and_takes_no_answer() -> None:
     assert asked is not None
     place.follower.listen(place)
     place.follower.fail(ErrorCode.KAFKA_STORAGE_ERROR, Out())
-    place.follower.answered(asked, PartitionData(records=records(0), high_watermark=0), place.now, Out())
+    place.follower.on_response(asked, PartitionData(records=records(0), high_watermark=0), place.now, Out())
     assert (place.poked, place.log.end, place.at) == (1, 0, None)
 
 
@@ -246,7 +246,7 @@ def test_a_log_that_cannot_be_read_where_it_is_to_be_cut_is_quarantined() -> Non
     asked = place.follower.position(0)
     assert asked is not None
     parted = PartitionData(diverging_epoch=EpochEndOffset(epoch=1, end_offset=to), high_watermark=0)
-    place.follower.answered(asked, parted, place.now, Out())
+    place.follower.on_response(asked, parted, place.now, Out())
     assert place.at is None
     place.follower.read_failed(0, "EIO", place.now, Out())
     assert "EIO" in place.log.quarantined
@@ -258,17 +258,22 @@ def test_a_follower_with_a_damaged_log_says_that_it_has_nothing_until_it_may_beg
     place.follower.fail(ErrorCode.KAFKA_STORAGE_ERROR, Out())
     assert (place.at, place.follower.failure) == ((0, -1), ErrorCode.KAFKA_STORAGE_ERROR)
     place.answer(records=records(2), log_start_offset=2, high_watermark=4)
-    assert (place.at, place.log.end, place.follower.high) == (None, 4, 4)
+    assert (place.at, place.log.end, place.follower.high_watermark) == (None, 4, 4)
     place.world.pass_time(20)
     assert place.at == (2, -1)
     out = Out()
-    place.follower.mend(place.now, out)
+    place.follower.recopy(place.now, out)
     place.do(out)
     place.world.run()
-    assert (place.at, place.log.quarantined, place.follower.failure, place.follower.high) == ((2, -1), "", None, 2)
+    assert (place.at, place.log.quarantined, place.follower.failure, place.follower.high_watermark) == (
+        (2, -1),
+        "",
+        None,
+        2,
+    )
     place.answer(records=records(2), log_start_offset=2, high_watermark=4)
     place.run()
-    assert (place.log.end, place.follower.high) == (4, 4)
+    assert (place.log.end, place.follower.high_watermark) == (4, 4)
 
 
 def test_a_damaged_follower_of_an_old_epoch_asks_for_nothing_more() -> None:
@@ -300,7 +305,7 @@ def test_an_answer_changes_nothing_once_the_directory_is_being_closed() -> None:
     place.run()
     log = place.follower.log
     before = log.end, log.start, log.generation
-    log.ledger.refusal = "the node is stopping"
+    log.directory.refusal = "the node is stopping"
     for data in ({"diverging_epoch": EpochEndOffset(epoch=0, end_offset=0)}, {"log_start_offset": 1}):
         out = place.answer(**data)
         assert (log.end, log.start, log.generation, out.effects) == (*before, [])
@@ -316,7 +321,7 @@ def test_damaged_records_are_noted_once_and_fetched_after_growing_pauses() -> No
         place.world.pass_time(2_000)
         out = place.answer(records=bad)
         notes += [effect for effect in out.effects if isinstance(effect, Note)]
-        rests.append(place.follower.rests_until - place.now.mono)
+        rests.append(place.follower.backoff_until - place.now.mono)
     assert [note.text for note in notes] == ["records of the leader not appended"]
     assert rests == sorted(set(rests))
     place.world.pass_time(2_000)

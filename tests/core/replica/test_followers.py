@@ -1,7 +1,7 @@
 """The followers that the high watermark waits for, and those that belong to the ISR."""
 
+from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.followers import Followers
-from odradek.core.replica.member import ReplicaContext
 from odradek.core.types import MS, Instant, NodeId
 from tests.core.replica.replica_bench import CONFIG, HERE, LAG_MS, ME, SECOND, THIRD, Registered
 
@@ -12,7 +12,7 @@ class Flock:
     def __init__(self, *isr: NodeId) -> None:
         self.brokers = {node: Registered() for node in (ME, SECOND, THIRD)}
         self.followers = Followers(HERE, ReplicaContext(ME, self.brokers, CONFIG), 10, 10)
-        self.followers.take((ME, SECOND, THIRD), isr, 0)
+        self.followers.apply_metadata((ME, SECOND, THIRD), isr, 0)
 
     def at(self, node: NodeId, end: int, now: Instant = 0, start: int = 0) -> None:
         one = self.followers.admit(node, 7)
@@ -40,23 +40,23 @@ def test_a_replica_that_went_silent_on_its_way_is_given_up() -> None:
 def test_a_replica_joins_with_all_that_the_leader_had_when_it_began() -> None:
     flock = Flock(ME)
     flock.at(SECOND, 9)
-    assert flock.followers.proper(5, 0, 0) == (ME,)
+    assert flock.followers.target_isr(5, 0, 0) == (ME,)
     flock.at(SECOND, 10)
-    assert flock.followers.proper(5, 0, 0) == (ME, SECOND)
-    assert flock.followers.proper(11, 0, 0) == (ME,)
+    assert flock.followers.target_isr(5, 0, 0) == (ME, SECOND)
+    assert flock.followers.target_isr(11, 0, 0) == (ME,)
 
 
 def test_a_member_that_lost_its_log_leaves_at_once() -> None:
     flock = Flock(ME, SECOND, THIRD)
     flock.at(SECOND, 10)
     flock.at(THIRD, 0)
-    assert flock.followers.proper(10, 0, 0) == (ME, SECOND)
+    assert flock.followers.target_isr(10, 0, 0) == (ME, SECOND)
 
 
 def test_a_replica_that_was_taken_away_is_forgotten_and_the_others_are_not() -> None:
     flock = Flock(ME, SECOND)
     flock.at(SECOND, 10)
-    flock.followers.take((ME, SECOND), (ME, SECOND), 0)
+    flock.followers.apply_metadata((ME, SECOND), (ME, SECOND), 0)
     assert list(flock.followers.by_node) == [SECOND]
     assert flock.followers.bound(20) == 10
 
@@ -64,16 +64,16 @@ def test_a_replica_that_was_taken_away_is_forgotten_and_the_others_are_not() -> 
 def test_a_replica_joins_when_it_has_deleted_what_the_leader_has() -> None:
     flock = Flock(ME)
     flock.at(SECOND, 10)
-    assert flock.followers.proper(5, 3, 0) == (ME,)
+    assert flock.followers.target_isr(5, 3, 0) == (ME,)
     flock.at(SECOND, 10, start=3)
-    assert flock.followers.proper(5, 3, 0) == (ME, SECOND)
+    assert flock.followers.target_isr(5, 3, 0) == (ME, SECOND)
 
 
 def test_only_live_brokers_are_waited_for_when_records_are_deleted() -> None:
     flock = Flock(ME)
     flock.at(SECOND, 10, start=4)
-    assert flock.followers.low(7, False) == -1, "the third has not said anything yet"
+    assert flock.followers.low_watermark(7, False) == -1, "the third has not said anything yet"
     flock.brokers[THIRD].fenced = True
-    assert flock.followers.low(7, False) == 4
-    assert flock.followers.low(2, False) == 2
-    assert flock.followers.low(7, True) == -1, "the third may be elected as it is"
+    assert flock.followers.low_watermark(7, False) == 4
+    assert flock.followers.low_watermark(2, False) == 2
+    assert flock.followers.low_watermark(7, True) == -1, "the third may be elected as it is"

@@ -16,7 +16,7 @@ import pytest
 from odradek.sim.canaries.clusters import CLUSTER_CANARIES
 from tests.core.replica.replica_truth import Controller
 from tests.core.replica.replica_world import World, drawn
-from tests.support.walks import Bug, Wrong, always, named
+from tests.support.walks import Bug, InvariantBroken, always, named
 
 pytestmark = pytest.mark.extended
 
@@ -105,7 +105,7 @@ def found_by(bug: Bug, seed: int) -> str:
     """The invariant that is broken in one walk; empty if none is."""
     try:
         World(seed, drawn(seed, **({"seconds": 4} | bug.plan))).run()
-    except Wrong as fallen:
+    except InvariantBroken as fallen:
         return fallen.name
     return ""
 

@@ -3,7 +3,7 @@
 import attrs
 import pytest
 
-from odradek.core.base.facts import HighMoved, InSync, IsrWanted
+from odradek.core.base.facts import HighWatermarkMoved, IsrMember, IsrProposed
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.config import Durability
@@ -11,7 +11,7 @@ from odradek.core.replica.leader import Leader, Wait
 from odradek.core.replica.view import check
 from odradek.core.types import Now
 from tests.core.replica.replica_bench import HERE, LAG_MS, ME, SECOND, THIRD, Bench, state
-from tests.support.talk import booted, create
+from tests.support.exchanges import booted, create
 
 REPLICATED = Durability.REPLICATED
 
@@ -20,18 +20,18 @@ def test_under_sync_the_high_watermark_waits_for_the_disk() -> None:
     bench = Bench()
     bench.append(3)
     bench.wrote()
-    assert bench.leader.high == 0
+    assert bench.leader.high_watermark == 0
     bench.synced()
-    assert bench.leader.high == 3
+    assert bench.leader.high_watermark == 3
 
 
 @pytest.mark.parametrize("durability", [Durability.REPLICATED, Durability.INTERVAL])
 def test_otherwise_it_moves_once_records_are_written(durability: Durability) -> None:
     bench = Bench(durability)
     bench.append(3)
-    assert bench.leader.high == 0
+    assert bench.leader.high_watermark == 0
     bench.wrote()
-    assert bench.leader.high == 3
+    assert bench.leader.high_watermark == 3
 
 
 def test_one_ack_is_enough_as_soon_as_it_is_written() -> None:
@@ -88,7 +88,7 @@ def test_the_high_watermark_never_moves_back() -> None:
     bench.wrote()
     bench.log.config = attrs.evolve(bench.log.config, durability=Durability.SYNC)
     bench.leader.moved(bench.out)
-    assert bench.leader.high == 3
+    assert bench.leader.high_watermark == 3
 
 
 def test_listeners_are_poked_when_there_is_more_to_read() -> None:
@@ -103,13 +103,13 @@ def test_listeners_are_poked_when_there_is_more_to_read() -> None:
 
 def test_only_a_leader_that_tells_says_that_its_high_watermark_moved() -> None:
     quiet, loud = Bench(), Bench()
-    loud.leader.tells = True
+    loud.leader.reports_high_watermark = True
     for bench in (quiet, loud):
         bench.append()
         bench.wrote()
         bench.synced()
-    assert [fact for fact in quiet.out.facts if isinstance(fact, HighMoved)] == []
-    assert HighMoved(HERE, 1) in loud.out.facts
+    assert [fact for fact in quiet.out.facts if isinstance(fact, HighWatermarkMoved)] == []
+    assert HighWatermarkMoved(HERE, 1) in loud.out.facts
 
 
 def test_a_wait_for_records_that_were_cut_away_ends_with_a_storage_error() -> None:
@@ -153,11 +153,11 @@ def test_a_record_is_committed_when_all_of_the_isr_fetched_from_after_it() -> No
     bench.leader.wait(-1, Wait(bench.append(3), bench, 1), bench.out)
     bench.wrote()
     bench.fetches(SECOND, 3)
-    assert (bench.leader.high, bench.told) == (0, [])
+    assert (bench.leader.high_watermark, bench.told) == (0, [])
     bench.fetches(THIRD, 2)
-    assert bench.leader.high == 2
+    assert bench.leader.high_watermark == 2
     bench.fetches(THIRD, 3)
-    assert (bench.leader.high, bench.told) == (3, [("reached", 1)])
+    assert (bench.leader.high_watermark, bench.told) == (3, [("reached", 1)])
 
 
 def test_under_sync_the_leader_waits_for_its_own_disk_too() -> None:
@@ -165,9 +165,9 @@ def test_under_sync_the_leader_waits_for_its_own_disk_too() -> None:
     bench.append()
     bench.wrote()
     bench.fetches(SECOND, 1)
-    assert bench.leader.high == 0
+    assert bench.leader.high_watermark == 0
     bench.synced()
-    assert bench.leader.high == 1
+    assert bench.leader.high_watermark == 1
 
 
 def test_replicas_are_told_of_bytes_that_are_not_committed() -> None:
@@ -208,14 +208,14 @@ def test_a_replica_joins_without_the_records_that_a_full_disk_refused_after_the_
 
 def test_a_new_leader_begins_at_the_high_watermark_it_followed() -> None:
     bench = led(ME, SECOND, records=5, high=3)
-    assert bench.leader.high == 3
+    assert bench.leader.high_watermark == 3
     bench.fetches(SECOND, 5)
-    assert bench.leader.high == 5
+    assert bench.leader.high_watermark == 5
 
 
 def test_a_leader_that_is_alone_in_the_isr_commits_at_once() -> None:
     bench = led(ME, records=5, high=3)
-    assert bench.leader.high == 5
+    assert bench.leader.high_watermark == 5
 
 
 def test_a_follower_that_caught_up_is_asked_for_and_waited_for_at_once() -> None:
@@ -223,11 +223,11 @@ def test_a_follower_that_caught_up_is_asked_for_and_waited_for_at_once() -> None
     bench.fetches(SECOND, 1)
     assert bench.wishes == []
     bench.fetches(SECOND, 2)
-    assert bench.wishes == [IsrWanted(HERE, 0, 0, (InSync(ME, 5), InSync(SECOND, 7)))]
+    assert bench.wishes == [IsrProposed(HERE, 0, 0, (IsrMember(ME, 5), IsrMember(SECOND, 7)))]
     bench.has(1)
-    assert bench.leader.high == 2
+    assert bench.leader.high_watermark == 2
     bench.fetches(SECOND, 3)
-    assert bench.leader.high == 3
+    assert bench.leader.high_watermark == 3
     assert len(bench.wishes) == 1
 
 
@@ -253,7 +253,7 @@ def test_a_replica_that_caught_up_during_an_isr_change_is_in_the_next_one(by: st
         bench.leader.isr_settled(bench.wishes[0], (ME, SECOND), 1, bench.now, bench.out)
     else:
         bench.leader.metadata(state(ME, SECOND, partition_epoch=1), bench.now, bench.out)
-    assert bench.wishes[1:] == [IsrWanted(HERE, 0, 1, (InSync(ME, 5), InSync(SECOND, 7), InSync(THIRD, 7)))]
+    assert bench.wishes[1:] == [IsrProposed(HERE, 0, 1, (IsrMember(ME, 5), IsrMember(SECOND, 7), IsrMember(THIRD, 7)))]
 
 
 def test_an_answer_that_newer_metadata_overtook_changes_nothing() -> None:
@@ -265,7 +265,7 @@ def test_an_answer_that_newer_metadata_overtook_changes_nothing() -> None:
     bench.leader.isr_settled(old, (ME, SECOND), 1, bench.now, bench.out)
     bench.leader.isr_refused(old, ErrorCode.INELIGIBLE_REPLICA, bench.now, bench.out)
     assert bench.leader.followers is not None
-    assert bench.leader.followers.asked == (ME, SECOND, THIRD)
+    assert bench.leader.followers.proposed_isr == (ME, SECOND, THIRD)
     bench.leader.isr_settled(new, (ME, SECOND, THIRD), 2, bench.now, bench.out)
     assert bench.leader.isr == (ME, SECOND, THIRD)
 
@@ -277,7 +277,7 @@ def test_an_isr_change_that_was_certainly_not_made_is_dropped() -> None:
     bench.brokers[SECOND].fenced = True
     bench.leader.review(bench.now, bench.out)
     bench.has(1)
-    assert bench.leader.high == 1
+    assert bench.leader.high_watermark == 1
 
 
 @pytest.mark.parametrize("code", [ErrorCode.INVALID_UPDATE_VERSION, ErrorCode.FENCED_LEADER_EPOCH])
@@ -286,10 +286,10 @@ def test_where_the_controller_knows_more_the_maximal_isr_holds_until_the_metadat
     bench.fetches(SECOND, 0)
     bench.leader.isr_refused(bench.wishes[0], code, bench.now, bench.out)
     bench.has(1)
-    assert (bench.leader.high, len(bench.wishes)) == (0, 1)
+    assert (bench.leader.high_watermark, len(bench.wishes)) == (0, 1)
     bench.brokers[SECOND].fenced = True
     bench.leader.metadata(state(ME, partition_epoch=1), bench.now, bench.out)
-    assert bench.leader.high == 1
+    assert bench.leader.high_watermark == 1
 
 
 def test_after_any_other_refusal_the_same_is_asked_once_more() -> None:
@@ -310,27 +310,27 @@ def test_a_follower_that_stays_behind_for_too_long_leaves_the_isr_but_counts_unt
     bench.ms = LAG_MS + 1
     bench.leader.review(bench.now, bench.out)
     assert [one.node for one in bench.wishes[0].isr] == [ME, SECOND]
-    assert bench.leader.high == 0
+    assert bench.leader.high_watermark == 0
     bench.leader.isr_settled(bench.wishes[0], (ME, SECOND), 1, bench.now, bench.out)
-    assert bench.leader.high == 1
+    assert bench.leader.high_watermark == 1
 
 
 def test_below_min_insync_replicas_nothing_is_committed_and_waits_end() -> None:
     bench = led(ME, SECOND, min_isr=2)
     bench.leader.wait(-1, Wait(bench.append(), bench, 1), bench.out)
     bench.wrote()
-    assert not bench.leader.short
+    assert not bench.leader.under_min_isr
     bench.leader.metadata(state(ME, partition_epoch=1), bench.now, bench.out)
-    assert (bench.leader.short, bench.leader.high) == (True, 0)
+    assert (bench.leader.under_min_isr, bench.leader.high_watermark) == (True, 0)
     assert bench.told == [("NOT_ENOUGH_REPLICAS_AFTER_APPEND", 1)]
     bench.leader.configure(1, bench.out)
-    assert (bench.leader.short, bench.leader.high) == (False, 1)
+    assert (bench.leader.under_min_isr, bench.leader.high_watermark) == (False, 1)
 
 
 def test_min_insync_replicas_asks_for_no_more_than_there_are() -> None:
     bench = Bench(REPLICATED, state=state(ME, replicas=1), min_isr=2)
     bench.has(1)
-    assert (bench.leader.short, bench.leader.high) == (False, 1)
+    assert (bench.leader.under_min_isr, bench.leader.high_watermark) == (False, 1)
 
 
 def test_a_fetch_counts_only_where_the_logs_agree() -> None:
@@ -338,9 +338,9 @@ def test_a_fetch_counts_only_where_the_logs_agree() -> None:
     bench.has(2)
     bench.fetches(SECOND, 3, last_epoch=0)
     bench.fetches(SECOND, 5, last_epoch=4)
-    assert bench.leader.high == 0
+    assert bench.leader.high_watermark == 0
     bench.fetches(SECOND, 3, last_epoch=4)
-    assert bench.leader.high == 3
+    assert bench.leader.high_watermark == 3
 
 
 @pytest.mark.parametrize(
@@ -359,7 +359,7 @@ def test_a_replica_with_another_leader_or_broker_epoch_is_refused(node: int, mor
     with pytest.raises(Refused) as caught:
         bench.fetches(node, 1, 4, **more)
     assert caught.value.code is code
-    assert bench.leader.high == 0
+    assert bench.leader.high_watermark == 0
 
 
 def test_a_member_of_the_isr_that_has_nothing_leaves_it_at_once() -> None:
@@ -390,7 +390,7 @@ def test_a_leader_without_room_resigns_where_the_others_can_commit() -> None:
     for min_isr, wanted in ((1, [SECOND]), (2, [])):
         bench = Bench(state=state(ME, SECOND), min_isr=min_isr)
         bench.fetches(SECOND, 0)
-        bench.member.full = True
+        bench.member.disk_full = True
         bench.leader.review(bench.now, bench.out)
         assert [one.node for wish in bench.wishes for one in wish.isr] == wanted
 

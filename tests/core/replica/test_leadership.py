@@ -33,7 +33,9 @@ class Asked:
     def answers(self, node: NodeId, code: ErrorCode = FOLLOWS) -> None:
         data = PartitionData(partition_index=HERE.partition, error_code=code, high_watermark=-1)
         topic = FetchableTopicResponse(topic_id=HERE.topic_id, partitions=(data,))
-        self.ways.askers[node].answered(FetchResponse(session_id=0, responses=(topic,)), self.bench.now, self.bench.out)
+        self.ways.askers[node].on_response(
+            FetchResponse(session_id=0, responses=(topic,)), self.bench.now, self.bench.out
+        )
 
     def later(self, ms: int) -> None:
         self.bench.ms += ms
@@ -101,7 +103,7 @@ def test_a_replica_that_cannot_be_reached_is_waited_for_until_it_leaves_the_isr(
     asked = Asked(ME, SECOND, THIRD)
     asked.ask()
     asked.answers(SECOND)
-    asked.ways.askers[THIRD].unanswered("closed", asked.bench.now, asked.bench.out)
+    asked.ways.askers[THIRD].damage_unconfirmed("closed", asked.bench.now, asked.bench.out)
     asked.later(leadership.RETRY_MS)
     assert [node for node, _ in asked.ways.asked] == [SECOND, THIRD, THIRD]
     asked.bench.leader.metadata(state(ME, SECOND, partition_epoch=1), asked.bench.now, asked.bench.out)
@@ -112,7 +114,7 @@ def test_a_replica_that_cannot_be_reached_is_waited_for_until_it_leaves_the_isr(
 def test_no_replica_is_waited_for_without_end() -> None:
     asked = Asked(ME, SECOND)
     asked.ask()
-    for _ in range(leadership.PATIENCE_MS // leadership.RETRY_MS - 1):
+    for _ in range(leadership.CONFIRMATION_TIMEOUT_MS // leadership.RETRY_MS - 1):
         asked.later(leadership.RETRY_MS)
     assert asked.told == []
     asked.later(leadership.RETRY_MS)

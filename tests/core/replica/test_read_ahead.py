@@ -6,7 +6,7 @@ from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.replica.read_ahead import LOGS_MAX
-from tests.support.talk import batch, booted, create, delete_records, deletion, fetch, fetching, produce, values
+from tests.support.exchanges import batch, booted, create, delete_records, deletion, fetch, fetching, produce, values
 
 VALUES = [b"%d" % number * 200 for number in range(4)]
 
@@ -48,7 +48,7 @@ def test_partitions_without_room_in_a_response_are_checked_first_and_only_as_man
     lab.sleep(5_000)
     request = fetching("t", *((index, 0) for index in range(4)))
     request.max_bytes = lab.node.broker.leader_of("t", 0).log.size
-    client.ask(request, 12)
+    client.request(request, 12)
     reads = []
     lab.fail = lambda effect: reads.append(effect.file) if isinstance(effect, Read) else None
 
@@ -90,7 +90,7 @@ def test_records_that_are_deleted_meanwhile_are_no_damage(whole, reading):
     if reading:
         lab.sleep(1)
     assert len(lab.held) == reading
-    client.ask(deletion("t")) if whole else delete_records(client, "t", 4)
+    client.request(deletion("t")) if whole else delete_records(client, "t", 4)
     lab.release()
     lab.sleep(1)
     assert not lab.noted("log quarantined")

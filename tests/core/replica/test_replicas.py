@@ -5,9 +5,9 @@ from typing import Any
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.image import PartitionImage
+from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader, Wait
-from odradek.core.replica.member import ReplicaContext
 from odradek.core.replica.replicas import Replicas
 from odradek.core.types import MS, NodeId
 from odradek.core.wire.fetch import PartitionData
@@ -34,15 +34,15 @@ def test_the_role_changes_with_the_epoch_and_the_high_watermark_stays() -> None:
     site = Site()
     leader = site.assign(ME, 1)
     assert isinstance(leader, Leader)
-    assert leader.tells
+    assert leader.reports_high_watermark
     assert site.assign(ME, 1, 2) is leader
     assert leader.partition_epoch == 2
     site.world.append("t", Bench()._batch(3)[0].obj, epoch=1)  # type: ignore[arg-type]
     site.world.run()
-    leader.high = 2
+    leader.high_watermark = 2
     follower = site.assign(SECOND, 2)
     assert isinstance(follower, Follower)
-    assert (follower.high, leader.failure) == (2, ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    assert (follower.high_watermark, leader.failure) == (2, ErrorCode.NOT_LEADER_OR_FOLLOWER)
     assert site.assign(SECOND, 2) is follower
     assert [node for node, _ in site.asked] == [SECOND]
 
@@ -63,9 +63,9 @@ def test_a_higher_minimum_counts_before_a_smaller_isr_that_comes_with_it() -> No
     site.world.run()
     alone = PartitionImage((ME, SECOND), (ME,), ME, 1, 2)
     site.replicas.assign(HERE, "t", site.log, alone, site.world.now, Out(), min_isr=2)
-    assert leader.high == 0
+    assert leader.high_watermark == 0
     site.replicas.assign(HERE, "t", site.log, alone, site.world.now, Out(), min_isr=1)
-    assert leader.high == 3
+    assert leader.high_watermark == 3
 
 
 def test_without_a_leader_no_fetch_is_sent() -> None:
@@ -92,7 +92,7 @@ def test_a_damaged_log_is_replicated_again_once_it_cannot_be_elected() -> None:
     lost = follower.position(site.world.now.mono)
     for code in (ErrorCode.REPLICA_NOT_AVAILABLE, ErrorCode.NONE):
         assert site.log.quarantined, "the leader may have asked for an ISR with it"
-        follower.answered(lost, PartitionData(error_code=code), site.world.now, Out())
+        follower.on_response(lost, PartitionData(error_code=code), site.world.now, Out())
     assert (site.log.quarantined, follower.failure) == ("", None)
 
 
@@ -112,7 +112,7 @@ def test_a_damaged_log_is_kept_until_the_new_leader_has_answered() -> None:
     site.log.quarantine("rot", Out())
     follower = site.assign(SECOND, 2, 2, isr=(SECOND,))
     assert site.log.quarantined, "the elected broker may have lost its disk"
-    follower.answered(follower.position(site.world.now.mono), PartitionData(), site.world.now, Out())
+    follower.on_response(follower.position(site.world.now.mono), PartitionData(), site.world.now, Out())
     assert site.log.quarantined == ""
 
 

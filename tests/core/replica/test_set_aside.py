@@ -12,8 +12,8 @@ from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.core.wire.topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest
 from odradek.io.tools.health.elections import election_findings
 from odradek.io.tools.health.evidence import NodeEvidence, parse_state
-from tests.support.talk import batch, production
-from tests.support.town import Town
+from tests.support.exchanges import batch, production
+from tests.support.lab_cluster import LabCluster
 
 
 def partition(town):
@@ -53,23 +53,23 @@ def kill(town, node):
 
 def one_holder(**settings):
     """Node 1 is the controller.  Broker 2 has five records, 3 and 4 have the first two, and all three are down."""
-    town = Town(4, {1: "controller", 2: "broker", 3: "broker", 4: "broker"}, boot_id="boot", **settings)
+    town = LabCluster(4, {1: "controller", 2: "broker", 3: "broker", 4: "broker"}, boot_id="boot", **settings)
     assert town.run(20_000, lambda: town.ready)
     replicas = (CreatableReplicaAssignment(partition_index=0, broker_ids=(2, 3, 4)),)
     topic = CreatableTopic(name="t", num_partitions=-1, replication_factor=-1, assignments=replicas)
-    town.ask(2, CreateTopicsRequest(topics=(topic,), timeout_ms=5_000))
+    town.request(2, CreateTopicsRequest(topics=(topic,), timeout_ms=5_000))
     for offset in range(5):
         if offset == 2:
             kill(town, 3)
             kill(town, 4)
-        town.ask(2, production("t", batch(b"record")), 9)
+        town.request(2, production("t", batch(b"record")), 9)
     assert log(town, 2).committed == 5
     kill(town, 2)
     return town
 
 
 def elect_uncleanly(town, node):
-    town.ask(node, ElectLeadersRequest(election_type=1, topic_partitions=None))
+    town.request(node, ElectLeadersRequest(election_type=1, topic_partitions=None))
     town.run(1_000)
 
 
@@ -112,7 +112,7 @@ def test_cut_records_are_kept_and_reported_until_they_are_dismissed():
     assert kept_offsets(town, 2) == [2, 3, 4]
     assert "t-0 offsets 2 to 4 (up to 4 in" in findings(town, 2)[0].text
 
-    assert town.ask(2, DismissLossesRequest(numbers=(state(town, 2).losses[0].number,))).error_code == 0
+    assert town.request(2, DismissLossesRequest(numbers=(state(town, 2).losses[0].number,))).error_code == 0
     kill(town, 2)
     start(town, 2)
     assert (findings(town, 2), kept_offsets(town, 2)) == ([], [2, 3, 4])
@@ -157,12 +157,12 @@ def test_a_damaged_replica_keeps_its_log_while_it_cannot_reach_the_controller():
     start(town, 3)
     town.cut = {(3, 1)}
     town.labs[3].act(lambda now, out: log(town, 3).quarantine("rot", out))
-    town.part(3)
+    town.disconnect(3)
     town.run(3_000)
     assert log(town, 3).quarantined
 
     town.cut = set()
-    town.part(3)
+    town.disconnect(3)
     assert town.run(60_000, lambda: 3 in partition(town).isr)
     assert (log(town, 3).end, partition(town).catching_up) == (5, ())
 
@@ -183,11 +183,11 @@ def test_a_replica_that_missed_tombstones_is_marked_before_it_is_emptied():
 
 def after_a_crash(nodes, replicas, durability, power_cut):
     """All nodes end at once, and start again.  Only partition 0 has a record.  Returns the partitions with losses."""
-    town = Town(nodes, boot_id="boot", durability=durability)
+    town = LabCluster(nodes, boot_id="boot", durability=durability)
     assert town.run(20_000, lambda: town.ready)
     topic = CreatableTopic(name="t", num_partitions=4, replication_factor=replicas)
-    town.ask(1, CreateTopicsRequest(topics=(topic,), timeout_ms=5_000))
-    town.ask(partition(town).leader, production("t", batch(b"record")), 9)
+    town.request(1, CreateTopicsRequest(topics=(topic,), timeout_ms=5_000))
+    town.request(partition(town).leader, production("t", batch(b"record")), 9)
     town.labs.clear()
     town.pairs.clear()
     town.mono += 1_000  # The time is the seed of a process: the new ones must get other incarnation ids.

@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from odradek.core.replica.member import ReplicaContext
+from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.subscription import EPOCH_MAX, Subscription
 from odradek.core.types import TopicPartition
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, ReplicaState
@@ -18,7 +18,7 @@ class Asked(Subscription):
 
     def want(self, partition: TopicPartition, offset: int) -> None:
         follower = FOLLOWERS.setdefault(partition, SimpleNamespace(partition=partition))
-        self.tell(follower, FetchPartition(partition=partition.partition, fetch_offset=offset))  # type: ignore[arg-type]
+        self.set_position(follower, FetchPartition(partition=partition.partition, fetch_offset=offset))  # type: ignore[arg-type]
 
 
 FOLLOWERS: dict[TopicPartition, SimpleNamespace] = {}
@@ -39,14 +39,14 @@ def test_a_session_begins_with_everything_and_goes_on_with_what_changes() -> Non
     first = session.request(MEMBER)
     assert (first.session_id, first.session_epoch) == (0, 0)
     assert said(first) == ([(b"a", 0, 1), (b"a", 1, 1), (b"b", 0, 1)], [])
-    session.answered(99)
+    session.session_confirmed(99)
     session.want(A0, 5)
     session.want(B0, 1)
     session.drop(A1)
     second = session.request(MEMBER)
     assert (second.session_id, second.session_epoch) == (99, 1)
     assert said(second) == ([(b"a", 0, 5)], [(b"a", 1)])
-    session.answered(99)
+    session.session_confirmed(99)
     assert said(session.request(MEMBER)) == ([], [])
 
 
@@ -55,7 +55,7 @@ def test_without_a_session_the_partitions_that_got_records_are_named_last() -> N
     for partition in (A0, A1, B0):
         session.want(partition, 1)
     session.request(MEMBER)
-    session.answered(0)
+    session.session_confirmed(0)
     session.want(A0, 5)
 
     assert said(session.request(MEMBER)) == ([(b"a", 1, 1), (b"b", 0, 1), (b"a", 0, 5)], [])
@@ -65,7 +65,7 @@ def test_what_is_dropped_and_wanted_again_is_not_forgotten() -> None:
     session = Asked()
     session.want(A0, 1)
     session.request(MEMBER)
-    session.answered(99)
+    session.session_confirmed(99)
     session.drop(A0)
     session.want(A0, 2)
     session.drop(B0)
@@ -76,7 +76,7 @@ def test_a_lost_session_is_ended_by_a_new_one_that_names_everything() -> None:
     session = Asked()
     session.want(A0, 1)
     session.request(MEMBER)
-    session.answered(99)
+    session.session_confirmed(99)
     session.lost()
     again = session.request(MEMBER)
     assert (again.session_id, again.session_epoch, said(again)[0]) == (99, 0, [(b"a", 0, 1)])
@@ -87,7 +87,7 @@ def test_a_leader_without_room_for_sessions_is_sent_all_partitions_each_time() -
     session.want(A0, 1)
     for _ in range(2):
         assert said(session.request(MEMBER))[0] == [(b"a", 0, 1)]
-        session.answered(0)
+        session.session_confirmed(0)
 
 
 def test_the_epoch_of_a_session_begins_again_behind_the_largest() -> None:
@@ -100,11 +100,11 @@ def test_a_second_fetch_may_leave_before_the_first_is_answered() -> None:
     session = Asked()
     session.want(A0, 1)
     session.request(MEMBER)
-    session.answered(99)
+    session.session_confirmed(99)
     assert [session.request(MEMBER).session_epoch for _ in range(2)] == [1, 2]
-    session.answered(99)
+    session.session_confirmed(99)
     session.want(A0, 2)
-    assert (session.request(MEMBER).session_epoch, session.told[A0].since, session.sent) == (3, 4, 4)
+    assert (session.request(MEMBER).session_epoch, session.positions[A0].since, session.sent) == (3, 4, 4)
 
 
 def test_a_fetch_carries_the_replica_its_epoch_and_its_bounds() -> None:

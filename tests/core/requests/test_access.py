@@ -9,9 +9,9 @@ from odradek.core.limits import Limits
 from odradek.core.security.acl import FILTER, Acl, AclFilter, PatternType, as_fields
 from odradek.core.wire.acls import DescribeAclsRequest
 from odradek.core.wire.quotas import ComponentData, DescribeClientQuotasRequest
+from tests.support.exchanges import booted
 from tests.support.lab import Lab
 from tests.support.secured import SETTINGS, acl, codes, grant, granting, limit, limiting, revoking, secured
-from tests.support.talk import booted
 
 
 def describing(**wanted):
@@ -36,7 +36,7 @@ def describing(**wanted):
 )
 def test_an_invalid_acl_is_refused_alone_and_a_repeated_one_is_stored_once(wrong):
     lab, root, _ = secured()
-    results = root.ask(granting("READ TOPIC t", acl("READ TOPIC t", **wrong), "READ TOPIC t")).results
+    results = root.request(granting("READ TOPIC t", acl("READ TOPIC t", **wrong), "READ TOPIC t")).results
     assert [one.error_code for one in results] == [0, 42, 0]
     assert list(lab.node.broker.access.acls) == [acl("READ TOPIC t")]
 
@@ -48,7 +48,7 @@ def test_an_invalid_acl_is_refused_alone_and_a_repeated_one_is_stored_once(wrong
 def test_a_filter_finds_by_its_pattern_type(pattern, found):
     _, root, _ = secured()
     grant(root, *(acl(f"READ TOPIC {name}", pattern_type=how) for name in ("*", "f", "foo", "food") for how in (3, 4)))
-    told = root.ask(describing(resource_type=2, name="foo", pattern_type=PatternType[pattern])).resources
+    told = root.request(describing(resource_type=2, name="foo", pattern_type=PatternType[pattern])).resources
     assert [f"{one.resource_name}{one.pattern_type}" for one in told] == found.split()
 
 
@@ -57,7 +57,7 @@ def test_what_is_left_after_overlapping_deletions_is_there_after_a_restart(snaps
     lab, root, _ = secured(limits=Limits(metadata_snapshot_bytes=snapshot_bytes))
     limit(root, {"user": None, "client-id": "c"}, request_percentage=2.5, producer_byte_rate=7)
     grant(root, *(f"READ TOPIC t{number}" for number in range(100)))
-    told = root.ask(revoking(AclFilter(name="t1"), AclFilter(2, "t1", 3), AclFilter(operation=0))).filter_results
+    told = root.request(revoking(AclFilter(name="t1"), AclFilter(2, "t1", 3), AclFilter(operation=0))).filter_results
     assert [(one.error_code, len(one.matching_acls)) for one in told] == [(0, 1), (0, 1), (42, 0)]
 
     access = Lab(lab.files, SETTINGS).boot().node.broker.access
@@ -67,26 +67,26 @@ def test_what_is_left_after_overlapping_deletions_is_there_after_a_restart(snaps
 @pytest.mark.parametrize(("level", "code"), [(2, 35), (3, 0)])
 def test_an_acl_for_a_network_waits_for_nodes_that_can_judge_it(level, code):
     lab, root, _ = secured(limits=Limits(level_max=level))
-    results = root.ask(granting("READ TOPIC t", acl("READ TOPIC t", host="127.0.0.0/8"))).results
+    results = root.request(granting("READ TOPIC t", acl("READ TOPIC t", host="127.0.0.0/8"))).results
     assert [one.error_code for one in results] == [0, code]
     assert len(lab.node.broker.access.acls) == (1 if code else 2)
 
 
 def test_the_answer_names_a_client_id_before_its_user():
     _, client = booted()
-    (told,) = client.ask(limiting({"user": "a", "client-id": "c"}, producer_byte_rate=1)).entries
+    (told,) = client.request(limiting({"user": "a", "client-id": "c"}, producer_byte_rate=1)).entries
     assert [part.entity_type for part in told.entity] == ["client-id", "user"]
 
 
 def test_without_an_authorizer_acls_are_refused():
     _, client = booted()
-    assert [codes(client.ask(one)) for one in (describing(), granting("READ TOPIC t"), revoking())] == [{54}] * 3
+    assert [codes(client.request(one)) for one in (describing(), granting("READ TOPIC t"), revoking())] == [{54}] * 3
 
 
 def test_nothing_is_stored_beyond_the_bounds():
     lab, root, _ = secured(limits=Limits(acls_max=0, quota_entities_max=0))
-    assert codes(root.ask(granting("READ TOPIC t"))) == {44}
-    assert codes(root.ask(limiting({"user": "a"}, producer_byte_rate=1))) == {44}
+    assert codes(root.request(granting("READ TOPIC t"))) == {44}
+    assert codes(root.request(limiting({"user": "a"}, producer_byte_rate=1))) == {44}
     assert list(lab.node.broker.access.records()) == []
 
 
@@ -101,7 +101,7 @@ def test_nothing_is_stored_beyond_the_bounds():
 )
 def test_an_invalid_quota_changes_nothing(entity, values):
     lab, client = booted()
-    assert (codes(client.ask(limiting(entity, **values))), lab.node.broker.access.quotas) == ({42}, {})
+    assert (codes(client.request(limiting(entity, **values))), lab.node.broker.access.quotas) == ({42}, {})
 
 
 def test_quotas_are_found_by_their_components():
@@ -111,7 +111,7 @@ def test_quotas_are_found_by_their_components():
 
     def rates(*parts, strict=False):
         components = [ComponentData(entity_type=kind, match_type=how, match=name) for kind, how, name in parts]
-        told = client.ask(DescribeClientQuotasRequest(components=components, strict=strict))
+        told = client.request(DescribeClientQuotasRequest(components=components, strict=strict))
         return told.error_code or sorted(value.value for one in told.entries for value in one.values)
 
     assert (rates(), rates(strict=True)) == ([1, 2, 3], [])
@@ -138,9 +138,9 @@ def test_a_filter_selects_by_fields_what_it_finds_and_compares_only_those(monkey
     stored = [Acl(*one) for one in product((2, 3), names, (3, 4), principals, ("*", "127.0.0.1"), (3, 4), (2, 3))]
     fields = ((1, 2), (None, "ab", "*"), (1, 2, 3, 4), (None, "User:x"), (None, "*"), (1, 3), (1, 2))
     for wanted in map(AclFilter._make, product(*fields)):
-        assert wanted.found_in(stored) == sorted(filter(wanted.finds, stored))
+        assert wanted.select(stored) == sorted(filter(wanted.finds, stored))
 
     compared = []
     monkeypatch.setattr(AclFilter, "finds", lambda self, one: compared.append(one))
-    AclFilter(principal="User:z").found_in(stored)
+    AclFilter(principal="User:z").select(stored)
     assert compared == []

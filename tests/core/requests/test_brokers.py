@@ -18,27 +18,27 @@ from odradek.core.wire.brokers import (
     UnregisterControllerRequest,
 )
 from odradek.core.wire.producers import AllocateProducerIdsRequest
-from tests.support.town import Town
+from tests.support.lab_cluster import LabCluster
 
 NEW = 9
 
 
 @pytest.fixture(scope="module")
-def town() -> Town:
-    town = Town(2)
+def town() -> LabCluster:
+    town = LabCluster(2)
     assert town.run(10_000, lambda: town.ready)
     return town
 
 
-def ask(town: Town, body: Any) -> Any:
-    return town.ask(town.controller, body, among_nodes=True)
+def ask(town: LabCluster, body: Any) -> Any:
+    return town.request(town.controller, body, among_nodes=True)
 
 
-def registered(town: Town, node: int) -> RegisteredBroker:
+def registered(town: LabCluster, node: int) -> RegisteredBroker:
     return town.labs[town.controller].node.broker.metadata.image.brokers[NodeId(node)]
 
 
-def registration(town: Town, node: int = NEW, cluster: str = "town", directory: int = 1000) -> Any:
+def registration(town: LabCluster, node: int = NEW, cluster: str = "town", directory: int = 1000) -> Any:
     levels = town.labs[1].node.broker.metadata.image.features
     return BrokerRegistrationRequest(
         broker_id=node,
@@ -53,7 +53,7 @@ def registration(town: Town, node: int = NEW, cluster: str = "town", directory: 
     )
 
 
-def test_a_broker_that_registers_is_fenced_until_it_knows_the_metadata(town: Town) -> None:
+def test_a_broker_that_registers_is_fenced_until_it_knows_the_metadata(town: LabCluster) -> None:
     epoch = ask(town, registration(town)).broker_epoch
     assert registered(town, NEW).fenced
 
@@ -66,7 +66,7 @@ def test_a_broker_that_registers_is_fenced_until_it_knows_the_metadata(town: Tow
     assert (there.is_caught_up, there.is_fenced) == (True, False)
 
 
-def test_a_broker_that_is_unfenced_again_is_not_caught_up_before_it_knows_that_it_was_fenced(town: Town) -> None:
+def test_a_broker_that_is_unfenced_again_is_not_caught_up_before_it_knows_that_it_was_fenced(town: LabCluster) -> None:
     epoch = ask(town, registration(town, node=6, directory=5000)).broker_epoch
 
     def beats(offset: int) -> Any:
@@ -81,7 +81,7 @@ def test_a_broker_that_is_unfenced_again_is_not_caught_up_before_it_knows_that_i
     assert town.labs[town.controller].noted("broker may not have read that it was fenced")
 
 
-def test_its_id_is_taken_while_it_lives_and_free_again_afterwards(town: Town) -> None:
+def test_its_id_is_taken_while_it_lives_and_free_again_afterwards(town: LabCluster) -> None:
     first = ask(town, registration(town, directory=1000)).broker_epoch
     rival = registration(town, directory=2000)
     assert ask(town, rival).error_code == ErrorCode.DUPLICATE_BROKER_REGISTRATION
@@ -89,28 +89,28 @@ def test_its_id_is_taken_while_it_lives_and_free_again_afterwards(town: Town) ->
     assert ask(town, rival).broker_epoch > first
 
 
-def test_a_delayed_registration_does_not_replace_a_later_process(town: Town) -> None:
+def test_a_delayed_registration_does_not_replace_a_later_process(town: LabCluster) -> None:
     first, second, third = (registration(town, node=7, directory=4000) for _ in range(3))
     second.incarnation_id, third.incarnation_id = b"2" * 16, b"3" * 16
     delayed = town.client(town.controller, among_nodes=True)
     epoch = ask(town, second).broker_epoch
 
-    assert delayed.ask(first).error_code == ErrorCode.DUPLICATE_BROKER_REGISTRATION
+    assert delayed.request(first).error_code == ErrorCode.DUPLICATE_BROKER_REGISTRATION
     assert registered(town, 7).epoch == epoch
     assert ask(town, third).broker_epoch > epoch
 
 
-def test_a_broker_of_another_cluster_is_refused(town: Town) -> None:
+def test_a_broker_of_another_cluster_is_refused(town: LabCluster) -> None:
     assert ask(town, registration(town, cluster="village")).error_code == ErrorCode.INCONSISTENT_CLUSTER_ID
 
 
 @pytest.mark.parametrize("kind", [BrokerHeartbeatRequest, AllocateProducerIdsRequest])
-def test_a_process_that_was_replaced_is_told_so(town: Town, kind: Any) -> None:
+def test_a_process_that_was_replaced_is_told_so(town: LabCluster, kind: Any) -> None:
     old = registered(town, 1).epoch - 1
     assert ask(town, kind(broker_id=1, broker_epoch=old)).error_code == ErrorCode.STALE_BROKER_EPOCH
 
 
-def test_no_producer_id_is_given_to_two_brokers(town: Town) -> None:
+def test_no_producer_id_is_given_to_two_brokers(town: LabCluster) -> None:
     blocks = []
     for node in (1, 2, 1):
         request = AllocateProducerIdsRequest(broker_id=node, broker_epoch=registered(town, node).epoch)
@@ -120,35 +120,35 @@ def test_no_producer_id_is_given_to_two_brokers(town: Town) -> None:
     assert len({one for block in blocks for one in block}) == sum(len(block) for block in blocks)
 
 
-def test_a_dead_broker_can_be_forgotten_and_one_that_lives_cannot(town: Town) -> None:
+def test_a_dead_broker_can_be_forgotten_and_one_that_lives_cannot(town: LabCluster) -> None:
     ask(town, registration(town, node=8, directory=3000))
     assert ask(town, UnregisterBrokerRequest(broker_id=8)).error_code == 0
     assert 8 not in town.labs[town.controller].node.broker.metadata.image.brokers
     assert ask(town, UnregisterBrokerRequest(broker_id=1)).error_code == ErrorCode.INVALID_REQUEST
 
 
-def test_a_controller_that_is_no_voter_can_be_unregistered_through_any_broker(town: Town) -> None:
+def test_a_controller_that_is_no_voter_can_be_unregistered_through_any_broker(town: LabCluster) -> None:
     levels = town.labs[1].node.broker.metadata.image.features
     features = tuple(
         ControllerRegistrationRequestFeature(name=name, max_supported_version=level) for name, level in levels.items()
     )
     assert ask(town, ControllerRegistrationRequest(controller_id=7, features=features)).error_code == 0
     other = 3 - town.controller
-    codes = [town.ask(other, UnregisterControllerRequest(controller_id=node)).error_code for node in (1, 7, 7)]
+    codes = [town.request(other, UnregisterControllerRequest(controller_id=node)).error_code for node in (1, 7, 7)]
     assert codes == [ErrorCode.INVALID_REQUEST, 0, ErrorCode.CONTROLLER_ID_NOT_REGISTERED]
     assert not town.labs[other].node.broker.metadata.image.controllers
 
 
 def test_a_shutdown_waits_for_a_broker_whose_unfencing_is_not_committed() -> None:
-    town = Town(2)
+    town = LabCluster(2)
     assert town.run(10_000, lambda: town.ready)
     epoch = ask(town, registration(town)).broker_epoch
     metadata = town.labs[town.controller].node.broker.metadata
-    metadata.duties.leaves(1, 0, metadata.applied)
-    assert town.run(1_000, lambda: metadata.duties.followed(1, 0))
+    metadata.controller_tasks.begin_shutdown(1, 0, metadata.applied)
+    assert town.run(1_000, lambda: metadata.controller_tasks.handover_known(1, 0))
 
     beat = BrokerHeartbeatRequest(broker_id=NEW, broker_epoch=epoch, current_metadata_offset=epoch)
     town.client(town.controller, among_nodes=True).send(beat)
 
     assert registered(town, NEW).fenced
-    assert not metadata.duties.followed(1, 0)
+    assert not metadata.controller_tasks.handover_known(1, 0)

@@ -9,8 +9,7 @@ from odradek.core import events as ev
 from odradek.core.requests.committing import COMMIT_WAIT_MS, MARKER_WAIT_MS
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from odradek.core.wire.producers import DescribeProducersRequest, TopicRequest
-from tests.support.lab import Client, Lab
-from tests.support.talk import (
+from tests.support.exchanges import (
     LATEST,
     MAX_TIMESTAMP,
     TS,
@@ -24,7 +23,8 @@ from tests.support.talk import (
     produce,
     production,
 )
-from tests.support.transacting import begun, spread
+from tests.support.lab import Client, Lab
+from tests.support.transacting import with_producer, with_remote_leader
 
 
 def data_sync(effect: ef.Effect) -> bool:
@@ -52,7 +52,7 @@ def test_what_was_acknowledged_is_found_once_it_is_committed(version: int, asked
         return
     lab, client = slow()
     client.send(listing("t", asked), version)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
 
     release(lab)
 
@@ -62,26 +62,26 @@ def test_what_was_acknowledged_is_found_once_it_is_committed(version: int, asked
 
 def test_where_nothing_is_being_written_no_call_waits() -> None:
     _, client = slow()
-    assert client.ask(listing("t", LATEST, 1), 7).topics[0].partitions[0].offset == 0
+    assert client.request(listing("t", LATEST, 1), 7).topics[0].partitions[0].offset == 0
 
 
 def test_a_slow_disk_does_not_delay_requests_for_the_end_without_limit() -> None:
     lab, client = slow()
     client.send(listing("t", LATEST), 7)
     lab.sleep(COMMIT_WAIT_MS - 1)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
 
     lab.sleep(1)
 
     assert client.take().topics[0].partitions[0].offset == 0
-    assert not lab.node.broker.topics["t"].leaders[0].for_high
+    assert not lab.node.broker.topics["t"].leaders[0].high_watermark_waits
 
 
 def test_a_closed_connection_ends_the_wait() -> None:
     lab, client = slow()
     client.send(listing("t", LATEST), 7)
     client.close()
-    assert not lab.node.broker.topics["t"].leaders[0].for_high
+    assert not lab.node.broker.topics["t"].leaders[0].high_watermark_waits
     assert not lab.node.broker.parked
 
 
@@ -90,7 +90,7 @@ def test_everything_is_deleted_up_to_the_last_acknowledged_record(timeout_ms: in
     lab, client = slow()
     part = DeleteRecordsPartition(partition_index=0, offset=-1)
     client.send(DeleteRecordsRequest(topics=(DeleteRecordsTopic(name="t", partitions=(part,)),), timeout_ms=timeout_ms))
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
 
     release(lab)
 
@@ -105,7 +105,7 @@ def test_records_that_are_lost_are_not_waited_for() -> None:
     client.send(production("t", batch(b"a"), acks=0), 12)
     other = lab.connect()
     other.send(listing("t", LATEST), 7)
-    assert other.answers() == 0
+    assert other.responses_waiting() == 0
 
     lab.hold = lambda effect: False
     lab.feed(*[ev.Failed(done.then, "ENOSPC") for done in lab.held if isinstance(done, ev.Done)])
@@ -125,13 +125,13 @@ def test_a_fetch_waits_for_the_sync_of_an_acknowledged_record(
         produce(client, "t", batch(b"a"), index, acks=1)
     wanted = [(index, 0) for index in range(partitions)]
     client.send(fetching("t", *wanted, topic_id=topic_id, session=session), version)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
 
     release(lab)
 
     first = client.take().responses[0].partitions[0]
     assert (first.high_watermark, bool(first.records)) == (1, True)
-    assert not lab.node.broker.replicas.member.promised
+    assert not lab.node.broker.replicas.context.promised
 
 
 def test_a_fetch_does_not_wait_for_other_partitions_or_for_records_that_are_not_acknowledged() -> None:
@@ -186,7 +186,7 @@ AFTER_A_COMMIT = {
 
 
 def test_a_fetch_that_does_not_wait_sees_a_commit_whose_marker_is_not_synced_yet() -> None:
-    lab, producer = begun()
+    lab, producer = with_producer()
     producer.write(b"a")
     name = lab.node.broker.leader_of("t", 0).log.name
     lab.hold = lambda effect: isinstance(effect, ef.Sync) and effect.file.startswith(name)
@@ -200,25 +200,25 @@ def test_a_fetch_that_does_not_wait_sees_a_commit_whose_marker_is_not_synced_yet
 @pytest.mark.parametrize("case", AFTER_A_COMMIT)
 def test_a_request_waits_for_a_marker_that_is_on_its_way_from_another_broker(case: str) -> None:
     request, version, is_right = AFTER_A_COMMIT[case]
-    town, producer = spread()
+    town, producer = with_remote_leader()
     leader = town.client(2)
     producer.write(b"a", at=leader)
     leader.send(request, version)
     town.run(MARKER_WAIT_MS // 2)
-    assert leader.answers() == 0
+    assert leader.responses_waiting() == 0
 
     assert producer.end() == 0
 
-    assert town.run(5_000, leader.answers)
+    assert town.run(5_000, leader.responses_waiting)
     assert is_right(leader.take())
 
 
 def test_a_transaction_that_stays_open_delays_a_request_only_briefly() -> None:
-    town, producer = spread()
+    town, producer = with_remote_leader()
     leader = town.client(2)
     producer.write(b"a", at=leader)
     leader.send(listing_stable(), 7)
 
-    assert town.run(MARKER_WAIT_MS, leader.answers)
+    assert town.run(MARKER_WAIT_MS, leader.responses_waiting)
     assert leader.take().topics[0].partitions[0].offset == 0
     assert not leader.lab.node.broker.leader_of("t", 0).listeners

@@ -19,8 +19,7 @@ from odradek.core.wire.configs import (
     IncrementalAlterConfigsRequestAlterConfigsResource,
     ListConfigResourcesRequest,
 )
-from tests.support.lab import Client, Lab
-from tests.support.talk import (
+from tests.support.exchanges import (
     BROKER,
     EARLIEST,
     TOPIC,
@@ -30,14 +29,15 @@ from tests.support.talk import (
     booted,
     create,
     fetch,
+    fetched_records,
     find,
     listed,
     produce,
     produced,
     production,
-    told,
 )
-from tests.support.town import Town
+from tests.support.lab import Client, Lab
+from tests.support.lab_cluster import LabCluster
 
 
 def described(
@@ -45,7 +45,7 @@ def described(
 ) -> dict[str, Any]:
     resource = DescribeConfigsResource(resource_type=kind, resource_name=name, configuration_keys=keys or None)
     request = DescribeConfigsRequest(resources=(resource,), include_synonyms=synonyms)
-    (result,) = client.ask(request, version).results
+    (result,) = client.request(request, version).results
     assert result.error_code == 0, result
     return {config.name: config for config in result.configs}
 
@@ -53,7 +53,7 @@ def described(
 def replaced(client: Client, name: str, version: int = 2, kind: int = TOPIC, **settings: str) -> int:
     configs = tuple(AlterConfigsRequestAlterableConfig(name=k.replace("_", "."), value=v) for k, v in settings.items())
     resource = AlterConfigsRequestAlterConfigsResource(resource_type=kind, resource_name=name, configs=configs)
-    answer = client.ask(AlterConfigsRequest(resources=(resource,)), version)
+    answer = client.request(AlterConfigsRequest(resources=(resource,)), version)
     return answer.responses[0].error_code  # type: ignore[no-any-return]
 
 
@@ -97,7 +97,7 @@ def test_where_a_setting_comes_from_is_told() -> None:
 def test_settings_of_what_is_not_there_are_refused(kind: int, name: str) -> None:
     _, client = bench()
     resource = DescribeConfigsResource(resource_type=kind, resource_name=name, configuration_keys=None)
-    (result,) = client.ask(DescribeConfigsRequest(resources=(resource,))).results
+    (result,) = client.request(DescribeConfigsRequest(resources=(resource,))).results
     assert result.error_code != 0
 
 
@@ -112,7 +112,7 @@ def test_one_setting_changes_and_the_others_stay_in_every_version(version: int) 
         resource_type=TOPIC, resource_name="t", configs=(config,)
     )
     request = IncrementalAlterConfigsRequest(resources=(resource,))
-    assert client.ask(request, version).responses[0].error_code == 0
+    assert client.request(request, version).responses[0].error_code == 0
     found = described(client, TOPIC, "t")
     assert (found["retention.ms"].value, found["segment.ms"].value) == ("5000", "777")
 
@@ -134,7 +134,7 @@ def test_a_change_is_answered_only_when_its_record_is_durable() -> None:
         resource_type=TOPIC, resource_name="t", configs=(config,)
     )
     client.send(IncrementalAlterConfigsRequest(resources=(resource,)))
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.release()
     assert client.take().responses[0].error_code == 0
 
@@ -161,7 +161,7 @@ def test_a_trial_changes_nothing() -> None:
         resource_type=TOPIC, resource_name="t", configs=(config,)
     )
     request = IncrementalAlterConfigsRequest(resources=(resource,), validate_only=True)
-    assert client.ask(request).responses[0].error_code == 0
+    assert client.request(request).responses[0].error_code == 0
     assert described(client, TOPIC, "t")["segment.ms"].value != "777"
 
 
@@ -228,7 +228,7 @@ def test_the_timestamp_type_changes_from_the_next_batch_on() -> None:
     produce(client, "t", batch(b"a", ts=TS - 9))
     alter(client, TOPIC, "t", message_timestamp_type="LogAppendTime")
     produce(client, "t", batch(b"b", ts=TS - 9))
-    assert [record.timestamp for record in told(fetch(client, "t", 0))] == [TS - 9, lab.wall]
+    assert [record.timestamp for record in fetched_records(fetch(client, "t", 0))] == [TS - 9, lab.wall]
 
 
 def test_the_codec_changes_from_the_next_batch_on() -> None:
@@ -244,7 +244,7 @@ def test_a_topic_that_becomes_durable_waits_for_its_syncs() -> None:
     alter(client, TOPIC, "t", durability="sync")
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     client.send(production("t", batch(b"b")), 12)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.release()
     assert produced(client.take()).error_code == 0
 
@@ -278,27 +278,27 @@ def test_the_durability_of_the_offsets_topic_cannot_be_weakened() -> None:
 
 def test_a_controller_shows_and_takes_settings_at_its_own_port() -> None:
     """As `kafka-configs --bootstrap-controller` asks for them (KIP-919)."""
-    town = Town(3, roles={3: "controller"})
+    town = LabCluster(3, roles={3: "controller"})
     assert town.run(10_000, lambda: town.ready)
     change = IncrementalAlterConfigsRequestAlterableConfig(name="log.retention.ms", value="7")
     resource = IncrementalAlterConfigsRequestAlterConfigsResource(
         resource_type=BROKER, resource_name="3", configs=(change,)
     )
     request = IncrementalAlterConfigsRequest(resources=(resource,))
-    assert town.ask(town.controller, request, among_nodes=True).responses[0].error_code == 0
+    assert town.request(town.controller, request, among_nodes=True).responses[0].error_code == 0
 
     def value() -> str | None:
         wanted = DescribeConfigsResource(
             resource_type=BROKER, resource_name="3", configuration_keys=("log.retention.ms",)
         )
-        (told,) = town.ask(3, DescribeConfigsRequest(resources=(wanted,)), among_nodes=True).results
+        (told,) = town.request(3, DescribeConfigsRequest(resources=(wanted,)), among_nodes=True).results
         return told.configs[0].value  # type: ignore[no-any-return]
 
     assert town.run(5_000, lambda: value() == "7")
 
 
 def resources(client: Client, version: int, *kinds: int) -> set[tuple[int, str]]:
-    answer = client.ask(ListConfigResourcesRequest(resource_types=kinds), version)
+    answer = client.request(ListConfigResourcesRequest(resource_types=kinds), version)
     assert answer.error_code == 0
     return {(one.resource_type, one.resource_name) for one in answer.config_resources}
 
@@ -313,5 +313,5 @@ def test_everything_that_can_have_settings_is_listed() -> None:
 
 def test_resources_of_an_unknown_type_are_not_listed() -> None:
     _, client = booted()
-    answer = client.ask(ListConfigResourcesRequest(resource_types=(TOPIC, 5)), 1)
+    answer = client.request(ListConfigResourcesRequest(resource_types=(TOPIC, 5)), 1)
     assert (answer.error_code, answer.config_resources) == (ErrorCode.UNSUPPORTED_VERSION, ())

@@ -9,15 +9,15 @@ from odradek.core.requests.decisions import SPREAD_MS
 from odradek.core.wire.brokers import UnregisterBrokerRequest
 from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.core.wire.producers import AllocateProducerIdsRequest
-from tests.support.talk import TOPIC, altering, booted, create, creation
-from tests.support.town import Town
+from tests.support.exchanges import TOPIC, altering, booted, create, creation
+from tests.support.lab_cluster import LabCluster
 
 
 def test_a_success_is_answered_when_it_is_committed_and_not_before() -> None:
     lab, client = booted()
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     client.send(creation("t"))
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.hold = lambda effect: False
     lab.release()
     assert client.take().topics[0].error_code == 0
@@ -30,7 +30,7 @@ def test_what_changes_nothing_waits_for_what_was_decided_before() -> None:
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     client.send(creation("u"))
     other.send(ElectLeadersRequest(election_type=0, topic_partitions=None))
-    assert other.answers() == 0
+    assert other.responses_waiting() == 0
     lab.hold = lambda effect: False
     lab.release()
     assert other.take().error_code == 0
@@ -38,54 +38,54 @@ def test_what_changes_nothing_waits_for_what_was_decided_before() -> None:
 
 def test_a_refusal_says_why() -> None:
     _, client = booted()
-    answer = client.ask(UnregisterBrokerRequest(broker_id=7))
+    answer = client.request(UnregisterBrokerRequest(broker_id=7))
     assert answer.error_code == ErrorCode.BROKER_ID_NOT_REGISTERED
     assert "7" in answer.error_message
 
 
 @pytest.fixture(scope="module")
-def town() -> Town:
-    town = Town(3)
+def town() -> LabCluster:
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     return town
 
 
-def test_a_node_that_is_not_the_controller_answers_not_controller_to_other_nodes(town: Town) -> None:
+def test_a_node_that_is_not_the_controller_answers_not_controller_to_other_nodes(town: LabCluster) -> None:
     other = next(node for node in town.labs if node != town.controller)
-    answer = town.ask(other, UnregisterBrokerRequest(broker_id=7), among_nodes=True)
+    answer = town.request(other, UnregisterBrokerRequest(broker_id=7), among_nodes=True)
     assert answer.error_code == ErrorCode.NOT_CONTROLLER
-    assert town.ask(other, creation("t"), among_nodes=True).topics[0].error_code == ErrorCode.NOT_CONTROLLER
+    assert town.request(other, creation("t"), among_nodes=True).topics[0].error_code == ErrorCode.NOT_CONTROLLER
 
 
 def test_a_decision_that_found_no_room_is_answered_with_that() -> None:
-    town = Town(1)
+    town = LabCluster(1)
     assert town.run(10_000, lambda: town.ready)
     lab = town.labs[1]
     body = AllocateProducerIdsRequest(broker_id=1, broker_epoch=lab.node.broker.epoch)
     lab.fail = lambda effect: "ENOSPC" if isinstance(effect, ef.Append) and METADATA_LOG in effect.file else None
-    assert town.ask(1, body, among_nodes=True).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert town.request(1, body, among_nodes=True).error_code == ErrorCode.KAFKA_STORAGE_ERROR
     lab.fail = lambda effect: None
-    assert town.ask(1, body, among_nodes=True).error_code == 0
+    assert town.request(1, body, among_nodes=True).error_code == 0
 
 
 def test_a_refusal_need_not_be_known_everywhere() -> None:
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
-    town.ask(town.controller, creation("t"))
+    town.request(town.controller, creation("t"))
     deaf = next(node for node in town.labs if node != town.controller)
     town.cut.add((deaf, town.controller))
-    assert town.ask(town.controller, creation("t"), ms=100).topics[0].error_code == ErrorCode.TOPIC_ALREADY_EXISTS
+    assert town.request(town.controller, creation("t"), ms=100).topics[0].error_code == ErrorCode.TOPIC_ALREADY_EXISTS
 
 
 def test_a_change_of_settings_waits_a_second_at_most_for_a_broker_that_does_not_know() -> None:
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
-    town.ask(town.controller, creation("t"))
+    town.request(town.controller, creation("t"))
     deaf = next(node for node in town.labs if node != town.controller)
     client = town.client(town.controller)
     town.cut = {(deaf, town.controller), (town.controller, deaf)}
     client.send(altering(TOPIC, "t", retention_ms="7"))
     town.run(SPREAD_MS // 2)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     town.run(SPREAD_MS)
     assert client.take().responses[0].error_code == 0

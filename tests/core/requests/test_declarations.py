@@ -18,9 +18,9 @@ from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.schema import shape
 from odradek.sim.clients.contents import filled
+from tests.support.exchanges import booted, create, creation, find
+from tests.support.lab_cluster import LabCluster
 from tests.support.secured import CODELESS, SETTINGS, acl, as_user, codes, grant, limit, limiting, revoking, secured
-from tests.support.talk import booted, create, creation, find
-from tests.support.town import Town
 
 RIGHTS = {key: api.needs for key, api in (CONTROLLER_APIS | CLIENT_APIS).items()}
 AT_CONTROLLERS = {key: api.needs for key, api in CONTROLLER_APIS.items()}
@@ -60,7 +60,7 @@ def entry(operation, resource, **more):
 
 @pytest.mark.parametrize(("key", "at_controller"), [one for one in EVERY if one[0] not in (17, 36, 38, 41)])
 def test_a_request_is_denied_exactly_without_its_rights(key, at_controller):
-    town = Town(2, roles={2: "broker"}, **SETTINGS, offsets_topic_replication_factor="1")
+    town = LabCluster(2, roles={2: "broker"}, **SETTINGS, offsets_topic_replication_factor="1")
     assert town.run(20_000, lambda: town.ready)
     town.kill(2)
     town.run(20_000)
@@ -69,7 +69,7 @@ def test_a_request_is_denied_exactly_without_its_rights(key, at_controller):
     topics = root.lab.node.broker.topics
 
     def denials(version, values, *acls):
-        root.ask(revoking())
+        root.request(revoking())
         grant(root, *acls)
         topic_id = topics["x"].id if "x" in topics else create(root, "x")
         values = {"topic_id": topic_id, "acks": 1, "error_code": 0, **values}
@@ -79,7 +79,7 @@ def test_a_request_is_denied_exactly_without_its_rights(key, at_controller):
             values["name"] += str(len(topics))
         user = as_user(town.client(1, at_controller))
         user.send(filled(APIS[key].request, version, **values), version)
-        assert town.run(70_000, user.answers)
+        assert town.run(70_000, user.responses_waiting)
         told = user.take()
         return {31} if (key, version) in CODELESS and not told.results else codes(told) & DENIALS
 
@@ -132,7 +132,7 @@ def test_the_requests_of_brokers_are_exempt_only_for_a_sender_with_their_right(i
     if is_broker:
         grant(root, "CLUSTER_ACTION CLUSTER")
     first = as_user(lab.connect())
-    first.ask(MetadataRequest(topics=()))
+    first.send_heartbeat(MetadataRequest(topics=()))
     lab.feed(Spent(first.conn, 500 * MS))
 
     delayed = {}
@@ -161,7 +161,7 @@ def test_a_client_that_sends_too_many_bytes_of_records_is_delayed(key):
     limit(root, {"user": "app"}, producer_byte_rate=100)
     user, version = as_user(lab.connect()), versions(key)[-1]
 
-    response = user.ask(filled(APIS[key].request, version, acks=1, records=bytes(3000)), version)
+    response = user.request(filled(APIS[key].request, version, acks=1, records=bytes(3000)), version)
 
     assert 20_000 < response.throttle_time_ms < 22_000
     assert lab.paused == {user.conn}
@@ -169,24 +169,24 @@ def test_a_client_that_sends_too_many_bytes_of_records_is_delayed(key):
 
 @pytest.mark.parametrize("key", [key for key, api in CLIENT_APIS.items() if isinstance(api.quota, PartitionQuota)])
 def test_changed_partitions_are_charged_and_then_rejected_until_the_quota_allows_more(key):
-    town = Town(1)
+    town = LabCluster(1)
     assert town.run(20_000, lambda: town.ready)
     names = ("a", "b")
     if APIS[key].name in ("DeleteTopics", "CreatePartitions"):
         for name in names:
-            assert not codes(town.ask(1, creation(name, 20)))
-    assert not codes(town.ask(1, limiting({"user": None}, controller_mutation_rate=1)))
+            assert not codes(town.request(1, creation(name, 20)))
+    assert not codes(town.request(1, limiting({"user": None}, controller_mutation_rate=1)))
     topic = {"num_partitions": 20, "count": 40, "replication_factor": 1, "assignments": (), "configs": ()}
     if APIS[key].name == "CreatePartitions":
         topic["assignments"] = None
     mirror = {"owner": b"o" * 16, "partitions": ()}
     first, second = (filled(APIS[key].request, versions(key)[-1], name=name, **topic, **mirror) for name in names)
 
-    response = town.ask(1, first)
+    response = town.request(1, first)
     assert (codes(response), response.throttle_time_ms) == (set(), 9_000)
-    assert codes(town.ask(1, second)) == {ErrorCode.THROTTLING_QUOTA_EXCEEDED}
+    assert codes(town.request(1, second)) == {ErrorCode.THROTTLING_QUOTA_EXCEEDED}
     town.run(10_000)
-    assert codes(town.ask(1, second)) == set()
+    assert codes(town.request(1, second)) == set()
 
 
 @pytest.mark.parametrize(
@@ -199,12 +199,12 @@ def test_changed_partitions_are_charged_and_then_rejected_until_the_quota_allows
 )
 def test_a_request_is_rejected_below_its_feature_level_and_stores_nothing(key, at_controller):
     needed = (CONTROLLER_APIS if at_controller else CLIENT_APIS)[key].level
-    town = Town(1, limits=Limits(level_max=needed.level - 1))
+    town = LabCluster(1, limits=Limits(level_max=needed.level - 1))
     assert town.run(20_000, lambda: town.ready)
     metadata_log = town.labs[1].node.broker.metadata.log
     end = metadata_log.end
 
     for version in versions(key):
-        response = town.ask(1, filled(APIS[key].request, version), version, among_nodes=at_controller)
+        response = town.request(1, filled(APIS[key].request, version), version, among_nodes=at_controller)
         assert codes(response) == {needed.code}, version
     assert metadata_log.end == end

@@ -5,8 +5,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
-from tests.support.lab import Client, Lab
-from tests.support.talk import (
+from tests.support.exchanges import (
     EARLIEST,
     batch,
     booted,
@@ -18,6 +17,7 @@ from tests.support.talk import (
     produce,
     read_all,
 )
+from tests.support.lab import Client, Lab
 
 
 def three() -> tuple[Lab, Client]:
@@ -43,7 +43,7 @@ def is_journal_sync(effect: ef.Effect) -> bool:
 def test_records_are_deleted_in_every_version(version: int) -> None:
     _, client = three()
     topics = (DeleteRecordsTopic(name="t", partitions=(DeleteRecordsPartition(partition_index=0, offset=2),)),)
-    answer = client.ask(DeleteRecordsRequest(topics=topics), version).topics[0].partitions[0]
+    answer = client.request(DeleteRecordsRequest(topics=topics), version).topics[0].partitions[0]
     assert (answer.error_code, answer.low_watermark) == (0, 2)
     assert listed(client, "t", EARLIEST).offset == 2
 
@@ -92,7 +92,7 @@ def test_a_deletion_is_answered_once_a_power_cut_cannot_undo_it() -> None:
     lab, client = three()
     lab.hold = is_journal_sync
     client.send(deleting((0, 2), (1, 0)))
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.hold = lambda effect: False
     lab.release()
     assert [(part.error_code, part.low_watermark) for part in client.take().topics[0].partitions] == [(0, 2), (0, 0)]
@@ -103,7 +103,7 @@ def test_a_timeout_of_0_does_not_count_for_the_disk_of_this_node() -> None:
     lab.hold = is_journal_sync
     client.send(deleting((0, 2), timeout_ms=0))
     lab.sleep(10)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.hold = lambda effect: False
     lab.release()
     (part,) = client.take().topics[0].partitions
@@ -116,7 +116,7 @@ def test_the_timeout_begins_when_it_is_the_turn_of_the_request() -> None:
     client.send(fetching("t", (0, 3), wait_ms=2_000), 12)
     client.send(deleting((0, 2), timeout_ms=100))
     lab.sleep(2_050)
-    assert client.answers() == 1
+    assert client.responses_waiting() == 1
     lab.hold = lambda effect: False
     lab.release()
     client.take()
@@ -128,12 +128,12 @@ def test_a_deletion_that_timed_out_returns_the_certain_log_start() -> None:
     lab.hold = is_journal_sync
     client.send(deleting((0, 2), (7, 0)))
     lab.sleep(999)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.sleep(1)
     late, unknown = client.take().topics[0].partitions
     assert (late.error_code, late.low_watermark) == (ErrorCode.REQUEST_TIMED_OUT, 0)
     assert unknown.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-    assert not lab.node.broker.topics["t"].leaders[0].for_low
+    assert not lab.node.broker.topics["t"].leaders[0].low_watermark_waits
     assert listed(client, "t", EARLIEST).offset == 2
 
 
@@ -142,12 +142,12 @@ def test_a_deletion_stops_waiting_when_its_connection_closes() -> None:
     lab.hold = is_journal_sync
     client.send(deleting((0, 2)))
     client.close()
-    assert not lab.node.broker.topics["t"].leaders[0].for_low
+    assert not lab.node.broker.topics["t"].leaders[0].low_watermark_waits
     lab.release()
 
 
 def test_a_missing_partition_of_a_compacted_topic_is_unknown() -> None:
     _, client = booted()
     create(client, "t", 1, cleanup_policy="compact")
-    codes = [one.error_code for one in client.ask(deleting((0, 0), (9, 0))).topics[0].partitions]
+    codes = [one.error_code for one in client.request(deleting((0, 0), (9, 0))).topics[0].partitions]
     assert codes == [ErrorCode.POLICY_VIOLATION, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]

@@ -48,10 +48,8 @@ from odradek.core.wire.streams import StreamsGroupDescribeRequest, StreamsGroupH
 from odradek.core.wire.telemetry import GetTelemetrySubscriptionsRequest, PushTelemetryRequest
 from odradek.core.wire.topics import CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest
 from odradek.core.wire.versions import ApiVersionsRequest
-from tests.support.lab import Client, Lab
-from tests.support.talk import (
+from tests.support.exchanges import (
     LATEST,
-    ask_metadata,
     batch,
     booted,
     create,
@@ -64,8 +62,10 @@ from tests.support.talk import (
     listing,
     produced,
     production,
+    request_metadata,
     values,
 )
+from tests.support.lab import Client, Lab
 
 PLAIN: dict[int, Any] = {
     0: ProduceRequest(acks=1, timeout_ms=1),
@@ -130,7 +130,7 @@ def header(key: int, version: int, correlation: int = 1) -> bytes:
 def test_an_almost_empty_request_is_answered_in_every_version_of_every_api(key: int, version: int) -> None:
     assert key in PLAIN, f"add an almost empty {APIS[key].request.__name__} to PLAIN in this file"
     _, client = booted()
-    answer = client.ask(PLAIN[key], version)
+    answer = client.request(PLAIN[key], version)
     assert type(answer) is APIS[key].response
     assert not client.is_closed
 
@@ -140,7 +140,7 @@ def test_a_version_that_is_not_served_closes_the_connection(key: int, version: i
     lab, client = booted()
     client.raw(header(key, version) + bytes(50))
     assert client.is_closed
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     assert lab.noted("request not served, connection closed")
 
 
@@ -162,7 +162,7 @@ def test_bytes_that_are_no_request_close_the_connection(frame: bytes) -> None:
 def test_bytes_behind_a_request_are_passed_over() -> None:
     _, client = booted()
     client.raw(header(3, 1) + struct.pack(">i", -1) + b"x")
-    assert (client.is_closed, client.answers()) == (False, 1)
+    assert (client.is_closed, client.responses_waiting()) == (False, 1)
 
 
 def test_a_connection_closed_for_invalid_bytes_does_not_affect_others() -> None:
@@ -171,14 +171,14 @@ def test_a_connection_closed_for_invalid_bytes_does_not_affect_others() -> None:
     other = lab.connect()
     other.raw(b"nonsense, all of it")
     assert (other.is_closed, client.is_closed) == (True, False)
-    assert [topic.name for topic in ask_metadata(client).topics] == ["t"]
+    assert [topic.name for topic in request_metadata(client).topics] == ["t"]
 
 
 def test_frames_behind_a_bad_one_are_not_served() -> None:
     _, client = booted()
     client.raw(b"nonsense")
     client.raw(header(3, 1) + struct.pack(">i", -1))
-    assert (client.is_closed, client.answers()) == (True, 0)
+    assert (client.is_closed, client.responses_waiting()) == (True, 0)
 
 
 LAB = Lab()
@@ -190,7 +190,7 @@ def test_whatever_the_bytes_one_answer_or_the_end(api: tuple[int, int], body: by
     lab = LAB if LAB.node.broker.ready else LAB.boot()
     client: Client = lab.connect()
     client.raw(header(*api) + body)
-    assert client.is_closed or client.answers() <= 1
+    assert client.is_closed or client.responses_waiting() <= 1
     assert lab.halted is None
     client.close()
     assert lab.node.broker.sessions == {}
@@ -204,15 +204,15 @@ def test_metadata_is_that_of_the_moment_when_the_response_is_sent() -> None:
     client.send(MetadataRequest(topics=None), 12)
     client.send(DescribeClusterRequest(), 0)
     create(lab.connect(), "new")
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
 
     lab.sleep(1_000)
 
-    assert client.answers() == 3
+    assert client.responses_waiting() == 3
     client.take()
     assert [topic.name for topic in client.take().topics] == ["new", "old"]
     assert client.take().cluster_id == "lab"
-    assert client.ask(MetadataRequest(topics=None), 12).topics
+    assert client.request(MetadataRequest(topics=None), 12).topics
 
 
 def asked_together(lab: Lab, client: Client, *requests: tuple[Any, int]) -> list[Any]:
@@ -220,7 +220,7 @@ def asked_together(lab: Lab, client: Client, *requests: tuple[Any, int]) -> list
     lab.hold = lambda effect: isinstance(effect, Sync)
     for request, version in requests:
         client.send(request, version)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     while lab.held:
         lab.release()
     return [client.take() for _ in requests]
@@ -259,19 +259,19 @@ def test_records_behind_a_fetch_or_other_records_wait_for_neither() -> None:
 
     while lab.held:
         lab.release()
-    assert client.answers() == 4
+    assert client.responses_waiting() == 4
 
 
 def test_a_member_that_waits_for_the_others_can_leave() -> None:
     lab, client = booted()
     find(client, "g")
     join_alone(lab.connect(), "g")
-    member = client.ask(joining("g")).member_id
+    member = client.request(joining("g")).member_id
     client.send(joining("g", member))
     leaving = LeaveGroupRequest(group_id="g", members=(MemberIdentity(member_id=member),))
     client.send(leaving)
 
-    assert client.answers() == 2
+    assert client.responses_waiting() == 2
 
 
 def test_what_a_lost_client_asked_behind_something_else_is_forgotten() -> None:

@@ -10,8 +10,7 @@ from odradek.core.limits import Limits
 from odradek.core.requests.fetch import FetchCall
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic, ReplicaState
-from tests.support.lab import Client, Lab
-from tests.support.talk import (
+from tests.support.exchanges import (
     TOPIC,
     alter,
     batch,
@@ -21,13 +20,14 @@ from tests.support.talk import (
     deletion,
     fetch,
     fetched,
+    fetched_records,
     fetching,
     produce,
     production,
     read_all,
-    told,
     values,
 )
+from tests.support.lab import Client, Lab
 
 VERSIONS = range(4, 19)
 
@@ -59,7 +59,7 @@ def test_records_come_in_every_version(version: int, isolation: int) -> None:
     _, client = booted()
     topic_id = create(client, "t")
     produce(client, "t", batch(b"a", b"b"))
-    answer = client.ask(fetching("t", (0, 0), topic_id=topic_id, isolation=isolation), version)
+    answer = client.request(fetching("t", (0, 0), topic_id=topic_id, isolation=isolation), version)
     data = fetched(answer)
     assert (values(data), data.high_watermark, data.last_stable_offset) == ([b"a", b"b"], 2, 2)
     assert data.aborted_transactions == (() if isolation else None)
@@ -70,7 +70,7 @@ def test_records_come_in_every_version(version: int, isolation: int) -> None:
 @pytest.mark.parametrize("version", VERSIONS)
 def test_an_unknown_topic_is_told_in_every_version(version: int) -> None:
     _, client = booted()
-    answer = client.ask(fetching("none", (0, 0), topic_id=b"x" * 16, wait_ms=1000), version)
+    answer = client.request(fetching("none", (0, 0), topic_id=b"x" * 16, wait_ms=1000), version)
     expected = ErrorCode.UNKNOWN_TOPIC_ID if version >= 13 else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     assert fetched(answer).error_code == expected
 
@@ -79,7 +79,7 @@ def test_an_unknown_topic_is_told_in_every_version(version: int) -> None:
 def test_an_unknown_partition_of_a_known_topic_is_told(version: int) -> None:
     _, client = booted()
     topic_id = create(client, "t")
-    answer = client.ask(fetching("t", (7, 0), topic_id=topic_id), version)
+    answer = client.request(fetching("t", (7, 0), topic_id=topic_id), version)
     assert fetched(answer).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
@@ -155,22 +155,22 @@ def test_a_batch_larger_than_the_budget_comes_all_the_same_when_it_is_the_first(
 
 def test_only_whole_batches_within_the_partitions_budget_come() -> None:
     _, client = filled(5, size=1000)
-    assert len(told(fetch(client, "t", 0, part_bytes=3500))) == 3
+    assert len(fetched_records(fetch(client, "t", 0, part_bytes=3500))) == 3
 
 
 def test_what_one_partition_took_the_next_does_not_get() -> None:
     _, client = bench()
     for index in (0, 1):
         produce(client, "t", batch(b"x" * 1000), index)
-    answer = client.ask(fetching("t", (0, 0), (1, 0), max_bytes=1100), 12)
-    assert [len(told(part)) for part in answer.responses[0].partitions] == [1, 0]
+    answer = client.request(fetching("t", (0, 0), (1, 0), max_bytes=1100), 12)
+    assert [len(fetched_records(part)) for part in answer.responses[0].partitions] == [1, 0]
 
 
 def test_an_empty_partition_leaves_the_exception_for_the_next() -> None:
     _, client = bench()
     produce(client, "t", batch(b"x" * 1000), 1)
-    answer = client.ask(fetching("t", (0, 0), (1, 0), max_bytes=5), 12)
-    assert [len(told(part)) for part in answer.responses[0].partitions] == [0, 1]
+    answer = client.request(fetching("t", (0, 0), (1, 0), max_bytes=5), 12)
+    assert [len(fetched_records(part)) for part in answer.responses[0].partitions] == [0, 1]
 
 
 def test_the_broker_has_a_budget_of_its_own() -> None:
@@ -178,7 +178,7 @@ def test_the_broker_has_a_budget_of_its_own() -> None:
     create(client, "t")
     for _ in range(3):
         produce(client, "t", batch(b"x" * 1000))
-    assert len(told(fetch(client, "t", 0))) == 1
+    assert len(fetched_records(fetch(client, "t", 0))) == 1
 
 
 @pytest.mark.parametrize("start", range(0, 40, 3))
@@ -204,7 +204,7 @@ def test_a_fetch_at_the_end_waits_and_is_answered_when_a_record_comes() -> None:
     lab, client = bench()
     other = lab.connect()
     client.send(fetching("t", (0, 0), wait_ms=500), 12)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     produce(other, "t", batch(b"a"))
     assert values(fetched(client.take())) == [b"a"]
     assert lab.node.broker.parked == {}
@@ -214,7 +214,7 @@ def test_a_fetch_that_waited_long_enough_is_answered_with_nothing() -> None:
     lab, client = bench()
     client.send(fetching("t", (0, 0), wait_ms=500), 12)
     lab.sleep(499)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.sleep(1)
     data = fetched(client.take())
     assert (bytes(data.records), data.error_code) == (b"", 0)
@@ -225,9 +225,9 @@ def test_a_fetch_waits_until_there_are_enough_bytes() -> None:
     other = lab.connect()
     client.send(fetching("t", (0, 0), wait_ms=500, min_bytes=2000), 12)
     produce(other, "t", batch(b"x" * 1000))
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     produce(other, "t", batch(b"x" * 1000))
-    assert len(told(fetched(client.take()))) == 2
+    assert len(fetched_records(fetched(client.take()))) == 2
 
 
 def test_bytes_of_several_partitions_count_together() -> None:
@@ -235,15 +235,15 @@ def test_bytes_of_several_partitions_count_together() -> None:
     other = lab.connect()
     client.send(fetching("t", (0, 0), (1, 0), wait_ms=500, min_bytes=2000), 12)
     produce(other, "t", batch(b"x" * 1000), 0)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     produce(other, "t", batch(b"x" * 1000), 1)
-    assert client.answers() == 1
+    assert client.responses_waiting() == 1
 
 
 def test_with_too_few_bytes_at_the_deadline_what_is_there_comes() -> None:
     lab, client = filled(1)
     client.send(fetching("t", (0, 0), wait_ms=500, min_bytes=100_000), 12)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.sleep(500)
     assert values(fetched(client.take())) == [b"0"]
 
@@ -257,19 +257,19 @@ def test_a_fetch_without_a_wait_time_is_answered_at_once(wait_ms: int, min_bytes
 def test_an_error_in_one_partition_ends_the_wait_for_all() -> None:
     _, client = bench()
     client.send(fetching("t", (0, 0), (9, 0), wait_ms=500), 12)
-    assert client.answers() == 1
+    assert client.responses_waiting() == 1
 
 
 def test_a_fetch_of_nothing_is_answered_at_once() -> None:
     _, client = bench()
-    assert client.ask(fetching("t", wait_ms=500), 12).responses == ()
+    assert client.request(fetching("t", wait_ms=500), 12).responses == ()
 
 
 def test_a_topic_deleted_while_a_fetch_waits_ends_the_wait() -> None:
     lab, client = bench()
     other = lab.connect()
     client.send(fetching("t", (0, 0), wait_ms=500), 12)
-    other.ask(deletion("t"))
+    other.request(deletion("t"))
     assert fetched(client.take()).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
@@ -304,7 +304,7 @@ def test_with_too_many_waiting_a_fetch_is_answered_at_once() -> None:
     other = lab.connect()
     other.send(fetching("t", (0, 0), wait_ms=500), 12)
     client.send(fetching("t", (0, 0), wait_ms=500), 12)
-    assert (other.answers(), client.answers()) == (0, 1)
+    assert (other.responses_waiting(), client.responses_waiting()) == (0, 1)
 
 
 def test_a_waiting_fetch_does_not_see_what_is_not_yet_durable() -> None:
@@ -313,7 +313,7 @@ def test_a_waiting_fetch_does_not_see_what_is_not_yet_durable() -> None:
     client.send(fetching("t", (0, 0), wait_ms=500), 12)
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     other.send(production("t", batch(b"a")), 12)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.release()
     assert values(fetched(client.take())) == [b"a"]
 
@@ -322,7 +322,7 @@ def test_a_waiting_fetch_does_not_see_what_is_not_yet_durable() -> None:
 
 
 def begun(client: Client, *wanted: tuple[int, int], **more: Any) -> Any:
-    return client.ask(fetching("t", *wanted, session=(0, 0), **more), 12)
+    return client.request(fetching("t", *wanted, session=(0, 0), **more), 12)
 
 
 def told_of(answer: Any) -> list[int]:
@@ -340,7 +340,7 @@ def test_an_incremental_fetch_leaves_out_what_did_not_change() -> None:
     _, client = bench()
     session = begun(client, (0, 0), (1, 0)).session_id
     produce(client, "t", batch(b"a"), 1)
-    answer = client.ask(fetching("t", session=(session, 1)), 12)
+    answer = client.request(fetching("t", session=(session, 1)), 12)
     assert told_of(answer) == [1]
     assert answer.session_id == session
 
@@ -349,25 +349,25 @@ def test_a_moved_high_watermark_is_told_without_records() -> None:
     _, client = bench()
     session = begun(client, (0, 0)).session_id
     produce(client, "t", batch(b"a"), 0)
-    answer = client.ask(fetching("t", (0, 1), session=(session, 1)), 12)
+    answer = client.request(fetching("t", (0, 1), session=(session, 1)), 12)
     assert (fetched(answer).high_watermark, bytes(fetched(answer).records)) == (1, b"")
-    assert client.ask(fetching("t", session=(session, 2)), 12).responses == ()
+    assert client.request(fetching("t", session=(session, 2)), 12).responses == ()
 
 
 def test_a_moved_log_start_is_told_and_ends_the_wait() -> None:
     lab, client = filled(3)
     session = begun(client, (0, 3)).session_id
     delete_records(lab.connect(), "t", 2)
-    answer = client.ask(fetching("t", session=(session, 1), wait_ms=500), 12)
+    answer = client.request(fetching("t", session=(session, 1), wait_ms=500), 12)
     assert fetched(answer).log_start_offset == 2
 
 
 def test_an_error_is_told_every_time_and_its_end_too() -> None:
     lab, client = bench()
     session = begun(client, (0, 5)).session_id
-    assert fetched(client.ask(fetching("t", session=(session, 1)), 12)).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
-    assert fetched(client.ask(fetching("t", (0, 0), session=(session, 2)), 12)).error_code == 0
-    assert client.ask(fetching("t", session=(session, 3)), 12).responses == ()
+    assert fetched(client.request(fetching("t", session=(session, 1)), 12)).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+    assert fetched(client.request(fetching("t", (0, 0), session=(session, 2)), 12)).error_code == 0
+    assert client.request(fetching("t", session=(session, 3)), 12).responses == ()
 
 
 def test_a_forgotten_partition_is_told_of_no_more() -> None:
@@ -375,7 +375,7 @@ def test_a_forgotten_partition_is_told_of_no_more() -> None:
     session = begun(client, (0, 0), (1, 0)).session_id
     for index in (0, 1):
         produce(client, "t", batch(b"a"), index)
-    assert told_of(client.ask(fetching("t", session=(session, 1), forget=(0,)), 12)) == [1]
+    assert told_of(client.request(fetching("t", session=(session, 1), forget=(0,)), 12)) == [1]
 
 
 def test_a_partition_with_much_to_read_does_not_starve_the_others() -> None:
@@ -383,7 +383,7 @@ def test_a_partition_with_much_to_read_does_not_starve_the_others() -> None:
     for index in (0, 0, 0, 1):
         produce(client, "t", batch(b"x" * 1000), index)
     session = begun(client, (0, 0), (1, 0), max_bytes=1000).session_id
-    answer = client.ask(fetching("t", (0, 1), session=(session, 1), max_bytes=1000), 12)
+    answer = client.request(fetching("t", (0, 1), session=(session, 1), max_bytes=1000), 12)
     assert [part.partition_index for topic in answer.responses for part in topic.partitions if len(part.records)] == [1]
 
 
@@ -394,31 +394,31 @@ def test_a_partition_with_much_to_read_does_not_starve_the_others() -> None:
 def test_a_wrong_session_is_refused_with_no_session(number: int, epoch: int, code: int) -> None:
     _, client = bench()
     session = begun(client, (0, 0)).session_id
-    answer = client.ask(fetching("t", session=(number or session, epoch)), 12)
+    answer = client.request(fetching("t", session=(number or session, epoch)), 12)
     assert (answer.error_code, answer.session_id, answer.responses) == (code, 0, ())
 
 
 def test_a_session_by_name_does_not_go_on_by_id() -> None:
     _, client = bench()
     session = begun(client, (0, 0)).session_id
-    answer = client.ask(fetching("t", session=(session, 1)), 13)
+    answer = client.request(fetching("t", session=(session, 1)), 13)
     assert answer.error_code == ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR
 
 
 def test_an_unknown_topic_id_is_told_in_a_session_until_it_is_forgotten() -> None:
     _, client = bench()
-    answer = client.ask(fetching("", (0, 0), topic_id=b"x" * 16, session=(0, 0)), 18)
-    again = client.ask(fetching("", session=(answer.session_id, 1)), 18)
+    answer = client.request(fetching("", (0, 0), topic_id=b"x" * 16, session=(0, 0)), 18)
+    again = client.request(fetching("", session=(answer.session_id, 1)), 18)
     assert [fetched(one).error_code for one in (answer, again)] == [ErrorCode.UNKNOWN_TOPIC_ID] * 2
 
 
 def test_a_deleted_topic_of_a_session_turns_into_an_error_by_id() -> None:
     lab, client = booted()
     topic_id = create(client, "t")
-    session = client.ask(fetching("", (0, 0), topic_id=topic_id, session=(0, 0)), 18).session_id
-    lab.connect().ask(deletion("t"))
+    session = client.request(fetching("", (0, 0), topic_id=topic_id, session=(0, 0)), 18).session_id
+    lab.connect().request(deletion("t"))
     create(client, "t")
-    answer = client.ask(fetching("", session=(session, 1)), 18)
+    answer = client.request(fetching("", session=(session, 1)), 18)
     assert fetched(answer).error_code == ErrorCode.UNKNOWN_TOPIC_ID
 
 
@@ -427,7 +427,7 @@ def test_the_fencing_epoch_of_a_partition_lives_in_the_session() -> None:
     lab, client = filled(1)
     session = begun(client, (0, 0), current_leader_epoch=0).session_id
     lab.node.broker.topics["t"].leaders[0].epoch = 1
-    answer = client.ask(fetching("t", session=(session, 1)), 12)
+    answer = client.request(fetching("t", session=(session, 1)), 12)
     assert fetched(answer).error_code == ErrorCode.FENCED_LEADER_EPOCH
 
 
@@ -459,10 +459,10 @@ def test_a_fetch_that_reads_is_answered_once_when_its_deadline_passes_meanwhile(
     lab.hold = lambda effect: isinstance(effect, ef.Read)
     client.send(fetching("t", (0, 3), wait_ms=100), 12)
     lab.sleep(200)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.hold = lambda effect: False
     lab.release()
-    assert client.answers() == 1
+    assert client.responses_waiting() == 1
     assert b"3" * 100 in values(fetched(client.take()))
 
 
@@ -473,7 +473,7 @@ def test_a_client_that_goes_away_while_its_fetch_reads_leaves_nothing_behind() -
     client.close()
     assert lab.node.broker._readers == {}
     lab.release()
-    assert (lab.node.broker.parked, client.answers()) == ({}, 0)
+    assert (lab.node.broker.parked, client.responses_waiting()) == ({}, 0)
 
 
 def test_a_topic_deleted_while_its_fetch_reads_is_told() -> None:
@@ -481,7 +481,7 @@ def test_a_topic_deleted_while_its_fetch_reads_is_told() -> None:
     lab.hold = lambda effect: isinstance(effect, ef.Read)
     client.send(fetching("t", (0, 3), wait_ms=100), 12)
     lab.hold = lambda effect: False
-    lab.connect().ask(deletion("t"))
+    lab.connect().request(deletion("t"))
     lab.release()
     assert fetched(client.take()).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
@@ -498,19 +498,19 @@ def test_a_client_that_claims_to_be_a_replica_is_refused(version: int) -> None:
         request.replica_id = 1
     else:
         request.replica_state = ReplicaState(replica_id=1, replica_epoch=1)
-    answer = client.ask(request, version)
+    answer = client.request(request, version)
     assert answer.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED
 
 
 def test_a_fetch_of_too_many_partitions_is_refused() -> None:
     _, client = booted(limits=Limits(fetch_partitions_max=1))
     create(client, "t", 2)
-    assert client.ask(fetching("t", (0, 0), (1, 0)), 12).error_code == ErrorCode.INVALID_REQUEST
+    assert client.request(fetching("t", (0, 0), (1, 0)), 12).error_code == ErrorCode.INVALID_REQUEST
 
 
 def test_a_topic_by_no_id_at_all_is_unknown() -> None:
     _, client = bench()
-    answer = client.ask(fetching("", (0, 0), topic_id=NO_TOPIC_ID), 18)
+    answer = client.request(fetching("", (0, 0), topic_id=NO_TOPIC_ID), 18)
     assert fetched(answer).error_code == ErrorCode.UNKNOWN_TOPIC_ID
 
 
@@ -555,7 +555,7 @@ def test_records_are_checked_in_pieces_between_which_others_have_their_turn() ->
     client.send(fetching("t", (0, 0), (1, 0), (2, 0)), 12)
     for _ in range(3):
         assert len(lab.held) == 1
-        assert client.answers() == 0
+        assert client.responses_waiting() == 0
         lab.release()
         assert lab.held == []
         lab.sleep(0)
@@ -626,14 +626,14 @@ def test_an_incremental_fetch_looks_only_at_what_moved(monkeypatch: pytest.Monke
     writer = lab.connect()
     seen = looked_at(monkeypatch)
 
-    assert client.ask(fetching("t", session=(session, 1)), 12).responses == ()
+    assert client.request(fetching("t", session=(session, 1)), 12).responses == ()
     assert seen == []
     produce(writer, "t", batch(b"one"), 7)
-    assert told_of(client.ask(fetching("t", session=(session, 2)), 12)) == [7]
-    assert told_of(client.ask(fetching("t", (7, 1), session=(session, 3)), 12)) == []
+    assert told_of(client.request(fetching("t", session=(session, 2)), 12)) == [7]
+    assert told_of(client.request(fetching("t", (7, 1), session=(session, 3)), 12)) == []
     assert set(seen) == {7}
     delete_records(writer, "t", 1, 7)
-    answer = client.ask(fetching("t", session=(session, 4)), 12)
+    answer = client.request(fetching("t", session=(session, 4)), 12)
     assert [(p.partition_index, p.log_start_offset) for p in answer.responses[0].partitions] == [(7, 1)]
     assert set(seen) == {7}
 
@@ -647,7 +647,7 @@ def test_a_waiting_incremental_fetch_is_answered_by_any_quiet_partition(monkeypa
 
     for epoch, (index, moved) in enumerate([(9, ()), (3, ((9, 1),)), (9, ((3, 1),))], 1):
         client.send(fetching("t", *moved, session=(session, epoch), wait_ms=1000), 12)
-        assert client.answers() == 0
+        assert client.responses_waiting() == 0
         produce(writer, "t", batch(b"one"), index)
         assert told_of(client.take()) == [index]
     assert set(seen) <= {3, 9}

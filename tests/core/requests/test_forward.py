@@ -16,26 +16,26 @@ from odradek.core.wire.registry import APIS
 from odradek.core.wire.structs import encode_versioned
 from odradek.core.wire.topics import CreateTopicsRequest, DeleteTopicsRequest
 from odradek.core.wire.versions import ApiVersionsRequest
-from tests.support.talk import creation
-from tests.support.town import Town
+from tests.support.exchanges import creation
+from tests.support.lab_cluster import LabCluster
 
 DECIDED = [key for key, api in CLIENT_APIS.items() if api.answered_by.controller]
 EVERY = [(key, version) for key in sorted(DECIDED) for version in range(APIS[key].lowest, APIS[key].settled + 1)]
 
 
 @pytest.fixture(scope="module")
-def town() -> Town:
-    town = Town(3)
+def town() -> LabCluster:
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     return town
 
 
-def other(town: Town) -> int:
+def other(town: LabCluster) -> int:
     """A node that is not the active controller."""
     return next(node for node in town.labs if node != town.controller)
 
 
-def served_among_nodes(town: Town) -> Any:
+def served_among_nodes(town: LabCluster) -> Any:
     """What the controller serves to other nodes."""
     return town.labs[town.controller].node.broker.served[1]
 
@@ -48,36 +48,40 @@ def frame_of(body: Any, version: int, correlation_id: int = 7) -> bytes:
 ANYONE = encode_versioned(DefaultPrincipalData(type="User", name="ANONYMOUS"), 0)
 
 
-def enveloped(town: Town, node: int, data: bytes, principal: bytes | None = ANYONE, address: bytes = bytes(4)) -> Any:
+def enveloped(
+    town: LabCluster, node: int, data: bytes, principal: bytes | None = ANYONE, address: bytes = bytes(4)
+) -> Any:
     client = town.client(node, among_nodes=True)
     client.send(EnvelopeRequest(request_data=data, request_principal=principal, client_host_address=address))
-    assert town.run(5_000, client.answers)
+    assert town.run(5_000, client.responses_waiting)
     return client.take()
 
 
-def asked_raw(town: Town, node: int, frame: bytes) -> bytes:
+def asked_raw(town: LabCluster, node: int, frame: bytes) -> bytes:
     """The bytes of an answer."""
     client = town.client(node)
     client.raw(frame)
-    assert town.run(10_000, client.answers), client.is_closed
+    assert town.run(10_000, client.responses_waiting), client.is_closed
     return town.labs[node].sent[client.conn].popleft()
 
 
 @pytest.mark.parametrize(("key", "version"), EVERY)
-def test_every_node_gives_the_same_answer_byte_for_byte_in_every_version(town: Town, key: int, version: int) -> None:
+def test_every_node_gives_the_same_answer_byte_for_byte_in_every_version(
+    town: LabCluster, key: int, version: int
+) -> None:
     frame = frame_of(APIS[key].request(), version)
     assert asked_raw(town, other(town), frame) == asked_raw(town, town.controller, frame)
 
 
-def test_a_client_of_an_old_version_deletes_topics_by_name_through_any_node(town: Town) -> None:
+def test_a_client_of_an_old_version_deletes_topics_by_name_through_any_node(town: LabCluster) -> None:
     node = other(town)
-    assert town.ask(node, creation("old"), 2).topics[0].error_code == 0
-    answer = town.ask(node, DeleteTopicsRequest(topic_names=("old",), timeout_ms=1000), 1)
+    assert town.request(node, creation("old"), 2).topics[0].error_code == 0
+    answer = town.request(node, DeleteTopicsRequest(topic_names=("old",), timeout_ms=1000), 1)
     assert [(one.name, one.error_code) for one in answer.responses] == [("old", 0)]
-    assert "old" not in [one.name for one in town.ask(node, MetadataRequest(topics=None)).topics]
+    assert "old" not in [one.name for one in town.request(node, MetadataRequest(topics=None)).topics]
 
 
-def test_the_controller_knows_which_client_sent_a_request(town: Town, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_controller_knows_which_client_sent_a_request(town: LabCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     calls: list[Call] = []
     served = served_among_nodes(town)[19, 7]
     known = served.handler
@@ -89,20 +93,20 @@ def test_the_controller_knows_which_client_sent_a_request(town: Town, monkeypatc
     monkeypatch.setattr(served, "handler", look)
     client = town.client(other(town))
     client.send(CreateTopicsRequest(), client_id="someone")
-    assert town.run(5_000, client.answers)
+    assert town.run(5_000, client.responses_waiting)
 
     (call,) = calls
     assert (call.client_id, call.session.peer[0]) == ("someone", "127.0.0.1")
     assert call.session.principal == "User:ANONYMOUS"
 
 
-def test_the_address_of_a_client_has_4_or_16_bytes(town: Town) -> None:
+def test_the_address_of_a_client_has_4_or_16_bytes(town: LabCluster) -> None:
     data = frame_of(CreateTopicsRequest(), 7)
     found = [enveloped(town, town.controller, data, address=bytes(size)).error_code for size in (4, 16, 0, 5)]
     assert found == [0, 0, ErrorCode.INVALID_REQUEST, ErrorCode.INVALID_REQUEST]
 
 
-def test_an_answer_comes_back_with_its_header(town: Town) -> None:
+def test_an_answer_comes_back_with_its_header(town: LabCluster) -> None:
     answer = enveloped(town, town.controller, frame_of(creation("with header"), 7, 99))
     correlation_id, body = decode_response(19, 7, memoryview(answer.response_data))
     assert (correlation_id, body.topics[0].error_code) == (99, ErrorCode.INVALID_TOPIC_EXCEPTION)
@@ -119,25 +123,25 @@ def test_an_answer_comes_back_with_its_header(town: Town) -> None:
     ],
     ids=["empty", "cut short", "unknown version", "not for the controller", "an envelope"],
 )
-def test_what_may_not_be_in_an_envelope_is_refused(town: Town, data: bytes, code: ErrorCode) -> None:
+def test_what_may_not_be_in_an_envelope_is_refused(town: LabCluster, data: bytes, code: ErrorCode) -> None:
     assert enveloped(town, town.controller, data).error_code == code
 
 
 @pytest.mark.parametrize("principal", [None, b"", b"\0\0\5"])
-def test_an_envelope_without_a_principal_is_refused(town: Town, principal: bytes | None) -> None:
+def test_an_envelope_without_a_principal_is_refused(town: LabCluster, principal: bytes | None) -> None:
     data = frame_of(CreateTopicsRequest(), 7)
     assert enveloped(town, town.controller, data, principal).error_code == ErrorCode.PRINCIPAL_DESERIALIZATION_FAILURE
 
 
-def test_a_node_that_is_not_the_controller_refuses_the_envelope_itself(town: Town) -> None:
+def test_a_node_that_is_not_the_controller_refuses_the_envelope_itself(town: LabCluster) -> None:
     answer = enveloped(town, other(town), frame_of(creation("t"), 7))
     assert (answer.error_code, answer.response_data) == (ErrorCode.NOT_CONTROLLER, None)
 
 
-def test_envelopes_are_served_to_nodes_only(town: Town) -> None:
+def test_envelopes_are_served_to_nodes_only(town: LabCluster) -> None:
     served = [
         one.api_key
-        for one in town.ask(1, ApiVersionsRequest(client_software_name="a", client_software_version="1")).api_keys
+        for one in town.request(1, ApiVersionsRequest(client_software_name="a", client_software_version="1")).api_keys
     ]
     assert 58 not in served
     client = town.client(1)
@@ -146,24 +150,24 @@ def test_envelopes_are_served_to_nodes_only(town: Town) -> None:
 
 
 def test_a_request_outlives_the_controller_that_had_it() -> None:
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     first, node = town.controller, other(town)
     client = town.client(node)
     town.cut.add((first, node))  # It gets the request, and its answer goes nowhere.
     client.send(creation("t"))
     town.run(50)
-    assert not client.answers()
+    assert not client.responses_waiting()
     town.kill(first)
 
-    assert town.run(60_000, client.answers)
+    assert town.run(60_000, client.responses_waiting)
 
     assert client.take().topics[0].error_code in (0, ErrorCode.TOPIC_ALREADY_EXISTS)
     assert town.labs[node].noted("request to the controller lost")
 
 
 def test_a_request_outlives_the_lead_of_the_very_node_it_came_to() -> None:
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     first = town.controller
     metadata = town.labs[first].node.broker.metadata
@@ -172,23 +176,23 @@ def test_a_request_outlives_the_lead_of_the_very_node_it_came_to() -> None:
     client = town.client(first)
     client.send(creation("t"))
     assert town.run(60_000, lambda: metadata.controller is None)
-    assert not client.answers()
+    assert not client.responses_waiting()
     town.cut.clear()
 
-    assert town.run(60_000, client.answers)
+    assert town.run(60_000, client.responses_waiting)
 
     assert client.take().topics[0].error_code == 0
     assert town.labs[first].noted("request to the controller lost")
 
 
 def test_a_lost_request_is_retried_after_growing_pauses_and_noted_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     node = other(town)
     lab = town.labs[node]
     links, tries = lab.node.broker.links, []
-    ask = links.ask
-    monkeypatch.setattr(links, "ask", lambda lane, *more: (tries.append(lane), ask(lane, *more)))
+    ask = links.send_request
+    monkeypatch.setattr(links, "send_request", lambda lane, *more: (tries.append(lane), ask(lane, *more)))
     town.cut |= {(node, one) for one in town.labs}
     town.client(node).send(creation("t"))
     town.run(3_000)
@@ -198,19 +202,19 @@ def test_a_lost_request_is_retried_after_growing_pauses_and_noted_once(monkeypat
 
 def test_a_client_is_cut_off_when_the_controller_cannot_read_what_it_asks(monkeypatch: pytest.MonkeyPatch) -> None:
     """Its next connection learns what is served then."""
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     monkeypatch.delitem(served_among_nodes(town), (19, 6))
     client = town.client(other(town))
     client.send(creation("t"), 6)
     town.run(1_000)
-    assert client.is_closed and not client.answers()
+    assert client.is_closed and not client.responses_waiting()
 
 
 @pytest.fixture
-def leaderless() -> Town:
+def leaderless() -> LabCluster:
     """The controller of three nodes, after the others stopped: there is no active controller."""
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     last = town.controller
     for node in [node for node in town.labs if node != last]:
@@ -219,16 +223,16 @@ def leaderless() -> Town:
     return town
 
 
-def test_a_call_that_waited_too_long_for_a_controller_is_refused(leaderless: Town) -> None:
+def test_a_call_that_waited_too_long_for_a_controller_is_refused(leaderless: LabCluster) -> None:
     (last,) = leaderless.labs
     client = leaderless.client(last)
     client.send(creation("t"))
-    assert not leaderless.run(FORWARD_MS - 1, client.answers)
-    assert leaderless.run(1, client.answers)
+    assert not leaderless.run(FORWARD_MS - 1, client.responses_waiting)
+    assert leaderless.run(1, client.responses_waiting)
     assert client.take().topics[0].error_code == ErrorCode.NOT_CONTROLLER
 
 
-def test_a_connection_that_closes_before_there_is_a_controller_leaves_nothing_behind(leaderless: Town) -> None:
+def test_a_connection_that_closes_before_there_is_a_controller_leaves_nothing_behind(leaderless: LabCluster) -> None:
     (last,) = leaderless.labs
     broker = leaderless.labs[last].node.broker
     client = leaderless.client(last)
@@ -238,7 +242,7 @@ def test_a_connection_that_closes_before_there_is_a_controller_leaves_nothing_be
     assert (broker.parked, broker.metadata.waiting.calls) == ({}, {})
 
 
-def test_where_too_many_calls_wait_none_waits_for_a_controller(leaderless: Town) -> None:
+def test_where_too_many_calls_wait_none_waits_for_a_controller(leaderless: LabCluster) -> None:
     (last,) = leaderless.labs
     broker = leaderless.labs[last].node.broker
     broker.limits = attrs.evolve(broker.limits, parked_requests=0)

@@ -12,9 +12,7 @@ from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.sim.clients.contents import filled
-from tests.support.secured import SETTINGS, acl, as_user, codes, grant, granting, revoking, secured
-from tests.support.talk import (
-    ask_metadata,
+from tests.support.exchanges import (
     batch,
     commit,
     committed,
@@ -27,9 +25,11 @@ from tests.support.talk import (
     produce,
     production,
     read_all,
+    request_metadata,
     values,
 )
-from tests.support.town import Town
+from tests.support.lab_cluster import LabCluster
+from tests.support.secured import SETTINGS, acl, as_user, codes, grant, granting, revoking, secured
 
 
 @pytest.mark.parametrize("acks", [0, 1])
@@ -41,7 +41,7 @@ def test_only_the_allowed_part_of_a_produce_is_written(acks):
     app.send(request, 12)
 
     assert (read_all(root, "mine"), read_all(root, "other")) == ([b"a"], [])
-    assert (app.is_closed, app.answers()) == (acks == 0, acks)
+    assert (app.is_closed, app.responses_waiting()) == (acks == 0, acks)
     if acks:
         assert {one.name: codes(one) for one in app.take().responses} == {"mine": set(), "other": {29}}
 
@@ -50,13 +50,13 @@ def test_a_hidden_topic_looks_like_an_absent_one():
     lab, root, app = secured("mine", "other")
     grant(root, "READ TOPIC mine")
     for name in ("other", "absent"):
-        (told,) = ask_metadata(app, name, create_missing=True).topics
+        (told,) = request_metadata(app, name, create_missing=True).topics
         assert (told.error_code, told.partitions, told.topic_id) == (29, (), bytes(16))
         assert fetch(app, name, 0).error_code == produce(app, name, batch(b"a")).error_code == 29
     by_id = MetadataRequestTopic(name=None, topic_id=lab.node.broker.topics["other"].id)
-    assert [(one.error_code, one.name) for one in app.ask(MetadataRequest(topics=(by_id,))).topics] == [(29, None)]
-    assert [one.name for one in ask_metadata(app).topics] == ["mine"]
-    assert [one.name for one in app.ask(DescribeTopicPartitionsRequest()).topics] == ["mine"]
+    assert [(one.error_code, one.name) for one in app.request(MetadataRequest(topics=(by_id,))).topics] == [(29, None)]
+    assert [one.name for one in request_metadata(app).topics] == ["mine"]
+    assert [one.name for one in app.request(DescribeTopicPartitionsRequest()).topics] == ["mine"]
     assert "absent" not in lab.node.broker.topics
 
 
@@ -65,16 +65,16 @@ def test_a_name_and_an_id_of_two_topics_delete_neither():
     grant(root, "DELETE TOPIC mine")
     topics = lab.node.broker.topics
     for name, other in (("mine", "other"), ("other", "mine")):
-        assert codes(app.ask(DeleteTopicsRequest(topics=(DeleteTopicState(name=name, topic_id=topics[other].id),))))
+        assert codes(app.request(DeleteTopicsRequest(topics=(DeleteTopicState(name=name, topic_id=topics[other].id),))))
     assert {"mine", "other"} <= set(topics)
 
 
 def test_a_waiting_fetch_of_a_session_gets_nothing_after_its_right_is_revoked():
     _, root, app = secured("t")
     grant(root, "READ TOPIC t")
-    session = app.ask(fetching("t", (0, 0), session=(0, 0)), 12).session_id
+    session = app.request(fetching("t", (0, 0), session=(0, 0)), 12).session_id
     app.send(fetching("t", session=(session, 1), wait_ms=5_000), 12)
-    root.ask(revoking())
+    root.request(revoking())
     produce(root, "t", batch(b"secret"))
 
     told = fetched(app.take())
@@ -88,11 +88,11 @@ def test_groups_and_offsets_of_others_are_left_out():
     everything = offset_fetching("g", "")
     everything.groups[0].topics = None
 
-    assert [one.name for one in app.ask(everything, 9).groups[0].topics] == ["mine"]
+    assert [one.name for one in app.request(everything, 9).groups[0].topics] == ["mine"]
     assert (committed(app, "g", "other").error_code, committed(app, "g", "other").committed_offset) == (29, -1)
-    assert [one.group_id for one in app.ask(ListGroupsRequest()).groups] == ["g"]
+    assert [one.group_id for one in app.request(ListGroupsRequest()).groups] == ["g"]
     grant(root, "DESCRIBE CLUSTER")
-    assert len(app.ask(ListGroupsRequest()).groups) == 2
+    assert len(app.request(ListGroupsRequest()).groups) == 2
 
 
 def test_the_history_of_a_group_needs_the_right_to_describe_it():
@@ -110,13 +110,13 @@ def test_the_history_of_a_group_needs_the_right_to_describe_it():
 
 def test_transactions_and_their_topics_are_shown_only_with_the_rights():
     _, root, app = secured("x")
-    root.ask(coordinating("x", 4, 1), 4)
-    producer = root.ask(InitProducerIdRequest(transactional_id="x", transaction_timeout_ms=9_000), 4).producer_id
-    assert not codes(root.ask(filled(APIS[24].request, 3, v3_and_below_producer_id=producer), 3))
+    root.request(coordinating("x", 4, 1), 4)
+    producer = root.request(InitProducerIdRequest(transactional_id="x", transaction_timeout_ms=9_000), 4).producer_id
+    assert not codes(root.request(filled(APIS[24].request, 3, v3_and_below_producer_id=producer), 3))
 
     def shown():
-        (described,) = app.ask(filled(APIS[65].request, 0)).transaction_states
-        return len(app.ask(APIS[66].request()).transaction_states), described.error_code, len(described.topics)
+        (described,) = app.request(filled(APIS[65].request, 0)).transaction_states
+        return len(app.request(APIS[66].request()).transaction_states), described.error_code, len(described.topics)
 
     assert shown() == (0, 53, 0)
     grant(root, "DESCRIBE TRANSACTIONAL_ID x")
@@ -128,7 +128,7 @@ def test_transactions_and_their_topics_are_shown_only_with_the_rights():
 def test_a_creator_sees_settings_only_with_the_right():
     _, root, app = secured()
     grant(root, "CREATE CLUSTER", "DESCRIBE_CONFIGS TOPIC shown")
-    (shown,), (hidden,) = app.ask(creation("shown")).topics, app.ask(creation("hidden")).topics
+    (shown,), (hidden,) = app.request(creation("shown")).topics, app.request(creation("hidden")).topics
     assert shown.configs
     assert (hidden.error_code, hidden.topic_config_error_code, hidden.configs) == (0, 29, ())
 
@@ -139,9 +139,9 @@ def test_authorized_operations_are_those_of_the_client():
     grant(root, "READ TOPIC t", "DELETE GROUP g", "CREATE CLUSTER")
 
     def told(client):
-        topics = client.ask(MetadataRequest(topics=None, include_topic_authorized_operations=True)).topics
-        (group,) = client.ask(DescribeGroupsRequest(groups=("g",), include_authorized_operations=True)).groups
-        whole = client.ask(DescribeClusterRequest(include_cluster_authorized_operations=True))
+        topics = client.request(MetadataRequest(topics=None, include_topic_authorized_operations=True)).topics
+        (group,) = client.request(DescribeGroupsRequest(groups=("g",), include_authorized_operations=True)).groups
+        whole = client.request(DescribeClusterRequest(include_cluster_authorized_operations=True))
         return topics[-1].topic_authorized_operations, group.authorized_operations, whole.cluster_authorized_operations
 
     assert (told(root), told(app)) == ((3576, 3400, 8096), (2**3 + 2**8, 2**6 + 2**8, 0))
@@ -158,20 +158,20 @@ def test_a_denial_is_logged_once_and_a_flood_is_cut():
 
 
 def test_a_forwarded_request_is_judged_as_its_client_on_every_node():
-    town = Town(**SETTINGS)
+    town = LabCluster(**SETTINGS)
     assert town.run(20_000, lambda: town.ready)
-    assert not codes(town.ask(1, granting(acl("CREATE TOPIC mine", pattern_type=4, host="127.0.0.1"))))
+    assert not codes(town.request(1, granting(acl("CREATE TOPIC mine", pattern_type=4, host="127.0.0.1"))))
     for node in (1, 2, 3):
         app, request = as_user(town.client(node)), creation("other")
         request.topics += creation(f"mine{node}").topics
         app.send(request)
-        assert town.run(5_000, app.answers)
+        assert town.run(5_000, app.responses_waiting)
         assert {one.name: one.error_code for one in app.take().topics} == {f"mine{node}": 0, "other": 29}
 
 
 @pytest.mark.extended
 def test_nodes_that_are_no_super_users_say_why_they_form_no_cluster():
-    town = Town(**SETTINGS | {"super.users": "", "allow.everyone.if.no.acl.found": "true"})
+    town = LabCluster(**SETTINGS | {"super.users": "", "allow.everyone.if.no.acl.found": "true"})
     assert not town.run(10_000, lambda: town.ready)
     assert any(note.fields.get("why") == NOT_LOADED for note in town.labs[1].notes)
     assert [lab.halted for lab in town.labs.values()] == [None] * 3

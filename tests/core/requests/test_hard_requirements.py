@@ -17,11 +17,9 @@ from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
 from odradek.core.wire.versions import ApiVersionsRequest
-from tests.support.lab import Client, Lab
-from tests.support.talk import (
+from tests.support.exchanges import (
     TOPIC,
     alter,
-    ask_metadata,
     batch,
     booted,
     commit,
@@ -30,6 +28,7 @@ from tests.support.talk import (
     creation,
     fetch,
     fetched,
+    fetched_records,
     fetching,
     find,
     joining,
@@ -37,13 +36,14 @@ from tests.support.talk import (
     produce,
     produced,
     production,
-    told,
+    request_metadata,
     values,
 )
+from tests.support.lab import Client, Lab
 
 
 def advertised(client: Client) -> dict[int, tuple[int, int]]:
-    return {one.api_key: (one.min_version, one.max_version) for one in client.ask(ApiVersionsRequest(), 0).api_keys}
+    return {one.api_key: (one.min_version, one.max_version) for one in client.request(ApiVersionsRequest(), 0).api_keys}
 
 
 def bench(**settings: str) -> tuple[Lab, Client]:
@@ -59,7 +59,7 @@ def test_every_client_can_open_with_its_own_version_of_api_versions(version: int
     request = ApiVersionsRequest()
     if version >= 3:
         request.client_software_name, request.client_software_version = "c", "1"
-    assert client.ask(request, version).error_code == 0
+    assert client.request(request, version).error_code == 0
 
 
 def test_an_unknown_version_of_api_versions_falls_back() -> None:
@@ -81,7 +81,7 @@ def test_produce_0_to_2_is_refused_all_the_same(version: int) -> None:
     """2: those versions carry old message formats."""
     _, client = booted()
     client.raw(struct.pack(">hhih", 0, version, 1, -1) + struct.pack(">hii", 1, 1000, 0))
-    assert (client.is_closed, client.answers()) == (True, 0)
+    assert (client.is_closed, client.responses_waiting()) == (True, 0)
 
 
 def test_join_group_is_advertised_from_0() -> None:
@@ -112,7 +112,7 @@ def test_a_fetch_of_an_empty_partition_has_zero_bytes_and_not_null(version: int)
     """5: librdkafka takes a compact null for a broken message set."""
     _, client = booted()
     topic_id = create(client, "t")
-    data = fetched(client.ask(fetching("t", (0, 0), topic_id=topic_id), version))
+    data = fetched(client.request(fetching("t", (0, 0), topic_id=topic_id), version))
     assert data.records is not None
     assert len(data.records) == 0
 
@@ -121,7 +121,7 @@ def test_a_fetch_of_an_empty_partition_has_zero_bytes_and_not_null(version: int)
 def test_an_error_of_a_fetch_has_zero_bytes_and_not_null(version: int) -> None:
     """5"""
     _, client = booted()
-    data = fetched(client.ask(fetching("t", (0, 0), topic_id=b"x" * 16), version))
+    data = fetched(client.request(fetching("t", (0, 0), topic_id=b"x" * 16), version))
     assert data.error_code
     assert data.records is not None
 
@@ -133,7 +133,7 @@ def test_a_fetch_in_the_middle_of_a_batch_gets_the_whole_batch(offset: int) -> N
     produce(client, "t", batch(b"a", b"b", b"c", b"d", b"e"))
     data = fetch(client, "t", offset, part_bytes=1)
     assert parse(data.records).base_offset == 0
-    assert [record.offset for record in told(data)] == [0, 1, 2, 3, 4]
+    assert [record.offset for record in fetched_records(data)] == [0, 1, 2, 3, 4]
 
 
 @pytest.mark.parametrize("version", [8, 9])
@@ -141,7 +141,7 @@ def test_offsets_of_an_unknown_group_are_minus_one_and_no_error(version: int) ->
     """7"""
     _, client = bench()
     find(client, "any")
-    answer = client.ask(offset_fetching("never heard of", "t", 0, 1), version)
+    answer = client.request(offset_fetching("never heard of", "t", 0, 1), version)
     assert answer.groups[0].error_code == 0
     assert [(p.committed_offset, p.error_code) for p in answer.groups[0].topics[0].partitions] == [(-1, 0)] * 2
 
@@ -150,7 +150,7 @@ def test_a_first_init_producer_id_may_name_0_and_0() -> None:
     """8: platformatic sends producer id 0 and epoch 0."""
     _, client = booted()
     request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0, producer_id=0, producer_epoch=0)
-    assert client.ask(request, 5).error_code == 0
+    assert client.request(request, 5).error_code == 0
 
 
 @pytest.mark.parametrize("version", range(3, 13))
@@ -204,15 +204,15 @@ def test_create_partitions_answers_with_its_topics() -> None:
     """11"""
     _, client = bench()
     topics = tuple(CreatePartitionsTopic(name=name, count=3, assignments=None) for name in ("t", "none"))
-    results = client.ask(CreatePartitionsRequest(topics=topics)).results
+    results = client.request(CreatePartitionsRequest(topics=topics)).results
     assert [(result.name, bool(result.error_code)) for result in results] == [("t", False), ("none", True)]
 
 
 def test_impossible_names_are_refused_also_on_auto_creation() -> None:
     """11, librdkafka 0057"""
     _, client = booted()
-    assert client.ask(creation("a topic")).topics[0].error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
-    (topic,) = ask_metadata(client, "a topic", create_missing=True).topics
+    assert client.request(creation("a topic")).topics[0].error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
+    (topic,) = request_metadata(client, "a topic", create_missing=True).topics
     assert topic.error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
 
 
@@ -245,7 +245,7 @@ def test_every_produced_batch_is_checked_against_its_crc() -> None:
 def test_topics_are_created_on_metadata_with_as_many_partitions_as_configured() -> None:
     """14: client suites run with four."""
     _, client = booted(config={"num.partitions": "4"})
-    (topic,) = ask_metadata(client, "new", create_missing=True).topics
+    (topic,) = request_metadata(client, "new", create_missing=True).topics
     assert (topic.error_code, len(topic.partitions)) == (0, 4)
 
 
@@ -254,9 +254,9 @@ def test_answers_of_one_connection_come_in_the_order_asked_behind_a_long_poll() 
     lab, client = bench()
     client.send(fetching("t", (0, 0), wait_ms=500), 12)
     client.send(MetadataRequest(topics=()))
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.sleep(500)
-    assert client.answers() == 2
+    assert client.responses_waiting() == 2
     assert fetched(client.take()).error_code == 0
     assert client.take().topics == ()
 
@@ -265,7 +265,7 @@ def test_a_long_poll_does_not_hold_up_another_connection() -> None:
     """15"""
     lab, client = bench()
     client.send(fetching("t", (0, 0), wait_ms=500), 12)
-    assert lab.connect().ask(MetadataRequest(topics=())).topics == ()
+    assert lab.connect().request(MetadataRequest(topics=())).topics == ()
 
 
 def test_a_produce_behind_a_produce_is_answered_behind_it() -> None:
@@ -275,7 +275,7 @@ def test_a_produce_behind_a_produce_is_answered_behind_it() -> None:
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     client.send(production("t", batch(b"slow")), 12)
     client.send(production("fast", batch(b"fast")), 12)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.release()
     assert [client.take().responses[0].name for _ in range(2)] == ["t", "fast"]
 
@@ -299,7 +299,7 @@ def test_too_many_requests_in_flight_pause_the_connection_until_they_drain() -> 
 
 
 def join(client: Client, instance: str | None, member: str = "") -> Any:
-    return client.ask(joining("g", member, instance), 5)
+    return client.request(joining("g", member, instance), 5)
 
 
 def test_a_static_member_joins_without_being_asked_for_an_id() -> None:
@@ -325,7 +325,7 @@ def test_a_static_member_is_taken_out_by_its_instance_id() -> None:
     _, client = bench()
     find(client, "g")
     join(client, "me")
-    answer = client.ask(LeaveGroupRequest(group_id="g", members=(MemberIdentity(group_instance_id="me"),)))
+    answer = client.request(LeaveGroupRequest(group_id="g", members=(MemberIdentity(group_instance_id="me"),)))
     assert (answer.error_code, answer.members[0].error_code) == (0, 0)
 
 

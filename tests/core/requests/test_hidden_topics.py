@@ -19,15 +19,15 @@ from odradek.io.tools.health.findings import BUCKET_LOST, DATA_LOSS, QUARANTINE
 from odradek.io.tools.health.judgement import judge
 from tests.support import tiers
 from tests.support.consumers import Scene
+from tests.support.exchanges import create
 from tests.support.mirrored import ScriptedMirror
 from tests.support.secured import SETTINGS, as_user, grant, secured
-from tests.support.talk import create
 
 
 def node_state(client):
     resource = DescribeConfigsResource(resource_type=4, resource_name="", configuration_keys=(NODE_STATE,))
-    state = client.ask(DescribeConfigsRequest(resources=(resource,))).results[0].configs[0].value
-    assert client.ask(DescribeNodeStateRequest()).state == state.encode()
+    state = client.request(DescribeConfigsRequest(resources=(resource,))).results[0].configs[0].value
+    assert client.request(DescribeNodeStateRequest()).state == state.encode()
     return state
 
 
@@ -49,7 +49,7 @@ def test_the_history_of_a_group_only_counts_the_partitions_of_hidden_topics():
     def history():
         app.send(DescribeGroupsRequest(groups=("g",)), client_id=HISTORY_QUERY)
         data = bytes(app.take().groups[0].members[0].member_metadata)
-        assert app.ask(DescribeGroupHistoryRequest(group_id="g")).history == data
+        assert app.request(DescribeGroupHistoryRequest(group_id="g")).history == data
         return data.decode()
 
     partly = history()
@@ -66,20 +66,20 @@ def test_tiered_topics_are_listed_only_with_the_right_to_describe_them():
     grant(root, "DESCRIBE CLUSTER")
     app = as_user(lab.connect())
 
-    assert list(app.ask(DescribeTiersRequest()).topics) == []
+    assert list(app.request(DescribeTiersRequest()).topics) == []
     grant(root, "DESCRIBE TOPIC t")
-    assert [topic.name for topic in app.ask(DescribeTiersRequest()).topics] == ["t"]
+    assert [topic.name for topic in app.request(DescribeTiersRequest()).topics] == ["t"]
 
 
 def test_a_hidden_mirrored_topic_is_neither_listed_nor_named_as_the_next_page():
     mirror = ScriptedMirror(attach=False, **SETTINGS)
     for name in ("open", "secret"):
         assert not mirror.attach(name=name, num_partitions=2).error_code
-    grant(mirror.town.client(1), "DESCRIBE TOPIC open")
-    app = as_user(mirror.town.client(1))
+    grant(mirror.cluster.client(1), "DESCRIBE TOPIC open")
+    app = as_user(mirror.cluster.client(1))
 
     for named in (None, ("open", "secret")):
-        response = app.ask(DescribeMirrorsRequest(topics=named, with_partitions=True))
+        response = app.request(DescribeMirrorsRequest(topics=named, with_partitions=True))
         assert ([topic.name for topic in response.topics], response.next_topic) == (["open"], None)
 
 

@@ -13,13 +13,13 @@ from odradek.core.wire.log_dirs import (
     DescribableLogDirTopic,
     DescribeLogDirsRequest,
 )
+from tests.support.exchanges import batch, booted, create, produce
 from tests.support.lab import Client
-from tests.support.talk import batch, booted, create, produce
 
 
 def described(client: Client, *wanted: tuple[str, tuple[int, ...]], version: int = 5) -> Any:
     topics = tuple(DescribableLogDirTopic(topic=name, partitions=indexes) for name, indexes in wanted) or None
-    (result,) = client.ask(DescribeLogDirsRequest(topics=topics), version).results
+    (result,) = client.request(DescribeLogDirsRequest(topics=topics), version).results
     assert result.error_code == 0
     return {topic.name: {p.partition_index: p.partition_size for p in topic.partitions} for topic in result.topics}
 
@@ -42,7 +42,7 @@ def test_only_what_is_asked_for_and_there_is_told() -> None:
 
 def test_the_directory_has_the_name_it_was_configured_with() -> None:
     lab, client = booted()
-    (result,) = client.ask(DescribeLogDirsRequest(topics=None)).results
+    (result,) = client.request(DescribeLogDirsRequest(topics=None)).results
     assert result.log_dir == lab.node.broker.config.log_dirs[0]
 
 
@@ -51,14 +51,14 @@ def test_the_size_of_the_disk_is_what_the_driver_said_last() -> None:
     sizes = []
     for event in (None, SpaceMeasured(100, 60), SpaceMeasured(100, 50)):
         lab.feed(*[event] if event else [])
-        (result,) = client.ask(DescribeLogDirsRequest(topics=None)).results
+        (result,) = client.request(DescribeLogDirsRequest(topics=None)).results
         sizes.append((result.total_bytes, result.usable_bytes))
     assert sizes == [(-1, -1), (100, 60), (100, 50)]
 
 
 def moved(client: Client, path: str, name: str, *indexes: int, version: int = 2) -> dict[int, int]:
     topics = (AlterReplicaLogDirTopic(name=name, partitions=indexes),)
-    (topic,) = client.ask(
+    (topic,) = client.request(
         AlterReplicaLogDirsRequest(dirs=(AlterReplicaLogDir(path=path, topics=topics),)), version
     ).results
     assert topic.topic_name == name

@@ -6,15 +6,15 @@ from odradek.core.errors import ErrorCode
 from odradek.core.requests.configs import LOGGERS_APART
 from odradek.core.requests.loggers import BROKER_LOGGER
 from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsResource
+from tests.support.exchanges import alter, altering, booted, create
 from tests.support.lab import Client, Lab
-from tests.support.talk import alter, altering, booted, create
-from tests.support.town import Town
+from tests.support.lab_cluster import LabCluster
 
 
 def levels(client: Client, node: int = 0) -> dict[str, str] | int:
     """The loggers, or the error code."""
     resource = DescribeConfigsResource(resource_type=BROKER_LOGGER, resource_name=str(node), configuration_keys=None)
-    (result,) = client.ask(DescribeConfigsRequest(resources=(resource,))).results
+    (result,) = client.request(DescribeConfigsRequest(resources=(resource,))).results
     return result.error_code or {one.name: one.value for one in result.configs}
 
 
@@ -50,19 +50,19 @@ def test_a_change_that_is_only_validated_repeated_or_mixed_with_others_is_not_ma
     repeated.resources *= 2
     mixed.resources += altering(2, "t", retention_ms="5").resources
 
-    assert [one.error_code for one in client.ask(validated).responses] == [0]
-    assert [one.error_code for one in client.ask(repeated).responses] == [ErrorCode.INVALID_REQUEST]
-    assert [one.error_message for one in client.ask(mixed).responses] == [LOGGERS_APART, None]
+    assert [one.error_code for one in client.request(validated).responses] == [0]
+    assert [one.error_code for one in client.request(repeated).responses] == [ErrorCode.INVALID_REQUEST]
+    assert [one.error_message for one in client.request(mixed).responses] == [LOGGERS_APART, None]
     assert levels(client) == {"root": "WARN"}
 
 
 @pytest.mark.parametrize("among_nodes", [False, True])
 def test_a_node_changes_its_own_level_without_a_controller(among_nodes: bool) -> None:
-    town = Town(2)
+    town = LabCluster(2)
     assert town.run(10_000, lambda: town.ready)
     town.kill(gone := town.controller)
     (node,) = town.labs
     client = town.client(node, among_nodes)
 
-    assert client.ask(altering(BROKER_LOGGER, str(node), root="DEBUG")).responses[0].error_code == 0
+    assert client.request(altering(BROKER_LOGGER, str(node), root="DEBUG")).responses[0].error_code == 0
     assert (levels(client, node), levels(client, gone)) == ({"root": "DEBUG"}, ErrorCode.INVALID_REQUEST)

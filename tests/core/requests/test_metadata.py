@@ -20,9 +20,19 @@ from odradek.core.wire.metadata import (
     MetadataRequestTopic,
     TopicRequest,
 )
+from tests.support.exchanges import (
+    batch,
+    booted,
+    coordinating,
+    create,
+    creation,
+    fetch,
+    find,
+    produce,
+    request_metadata,
+)
 from tests.support.lab import Client, Lab
-from tests.support.talk import ask_metadata, batch, booted, coordinating, create, creation, fetch, find, produce
-from tests.support.town import Town
+from tests.support.lab_cluster import LabCluster
 
 VERSIONS = range(14)
 
@@ -38,7 +48,7 @@ def names(answer: Any) -> list[str]:
 def test_a_topic_is_told_with_its_partitions_in_every_version(version: int) -> None:
     lab, client = booted()
     topic_id = create(client, "t", 2)
-    answer = ask_metadata(client, "t", version=version)
+    answer = request_metadata(client, "t", version=version)
     (broker,) = answer.brokers
     assert (broker.node_id, broker.host, broker.port) == (lab.node.broker.config.node_id, "127.0.0.1", 9092)
     (topic,) = answer.topics
@@ -58,28 +68,28 @@ def test_all_topics_are_told_in_every_version(version: int) -> None:
     for name in ("b", "a"):
         create(client, name)
     wanted = () if version == 0 else None
-    assert names(client.ask(MetadataRequest(topics=wanted), version)) == ["a", "b"]
+    assert names(client.request(MetadataRequest(topics=wanted), version)) == ["a", "b"]
 
 
 @pytest.mark.parametrize("version", range(1, 14))
 def test_no_topics_are_told_when_none_is_asked_for(version: int) -> None:
     _, client = booted()
     create(client, "t")
-    assert client.ask(MetadataRequest(topics=()), version).topics == ()
+    assert client.request(MetadataRequest(topics=()), version).topics == ()
 
 
 @pytest.mark.parametrize("version", range(4, 14))
 def test_a_missing_topic_is_unknown_if_the_client_does_not_create_it(version: int) -> None:
     _, client = booted()
-    (topic,) = ask_metadata(client, "none", version=version).topics
+    (topic,) = request_metadata(client, "none", version=version).topics
     assert (topic.name, topic.error_code) == ("none", ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    assert names(ask_metadata(client)) == []
+    assert names(request_metadata(client)) == []
 
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_a_missing_topic_is_created_when_it_is_asked_for(version: int) -> None:
     lab, client = booted()
-    (topic,) = ask_metadata(client, "new", version=version, create_missing=True).topics
+    (topic,) = request_metadata(client, "new", version=version, create_missing=True).topics
     assert topic.error_code == 0
     assert len(topic.partitions) == lab.node.broker.config.num_partitions
     assert produce(client, "new", batch(b"a")).error_code == 0
@@ -87,7 +97,7 @@ def test_a_missing_topic_is_created_when_it_is_asked_for(version: int) -> None:
 
 def test_no_topic_is_created_where_that_is_switched_off() -> None:
     _, client = booted(config={"auto.create.topics.enable": "false"})
-    (topic,) = ask_metadata(client, "new", create_missing=True).topics
+    (topic,) = request_metadata(client, "new", create_missing=True).topics
     assert topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
@@ -95,14 +105,14 @@ def test_no_topic_is_created_where_that_is_switched_off() -> None:
 @pytest.mark.parametrize("create_missing", [True, False])
 def test_an_impossible_name_is_told_and_never_created(name: str, create_missing: bool) -> None:
     _, client = booted()
-    (topic,) = ask_metadata(client, name, create_missing=create_missing).topics
+    (topic,) = request_metadata(client, name, create_missing=create_missing).topics
     assert topic.error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
-    assert names(ask_metadata(client)) == []
+    assert names(request_metadata(client)) == []
 
 
 def test_an_impossible_name_does_not_keep_others_from_being_created() -> None:
     _, client = booted()
-    topics = ask_metadata(client, "a/b", "good", create_missing=True).topics
+    topics = request_metadata(client, "a/b", "good", create_missing=True).topics
     assert [topic.error_code for topic in topics] == [ErrorCode.INVALID_TOPIC_EXCEPTION, 0]
 
 
@@ -113,7 +123,7 @@ def test_two_clients_that_ask_for_one_missing_topic_both_get_it() -> None:
     wanted = MetadataRequest(topics=(MetadataRequestTopic(name="new"),))
     client.send(wanted)
     other.send(wanted)
-    assert client.answers() + other.answers() == 0
+    assert client.responses_waiting() + other.responses_waiting() == 0
     while lab.held:
         lab.release()
     assert [one.take().topics[0].error_code for one in (client, other)] == [0, 0]
@@ -135,9 +145,9 @@ def test_a_topic_is_told_only_when_it_can_be_written() -> None:
     other = lab.connect()
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     client.send(creation("new"))
-    assert names(ask_metadata(other)) == []
+    assert names(request_metadata(other)) == []
     lab.release()
-    assert names(ask_metadata(other)) == ["new"]
+    assert names(request_metadata(other)) == ["new"]
     lab.hold = lambda effect: False
     assert produce(other, "new", batch(b"a")).error_code == 0
 
@@ -145,7 +155,7 @@ def test_a_topic_is_told_only_when_it_can_be_written() -> None:
 def test_a_topic_named_twice_is_told_once() -> None:
     _, client = booted()
     create(client, "t")
-    assert names(ask_metadata(client, "t", "t")) == ["t"]
+    assert names(request_metadata(client, "t", "t")) == ["t"]
 
 
 @pytest.mark.parametrize("version", [12, 13])
@@ -153,13 +163,13 @@ def test_a_topic_is_found_by_its_id(version: int) -> None:
     _, client = booted()
     topic_id = create(client, "t")
     wanted = (MetadataRequestTopic(name=None, topic_id=topic_id),)
-    assert names(client.ask(MetadataRequest(topics=wanted), version)) == ["t"]
+    assert names(client.request(MetadataRequest(topics=wanted), version)) == ["t"]
 
 
 @pytest.mark.parametrize("version", [10, 11, 12, 13])
 def test_an_unknown_id_is_told(version: int) -> None:
     _, client = booted()
-    (topic,) = client.ask(
+    (topic,) = client.request(
         MetadataRequest(topics=(MetadataRequestTopic(name=None, topic_id=b"x" * 16),)), version
     ).topics
     assert (topic.error_code, topic.topic_id) == (ErrorCode.UNKNOWN_TOPIC_ID, b"x" * 16)
@@ -167,7 +177,7 @@ def test_an_unknown_id_is_told(version: int) -> None:
 
 def test_a_topic_of_neither_name_nor_id_is_refused() -> None:
     _, client = booted()
-    (topic,) = client.ask(MetadataRequest(topics=(MetadataRequestTopic(name=None, topic_id=NO_TOPIC_ID),))).topics
+    (topic,) = client.request(MetadataRequest(topics=(MetadataRequestTopic(name=None, topic_id=NO_TOPIC_ID),))).topics
     assert topic.error_code == ErrorCode.INVALID_REQUEST
 
 
@@ -176,13 +186,13 @@ def test_clients_are_told_the_address_they_dialled() -> None:
     lab.conns += 1
     lab.sent[lab.conns] = type(lab.sent[1])()
     lab.feed(ev.Opened(ConnId(lab.conns), ("10.0.0.7", 5), ("10.0.0.1", 19092)))
-    (broker,) = ask_metadata(Client(lab, lab.conns)).brokers
+    (broker,) = request_metadata(Client(lab, lab.conns)).brokers
     assert (broker.host, broker.port) == ("10.0.0.1", 19092)
 
 
 def test_clients_are_told_the_advertised_address_where_there_is_one() -> None:
     _, client = booted(config={"advertised.listeners": "PLAINTEXT://broker.example:1234"})
-    (broker,) = ask_metadata(client).brokers
+    (broker,) = request_metadata(client).brokers
     assert (broker.host, broker.port) == ("broker.example", 1234)
 
 
@@ -190,7 +200,7 @@ def test_a_partition_that_cannot_serve_has_no_leader() -> None:
     lab, client = booted()
     create(client, "t", 2)
     lab.node.broker.topics["t"].leaders[1].failure = ErrorCode.KAFKA_STORAGE_ERROR
-    (topic,) = ask_metadata(client, "t").topics
+    (topic,) = request_metadata(client, "t").topics
     assert [(p.error_code, p.leader_id) for p in topic.partitions] == [
         (0, topic.partitions[0].replica_nodes[0]),
         (ErrorCode.LEADER_NOT_AVAILABLE, -1),
@@ -202,7 +212,7 @@ def test_operations_are_listed_only_on_request() -> None:
     create(client, "t")
     wanted = (MetadataRequestTopic(name="t"),)
     for ask in (False, True):
-        answer = client.ask(
+        answer = client.request(
             MetadataRequest(
                 topics=wanted, include_topic_authorized_operations=ask, include_cluster_authorized_operations=ask
             ),
@@ -218,7 +228,7 @@ def test_operations_are_listed_only_on_request() -> None:
 @pytest.mark.parametrize("version", [0, 1, 2])
 def test_the_cluster_is_described_in_every_version(version: int) -> None:
     lab, client = booted()
-    answer = client.ask(DescribeClusterRequest(include_cluster_authorized_operations=True), version)
+    answer = client.request(DescribeClusterRequest(include_cluster_authorized_operations=True), version)
     assert (answer.error_code, answer.cluster_id) == (0, "lab")
     assert [(b.broker_id, b.host, b.port) for b in answer.brokers] == [
         (lab.node.broker.config.node_id, "127.0.0.1", 9092)
@@ -228,13 +238,13 @@ def test_the_cluster_is_described_in_every_version(version: int) -> None:
 
 def test_controllers_are_not_described_here() -> None:
     _, client = booted()
-    answer = client.ask(DescribeClusterRequest(endpoint_type=2), 1)
+    answer = client.request(DescribeClusterRequest(endpoint_type=2), 1)
     assert answer.error_code == ErrorCode.MISMATCHED_ENDPOINT_TYPE
 
 
 def test_an_unknown_type_of_endpoint_is_unsupported() -> None:
     _, client = booted()
-    assert client.ask(DescribeClusterRequest(endpoint_type=3), 1).error_code == ErrorCode.UNSUPPORTED_ENDPOINT_TYPE
+    assert client.request(DescribeClusterRequest(endpoint_type=3), 1).error_code == ErrorCode.UNSUPPORTED_ENDPOINT_TYPE
 
 
 # DescribeTopicPartitions ---------------------------------------------------------------------------------------------
@@ -245,7 +255,7 @@ def page(client: Client, *wanted: str, limit: int = 2000, cursor: tuple[str, int
     if cursor is not None:
         at = DescribeTopicPartitionsRequestCursor(topic_name=cursor[0], partition_index=cursor[1])
     topics = tuple(TopicRequest(name=name) for name in wanted)
-    return client.ask(DescribeTopicPartitionsRequest(topics=topics, response_partition_limit=limit, cursor=at))
+    return client.request(DescribeTopicPartitionsRequest(topics=topics, response_partition_limit=limit, cursor=at))
 
 
 def shown(answer: Any) -> list[tuple[str, list[int]]]:
@@ -316,7 +326,7 @@ def test_the_operations_on_a_missing_topic_are_told() -> None:
     create(client, "a")
     asked = tuple(MetadataRequestTopic(name=name) for name in "ab")
     request = MetadataRequest(topics=asked, allow_auto_topic_creation=False, include_topic_authorized_operations=True)
-    for existing, missing in (client.ask(request).topics, page(client, "a", "b").topics):
+    for existing, missing in (client.request(request).topics, page(client, "a", "b").topics):
         assert missing.topic_authorized_operations == existing.topic_authorized_operations > 0
 
 
@@ -332,7 +342,7 @@ def test_a_cursor_before_the_first_partition_is_refused() -> None:
 @pytest.mark.parametrize("version", range(7))
 def test_the_coordinator_is_found_in_every_version(version: int) -> None:
     lab, client = booted()
-    answer = client.ask(coordinating("g", version), version)
+    answer = client.request(coordinating("g", version), version)
     found = answer.coordinators[0] if version >= 4 else answer
     assert (found.error_code, found.node_id, found.host, found.port) == (
         0,
@@ -344,14 +354,14 @@ def test_the_coordinator_is_found_in_every_version(version: int) -> None:
 
 def test_several_coordinators_are_found_at_once() -> None:
     _, client = booted()
-    answer = client.ask(FindCoordinatorRequest(coordinator_keys=("a", "b")), 4)
+    answer = client.request(FindCoordinatorRequest(coordinator_keys=("a", "b")), 4)
     assert [(one.key, one.error_code) for one in answer.coordinators] == [("a", 0), ("b", 0)]
 
 
 @pytest.mark.parametrize("version", range(1, 7))
 def test_coordinators_of_transactions_are_refused_for_good_before_the_upgrade(version: int) -> None:
     _, client = booted(limits=Limits(level_max=1))
-    answer = client.ask(coordinating("x", version, 1), version)
+    answer = client.request(coordinating("x", version, 1), version)
     found = answer.coordinators[0] if version >= 4 else answer
     assert found.error_code == ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
     assert "odradek cluster upgrade" in found.error_message
@@ -359,7 +369,7 @@ def test_coordinators_of_transactions_are_refused_for_good_before_the_upgrade(ve
 
 def test_coordinators_of_other_kinds_are_an_invalid_request() -> None:
     _, client = booted()
-    assert client.ask(coordinating("x", 6, 2), 6).coordinators[0].error_code == ErrorCode.INVALID_REQUEST
+    assert client.request(coordinating("x", 6, 2), 6).coordinators[0].error_code == ErrorCode.INVALID_REQUEST
 
 
 @pytest.mark.parametrize("kind", COORDINATED)
@@ -368,7 +378,7 @@ def test_too_few_brokers_for_a_coordinator_are_told_of_once_it_lasts(kind: int) 
     lab, client = booted(config={"offsets.topic.replication.factor": "3"})
 
     def answer() -> tuple[int, int]:
-        (found,) = client.ask(coordinating(f"g:{'A' * 22}:0", 6, kind)).coordinators
+        (found,) = client.request(coordinating(f"g:{'A' * 22}:0", 6, kind)).coordinators
         assert found.error_message.startswith(why)
         return found.error_code, len([note for note in lab.notes if note.text == why])
 
@@ -382,7 +392,7 @@ def test_too_few_brokers_for_a_coordinator_are_told_of_once_it_lasts(kind: int) 
 def test_when_there_are_brokers_enough_that_is_told_too() -> None:
     lab, client = booted(config={"offsets.topic.replication.factor": "2"})
     for _ in range(2):
-        assert client.ask(FindCoordinatorRequest(coordinator_keys=("g",))).coordinators[0].error_code != 0
+        assert client.request(FindCoordinatorRequest(coordinator_keys=("g",))).coordinators[0].error_code != 0
         lab.sleep(TOO_FEW_MS)
     create(client, "__consumer_offsets")
     find(client, "g")
@@ -393,7 +403,7 @@ def test_when_there_are_brokers_enough_that_is_told_too() -> None:
 def test_finding_a_coordinator_creates_the_offsets_topic() -> None:
     lab, client = booted()
     find(client, "g")
-    (topic,) = ask_metadata(client, "__consumer_offsets").topics
+    (topic,) = request_metadata(client, "__consumer_offsets").topics
     assert (topic.is_internal, len(topic.partitions)) == (True, lab.node.broker.config.offsets_topic_num_partitions)
     assert fetch(client, "__consumer_offsets", 0).error_code == 0
 
@@ -418,11 +428,11 @@ def test_the_offsets_topic_survives_a_restart() -> None:
 
 
 def test_clients_retry_while_a_broker_for_the_first_coordinator_is_stopped() -> None:
-    town = Town()
+    town = LabCluster()
     assert town.run(20_000, lambda: town.ready)
-    town.ask(1, creation("t", 3))
+    town.request(1, creation("t", 3))
     town.stop(3)
     for _ in range(3):
         town.run(2 * TOO_FEW_MS)
-        told = town.ask(1, coordinating("g", 3), 3)
+        told = town.request(1, coordinating("g", 3), 3)
         assert (told.error_code, "stopped" in told.error_message) == (ErrorCode.COORDINATOR_NOT_AVAILABLE, True)

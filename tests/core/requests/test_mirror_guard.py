@@ -5,8 +5,8 @@ import pytest
 from odradek.core.errors import ErrorCode
 from odradek.core.wire import configs
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
-from tests.support.talk import TOPIC, altering, create
-from tests.support.two_towns import TwoTowns, ready_town
+from tests.support.exchanges import TOPIC, altering, create
+from tests.support.two_clusters import TwoClusters, ready_cluster
 
 
 def adding(*names):
@@ -17,13 +17,13 @@ def adding(*names):
 def error_codes(two, request, client_id="application", node=1):
     client = two.target.client(node)
     client.send(request, client_id=client_id)
-    assert two.target.run(5000, client.answers)
+    assert two.target.run(5000, client.responses_waiting)
     response = client.take()
     return [row.error_code for row in getattr(response, "results", None) or response.responses]
 
 
 def mirrored(nodes=1):
-    two = TwoTowns(target=ready_town(nodes))
+    two = TwoClusters(target=ready_cluster(nodes))
     create(two.old, "t")
     mirror = two.mirror()
     assert two.run(10_000, two.status)

@@ -7,33 +7,33 @@ import pytest
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.image import PartitionImage
 from odradek.core.wire.fetch import FetchRequest
-from tests.support.talk import batch, creation, fetched, fetching, produced, production
-from tests.support.town import BROKERS, Town
+from tests.support.exchanges import batch, creation, fetched, fetching, produced, production
+from tests.support.lab_cluster import BROKERS, LabCluster
 
 Hints = tuple[tuple[int, int] | None, list[tuple[int, str, int]]]
 
 
 @pytest.fixture
-def town() -> Town:
-    town = Town(3)
+def town() -> LabCluster:
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     request = creation("t", 1)
     request.topics[0].replication_factor = 3
-    assert town.ask(1, request).topics[0].error_code == 0
+    assert town.request(1, request).topics[0].error_code == 0
     return town
 
 
-def known_by(town: Town, node: int) -> PartitionImage:
+def known_by(town: LabCluster, node: int) -> PartitionImage:
     """What a node knows of the partition."""
     return town.labs[node].node.broker.metadata.image.topics["t"].partitions[0]
 
 
-def another(town: Town, node: int) -> int:
+def another(town: LabCluster, node: int) -> int:
     """A node that is up, and is not this one."""
     return next(other for other in town.labs if other != node)
 
 
-def asking(town: Town, offset: int = 0, epoch: int = -1) -> FetchRequest:
+def asking(town: LabCluster, offset: int = 0, epoch: int = -1) -> FetchRequest:
     lab = next(iter(town.labs.values()))
     return fetching("", (0, offset), topic_id=lab.node.broker.topics["t"].id, current_leader_epoch=epoch)
 
@@ -50,14 +50,14 @@ def to(leader: PartitionImage) -> Hints:
 
 
 @pytest.mark.parametrize("version", [9, 10, 12])
-def test_a_producer_that_asks_a_follower_is_told_the_leader(town: Town, version: int) -> None:
+def test_a_producer_that_asks_a_follower_is_told_the_leader(town: LabCluster, version: int) -> None:
     known = known_by(town, 1)
-    answer = town.ask(another(town, known.leader), production("t", batch(b"a")), version)
+    answer = town.request(another(town, known.leader), production("t", batch(b"a")), version)
     assert produced(answer).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     assert hints(answer, produced(answer)) == (to(known) if version >= 10 else (None, []))
 
 
-def test_a_producer_that_waits_for_replicas_is_told_the_next_leader(town: Town) -> None:
+def test_a_producer_that_waits_for_replicas_is_told_the_next_leader(town: LabCluster) -> None:
     """Its records are written and not replicated when the node is replaced."""
     old = known_by(town, 1)
     rest = another(town, old.leader)
@@ -66,26 +66,26 @@ def test_a_producer_that_waits_for_replicas_is_told_the_next_leader(town: Town) 
     client.send(production("t", batch(b"a"), timeout_ms=60_000), 12)
     assert town.run(30_000, lambda: known_by(town, rest).leader != old.leader)
     town.cut.clear()
-    assert town.run(30_000, client.answers)
+    assert town.run(30_000, client.responses_waiting)
     answer = client.take()
     assert produced(answer).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     assert hints(answer, produced(answer)) == to(known_by(town, rest))
 
 
 @pytest.mark.parametrize("version", [15, 16, 18])
-def test_a_consumer_that_is_ahead_of_a_follower_is_told_the_leader(town: Town, version: int) -> None:
+def test_a_consumer_that_is_ahead_of_a_follower_is_told_the_leader(town: LabCluster, version: int) -> None:
     known = known_by(town, 1)
-    answer = town.ask(another(town, known.leader), asking(town, offset=5), version)
+    answer = town.request(another(town, known.leader), asking(town, offset=5), version)
     assert fetched(answer).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     assert hints(answer, fetched(answer)) == (to(known) if version >= 16 else (None, []))
 
 
-def test_a_consumer_that_knows_an_older_epoch_is_told_the_new_one(town: Town) -> None:
+def test_a_consumer_that_knows_an_older_epoch_is_told_the_new_one(town: LabCluster) -> None:
     old = known_by(town, 1)
     town.kill(old.leader)
     rest = another(town, old.leader)
     assert town.run(30_000, lambda: known_by(town, rest).leader not in (old.leader, -1))
     new = known_by(town, rest)
-    answer = town.ask(new.leader, asking(town, epoch=old.leader_epoch), 18)
+    answer = town.request(new.leader, asking(town, epoch=old.leader_epoch), 18)
     assert fetched(answer).error_code == ErrorCode.FENCED_LEADER_EPOCH
     assert hints(answer, fetched(answer)) == to(new)

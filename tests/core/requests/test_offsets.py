@@ -16,8 +16,7 @@ from odradek.core.wire.offsets import (
     OffsetForLeaderPartition,
     OffsetForLeaderTopic,
 )
-from tests.support.lab import Client, Lab
-from tests.support.talk import (
+from tests.support.exchanges import (
     EARLIEST,
     LATEST,
     MAX_TIMESTAMP,
@@ -31,6 +30,7 @@ from tests.support.talk import (
     listing,
     produce,
 )
+from tests.support.lab import Client, Lab
 
 VERSIONS = range(12)
 
@@ -148,14 +148,14 @@ def test_several_lookups_of_one_request_are_answered_together() -> None:
     _, client = three()
     produce(client, "t", batch(b"y", ts=TS + 5), 1)
     parts = tuple(ListOffsetsPartition(partition_index=i, timestamp=t) for i, t in ((0, TS + 2), (1, TS + 5), (7, -1)))
-    answer = client.ask(ListOffsetsRequest(replica_id=-1, topics=(ListOffsetsTopic(name="t", partitions=parts),)))
+    answer = client.request(ListOffsetsRequest(replica_id=-1, topics=(ListOffsetsTopic(name="t", partitions=parts),)))
     assert [(part.offset, part.error_code) for part in answer.topics[0].partitions] == [(2, 0), (0, 0), (-1, 3)]
 
 
 def test_a_partition_named_twice_is_refused_and_the_others_are_not() -> None:
     _, client = three()
     parts = tuple(ListOffsetsPartition(partition_index=i, timestamp=LATEST) for i in (0, 1, 0))
-    answer = client.ask(ListOffsetsRequest(replica_id=-1, topics=(ListOffsetsTopic(name="t", partitions=parts),)))
+    answer = client.request(ListOffsetsRequest(replica_id=-1, topics=(ListOffsetsTopic(name="t", partitions=parts),)))
     told = [(part.partition_index, part.error_code) for part in answer.topics[0].partitions]
     assert told == [(0, ErrorCode.INVALID_REQUEST), (1, 0)]
 
@@ -188,7 +188,7 @@ def test_a_topic_deleted_during_a_lookup_is_told() -> None:
     lab.hold = lambda effect: isinstance(effect, ef.Read)
     client.send(listing("t", TS), 11)
     lab.hold = lambda effect: False
-    lab.connect().ask(deletion("t"))
+    lab.connect().request(deletion("t"))
     lab.release()
     assert client.take().topics[0].partitions[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
@@ -200,7 +200,7 @@ def test_a_client_that_goes_away_during_a_lookup_leaves_nothing_behind() -> None
     client.close()
     assert (lab.node.broker.parked, lab.node.broker._readers) == ({}, {})
     lab.release()
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
 
 
 # OffsetForLeaderEpoch ------------------------------------------------------------------------------------------------
@@ -209,7 +209,7 @@ def test_a_client_that_goes_away_during_a_lookup_leaves_nothing_behind() -> None
 def epoch_end(client: Client, epoch: int, version: int = 4, name: str = "t", current: int = -1) -> Any:
     part = OffsetForLeaderPartition(partition=0, current_leader_epoch=current, leader_epoch=epoch)
     request = OffsetForLeaderEpochRequest(topics=(OffsetForLeaderTopic(topic=name, partitions=(part,)),))
-    return client.ask(request, version).topics[0].partitions[0]
+    return client.request(request, version).topics[0].partitions[0]
 
 
 @pytest.mark.parametrize("version", [2, 3, 4])

@@ -18,8 +18,8 @@ from odradek.core.wire.quotas import (
     OpData,
 )
 from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
-from tests.support.talk import TOPIC, booted, create
-from tests.support.town import Town
+from tests.support.exchanges import TOPIC, booted, create
+from tests.support.lab_cluster import LabCluster
 
 NAMES = [f"t{number}" for number in range(600)]
 
@@ -42,7 +42,7 @@ def test_many_topics_are_created_a_piece_in_each_turn_and_one_that_is_named_twic
     lab.gives_turns = False
     client.send(creating([*NAMES, "t0", "t0"]), version)
     counts = []
-    while not client.answers() and len(counts) < 20:
+    while not client.responses_waiting() and len(counts) < 20:
         lab.feed(ev.Woke())
         counts.append(len(lab.node.broker.topics))
 
@@ -53,11 +53,11 @@ def test_many_topics_are_created_a_piece_in_each_turn_and_one_that_is_named_twic
 
 
 def test_pieces_are_forwarded_to_the_controller() -> None:
-    town = Town()
+    town = LabCluster()
     assert town.run(20_000, lambda: town.ready)
     other = next(node for node, lab in town.labs.items() if lab.node.broker.metadata.controller is None)
 
-    told = town.ask(other, creating(NAMES[:300])).topics
+    told = town.request(other, creating(NAMES[:300])).topics
 
     assert [(one.name, one.error_code) for one in told] == [(name, 0) for name in NAMES[:300]]
 
@@ -72,23 +72,23 @@ def test_after_a_close_no_further_piece_is_served() -> None:
 
     broker = lab.node.broker
     assert len(broker.topics) == 250
-    assert (broker.backlog.bytes, broker.parked, broker.turns.lanes) == (0, {}, {})
+    assert (broker.backlog.bytes, broker.parked, broker.scheduler.lanes) == (0, {}, {})
 
 
 def test_each_entry_has_the_answer_that_it_gets_alone() -> None:
     _, client = booted()
-    client.ask(creating(NAMES[:100]))
+    client.request(creating(NAMES[:100]))
 
-    told = client.ask(describing(NAMES[:120])).results
+    told = client.request(describing(NAMES[:120])).results
 
-    assert told == tuple(client.ask(describing([name])).results[0] for name in NAMES[:120])
+    assert told == tuple(client.request(describing([name])).results[0] for name in NAMES[:120])
 
 
 def test_the_entries_beyond_the_largest_response_are_refused() -> None:
     _, client = booted(limits=Limits(answer_bytes_max=10_000))
-    client.ask(creating(NAMES[:100]))
+    client.request(creating(NAMES[:100]))
 
-    told = client.ask(describing(NAMES[:100])).results
+    told = client.request(describing(NAMES[:100])).results
 
     assert [one.error_code for one in told] == [0] * 50 + [ErrorCode.POLICY_VIOLATION] * 50
 
@@ -98,7 +98,9 @@ def test_a_topic_with_very_many_partitions_is_split() -> None:
     create(client, "t")
     asked = tuple(OffsetForLeaderPartition(partition=index) for index in range(6_000))
 
-    told = client.ask(OffsetForLeaderEpochRequest(topics=(OffsetForLeaderTopic(topic="t", partitions=asked),))).topics
+    told = client.request(
+        OffsetForLeaderEpochRequest(topics=(OffsetForLeaderTopic(topic="t", partitions=asked),))
+    ).topics
 
     assert [len(topic.partitions) for topic in told] == [2_500, 2_500, 1_000]
     assert [one.partition for topic in told for one in topic.partitions] == list(range(6_000))
@@ -106,15 +108,15 @@ def test_a_topic_with_very_many_partitions_is_split() -> None:
 
 def test_a_flood_of_short_requests_takes_turns() -> None:
     lab, client = booted()
-    client.ask(creating(NAMES[:10]))
+    client.request(creating(NAMES[:10]))
     lab.gives_turns = False
     for _ in range(20):
         client.send(describing(NAMES[:10]))
-    assert client.answers() < 10
+    assert client.responses_waiting() < 10
 
     lab.sleep(1)
 
-    assert client.answers() == 20
+    assert client.responses_waiting() == 20
 
 
 def test_a_request_of_too_many_objects_closes_its_connection_before_they_are_made() -> None:
@@ -134,7 +136,7 @@ def test_the_cap_on_objects_leaves_room_to_name_each_partition_of_the_cluster(pa
 
     client.send(OffsetForLeaderEpochRequest(topics=(topic,) * 4_500))
 
-    assert (client.is_closed, client.answers()) == (not served, served)
+    assert (client.is_closed, client.responses_waiting()) == (not served, served)
 
 
 @pytest.mark.parametrize("version", [0, 1])
@@ -148,7 +150,7 @@ def test_many_quotas_are_set_a_piece_in_each_turn_and_an_entity_that_is_named_tw
     lab.gives_turns = False
     client.send(AlterClientQuotasRequest(entries=tuple(entry(f"u{n}") for n in [*range(1_200), 0])), version)
     counts = [0]
-    while not client.answers() and len(counts) < 20:
+    while not client.responses_waiting() and len(counts) < 20:
         lab.feed(ev.Woke())
         counts.append(len(lab.node.broker.access.quotas))
 

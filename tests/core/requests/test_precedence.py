@@ -6,14 +6,14 @@ from odradek.core.errors import ErrorCode
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.sim.clients.contents import filled
+from tests.support.exchanges import creation
 from tests.support.secured import codes, grant, secured
-from tests.support.talk import creation
 
 
 def deletion(client, version, *names):
     by_name = DeleteTopicsRequest(topics=tuple(DeleteTopicState(name=name) for name in names))
     request = by_name if version == 6 else DeleteTopicsRequest(topic_names=names)
-    return sorted((one.name, one.error_code) for one in client.ask(request, version).responses)
+    return sorted((one.name, one.error_code) for one in client.request(request, version).responses)
 
 
 @pytest.mark.parametrize("version", [1, 6])
@@ -29,7 +29,7 @@ def test_a_denied_deletion_by_id_names_only_a_topic_that_may_be_described():
     lab, root, app = secured("seen", "hidden")
     grant(root, "DESCRIBE TOPIC seen")
     ids = [DeleteTopicState(name=None, topic_id=lab.node.broker.topics[name].id) for name in ("seen", "hidden")]
-    told = app.ask(DeleteTopicsRequest(topics=tuple(ids))).responses
+    told = app.request(DeleteTopicsRequest(topics=tuple(ids))).responses
     assert [(one.name, one.error_code) for one in told] == [("seen", 29), (None, 29)]
 
 
@@ -37,13 +37,13 @@ def test_an_invalid_request_is_told_so_without_any_right():
     _, _, app = secured("t")
     twice = creation("t")
     twice.topics *= 2
-    assert [one.error_code for one in app.ask(twice).topics] == [ErrorCode.INVALID_REQUEST]
+    assert [one.error_code for one in app.request(twice).topics] == [ErrorCode.INVALID_REQUEST]
     assert deletion(app, 6, "t", "t") == [("t", ErrorCode.INVALID_REQUEST)]
-    assert codes(app.ask(filled(APIS[61].request, 0, name="a b"))) == {ErrorCode.INVALID_TOPIC_EXCEPTION}
+    assert codes(app.request(filled(APIS[61].request, 0, name="a b"))) == {ErrorCode.INVALID_TOPIC_EXCEPTION}
 
 
 @pytest.mark.parametrize(("name", "times", "code"), [(None, 1, 100), (None, 2, 42), ("t", 1, 42)])
 def test_an_invalid_deletion_is_told_so_before_its_unknown_id(name, times, code):
     _, _, app = secured("t")
     topics = (DeleteTopicState(name=name, topic_id=b"no such topic id"),) * times
-    assert [one.error_code for one in app.ask(DeleteTopicsRequest(topics=topics)).responses] == [code]
+    assert [one.error_code for one in app.request(DeleteTopicsRequest(topics=topics)).responses] == [code]

@@ -10,8 +10,7 @@ from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.batch import GZIP, LOG_APPEND_TIME, LZ4, NONE, ZSTD, parse
 from odradek.core.types import NO_TOPIC_ID, NodeId, Now
 from odradek.core.wire.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from tests.support.lab import Client, Lab
-from tests.support.talk import (
+from tests.support.exchanges import (
     LATEST,
     TOPIC,
     TS,
@@ -21,6 +20,7 @@ from tests.support.talk import (
     create,
     deletion,
     fetch,
+    fetched_records,
     find,
     init_producer,
     listed,
@@ -28,9 +28,9 @@ from tests.support.talk import (
     produced,
     production,
     read_all,
-    told,
     values,
 )
+from tests.support.lab import Client, Lab
 
 VERSIONS = range(3, 14)
 OUT_OF_ORDER = ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
@@ -69,8 +69,8 @@ def test_no_acks_get_no_answer_in_every_version(version: int) -> None:
     lab, client = booted()
     topic_id = create(client, "t")
     client.send(production("t", batch(b"a"), acks=0, topic_id=topic_id), version)
-    client.asked.pop()
-    assert client.answers() == 0
+    client.pending.pop()
+    assert client.responses_waiting() == 0
     assert read_all(client, "t") == [b"a"]
 
 
@@ -84,7 +84,7 @@ def test_an_unknown_topic_is_told_in_every_version(version: int) -> None:
 def test_version_13_names_topics_by_id_and_answers_with_it() -> None:
     _, client = booted()
     topic_id = create(client, "t")
-    answer = client.ask(production("", batch(b"a"), topic_id=topic_id), 13)
+    answer = client.request(production("", batch(b"a"), topic_id=topic_id), 13)
     assert answer.responses[0].topic_id == topic_id
     assert produced(answer).error_code == 0
 
@@ -96,7 +96,7 @@ def test_under_sync_nothing_is_acked_before_the_sync_is_done() -> None:
     lab, client = bench()
     lab.hold = data_sync
     client.send(production("t", batch(b"a")), 12)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.release()
     assert produced(client.take()).base_offset == 0
 
@@ -119,7 +119,7 @@ def test_records_of_a_group_commit_are_all_acked_after_its_sync() -> None:
     lab.hold = data_sync
     for one, index in ((client, 0), (other, 1), (client, 1)):
         one.send(production("t", batch(b"a"), index), 12)
-    assert client.answers() + other.answers() == 0
+    assert client.responses_waiting() + other.responses_waiting() == 0
     while lab.held:
         lab.release()
     assert [produced(client.take()).error_code for _ in range(2)] == [0, 0]
@@ -143,7 +143,7 @@ def test_one_ack_waits_for_the_write() -> None:
     lab, client = bench()
     lab.hold = lambda effect: isinstance(effect, ef.Append)
     client.send(production("t", batch(b"a"), acks=1), 12)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.release()
     assert produced(client.take()).error_code == 0
 
@@ -157,7 +157,7 @@ def test_other_acks_are_refused(acks: int) -> None:
 def test_a_failure_without_acks_closes_the_connection() -> None:
     lab, client = bench()
     client.send(production("none", batch(b"a"), acks=0), 12)
-    assert (client.answers(), client.is_closed) == (0, True)
+    assert (client.responses_waiting(), client.is_closed) == (0, True)
 
 
 def test_a_produce_that_takes_longer_than_its_timeout_says_so_and_its_records_stay() -> None:
@@ -165,7 +165,7 @@ def test_a_produce_that_takes_longer_than_its_timeout_says_so_and_its_records_st
     lab.hold = data_sync
     client.send(production("t", batch(b"a"), timeout_ms=500), 12)
     lab.sleep(499)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.sleep(1)
     answer = produced(client.take())
     assert (answer.error_code, answer.base_offset) == (ErrorCode.REQUEST_TIMED_OUT, -1)
@@ -179,7 +179,7 @@ def test_completions_after_the_timeout_answer_nothing_more() -> None:
     client.send(production("t", batch(b"a"), timeout_ms=5), 12)
     lab.sleep(5)
     lab.release()
-    assert client.answers() == 1
+    assert client.responses_waiting() == 1
 
 
 def test_a_client_that_goes_away_does_not_hold_its_records_back() -> None:
@@ -223,7 +223,7 @@ def several(*parts: tuple[str, int, bytes | None]) -> ProduceRequest:
 
 def test_each_partition_has_an_outcome_of_its_own() -> None:
     _, client = bench()
-    answer = client.ask(several(("t", 0, batch(b"a")), ("none", 0, batch(b"b")), ("t", 9, batch(b"c"))), 12)
+    answer = client.request(several(("t", 0, batch(b"a")), ("none", 0, batch(b"b")), ("t", 9, batch(b"c"))), 12)
     assert [topic.partition_responses[0].error_code for topic in answer.responses] == [
         0,
         ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
@@ -236,14 +236,14 @@ def test_a_request_is_answered_when_its_last_partition_is_safe() -> None:
     create(client, "fast", durability="replicated")
     lab.hold = data_sync
     client.send(several(("fast", 0, batch(b"a")), ("t", 0, batch(b"b"))), 12)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.release()
     assert [topic.partition_responses[0].error_code for topic in client.take().responses] == [0, 0]
 
 
 def test_a_request_for_nothing_is_answered_at_once() -> None:
     _, client = bench()
-    assert client.ask(ProduceRequest(acks=-1, timeout_ms=1), 12).responses == ()
+    assert client.request(ProduceRequest(acks=-1, timeout_ms=1), 12).responses == ()
 
 
 def test_a_topic_deleted_while_a_produce_waits_ends_the_wait() -> None:
@@ -252,11 +252,11 @@ def test_a_topic_deleted_while_a_produce_waits_ends_the_wait() -> None:
     other = lab.connect()
     lab.hold = lambda effect: isinstance(effect, ef.Append) and effect.file.startswith(directory)
     client.send(production("t", batch(b"a")), 12)
-    assert client.answers() == 0
-    assert other.ask(deletion("t")).responses[0].error_code == 0
+    assert client.responses_waiting() == 0
+    assert other.request(deletion("t")).responses[0].error_code == 0
     assert produced(client.take()).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     lab.release()
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
 
 
 # Records -------------------------------------------------------------------------------------------------------------
@@ -311,7 +311,7 @@ def test_log_append_time_labels_records_with_the_time_of_the_broker() -> None:
     answer = produce(client, "t", batch(b"a", b"b", ts=5))
     assert answer.log_append_time_ms == lab.wall
     data = fetch(client, "t", 0)
-    assert [record.timestamp for record in told(data)] == [lab.wall] * 2
+    assert [record.timestamp for record in fetched_records(data)] == [lab.wall] * 2
     assert parse(data.records).timestamp_type == LOG_APPEND_TIME
 
 
@@ -319,7 +319,7 @@ def test_create_time_keeps_the_times_of_the_client() -> None:
     _, client = bench()
     answer = produce(client, "t", batch(b"a", b"b", ts=[TS - 5, TS]))
     assert answer.log_append_time_ms == -1
-    assert [record.timestamp for record in told(fetch(client, "t", 0))] == [TS - 5, TS]
+    assert [record.timestamp for record in fetched_records(fetch(client, "t", 0))] == [TS - 5, TS]
 
 
 @pytest.mark.parametrize(("name", "codec"), [("gzip", GZIP), ("lz4", LZ4), ("zstd", ZSTD), ("uncompressed", NONE)])
@@ -426,7 +426,7 @@ def test_a_retry_waits_for_the_sync_of_the_first_attempt() -> None:
     lab.hold = data_sync
     client.send(production("t", sequenced(producer, 0)), 12)
     other.send(production("t", sequenced(producer, 0)), 12)
-    assert client.answers() + other.answers() == 0
+    assert client.responses_waiting() + other.responses_waiting() == 0
     lab.release()
     assert [produced(one.take()).base_offset for one in (client, other)] == [0, 0]
 
@@ -489,7 +489,7 @@ def test_after_a_failed_sync_nothing_is_acked_and_the_node_halts() -> None:
     lab, client = bench()
     lab.fail = lambda effect: "EIO" if isinstance(effect, ef.Sync) else None
     client.send(production("t", batch(b"a")), 12)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     assert lab.halted is not None and "EIO" in lab.halted
 
 
@@ -497,7 +497,7 @@ def test_a_failed_write_halts_the_node_before_any_ack() -> None:
     lab, client = bench()
     lab.fail = lambda effect: "EIO" if is_data(effect) else None
     client.send(production("t", batch(b"a"), acks=1), 12)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     assert lab.halted
 
 
@@ -518,10 +518,10 @@ def test_with_too_many_waiting_nothing_is_appended_and_a_retry_gets_through() ->
     crowded = produce(client, "t", batch(b"b"))
     assert (crowded.error_code, crowded.base_offset) == (ErrorCode.REQUEST_TIMED_OUT, -1)
     assert "nothing was appended" in crowded.error_message
-    assert other.answers() == 0
+    assert other.responses_waiting() == 0
     lab.hold = lambda effect: False
     lab.release()
-    assert other.answers() == 1
+    assert other.responses_waiting() == 1
     assert produce(client, "t", batch(b"b")).base_offset == 1
     assert not lab.node.broker.parked
     assert read_all(client, "t") == [b"a", b"b"]

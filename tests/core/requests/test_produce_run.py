@@ -12,8 +12,8 @@ from odradek.core.limits import Limits
 from odradek.core.requests.produce_run import RUN_BYTES_MAX
 from odradek.core.types import Now
 from odradek.core.wire.metadata import MetadataRequest
+from tests.support.exchanges import batch, create, produced, production
 from tests.support.secured import acl, as_user, grant, granting, limiting, revoking, secured
-from tests.support.talk import batch, create, produced, production
 
 
 class Crowd:
@@ -59,7 +59,7 @@ class Crowd:
     def results(self, number):
         self.lab.feed()
         client = self.clients[number]
-        found = [produced(client.take()) for _ in range(client.answers())]
+        found = [produced(client.take()) for _ in range(client.responses_waiting())]
         return [ErrorCode(one.error_code).name if one.error_code else one.base_offset for one in found]
 
     def stall(self):
@@ -72,7 +72,7 @@ def test_requests_for_one_partition_share_an_append_and_a_wait():
 
     assert crowd.offer() == [2, 1]
     assert [len(effect.chunks) for effect in crowd.effects if isinstance(effect, Append)] == [3]
-    assert len(crowd.broker.leader_of("t", 0).for_high) == 1
+    assert len(crowd.broker.leader_of("t", 0).high_watermark_waits) == 1
     assert (crowd.results(0), crowd.results(1)) == ([2, 3], [4])
 
 
@@ -81,7 +81,7 @@ def test_large_requests_do_not_wait_for_one_another():
     crowd.send(0, 0, data=batch(bytes(RUN_BYTES_MAX // 2)))
     crowd.offer()
 
-    assert len(crowd.broker.leader_of("t", 0).for_high) == 2
+    assert len(crowd.broker.leader_of("t", 0).high_watermark_waits) == 2
 
 
 def test_each_request_keeps_its_own_acks_and_timeout():
@@ -156,7 +156,7 @@ def lived(seed, taken, short):
     sequences = defaultdict(int)
     for turn in range(60):
         if turn in changes:
-            crowd.root.ask(changes[turn])
+            crowd.root.request(changes[turn])
         for _ in range(rng.randrange(20)):
             key = number, index = rng.randrange(4), rng.choice((0, 0, 0, 1))
             sequences[key] += rng.random() < 0.85

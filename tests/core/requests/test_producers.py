@@ -8,20 +8,20 @@ from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.wire.producers import DescribeProducersRequest, InitProducerIdRequest, TopicRequest
+from tests.support.exchanges import TS, batch, booted, create, creation, init_producer, produce, produced, production
 from tests.support.lab import Client, Lab
-from tests.support.talk import TS, batch, booted, create, creation, init_producer, produce, produced, production
-from tests.support.town import Town
+from tests.support.lab_cluster import LabCluster
 
 
 def described(client: Client, name: str, *indexes: int) -> Any:
     topics = (TopicRequest(name=name, partition_indexes=indexes or (0,)),)
-    return client.ask(DescribeProducersRequest(topics=topics)).topics[0].partitions
+    return client.request(DescribeProducersRequest(topics=topics)).topics[0].partitions
 
 
 @pytest.mark.parametrize("version", range(6))
 def test_a_producer_gets_an_id_and_epoch_0_in_every_version(version: int) -> None:
     _, client = booted()
-    answer = client.ask(InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0), version)
+    answer = client.request(InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0), version)
     assert (answer.error_code, answer.producer_epoch) == (0, 0)
     assert answer.producer_id >= 0
 
@@ -29,7 +29,7 @@ def test_a_producer_gets_an_id_and_epoch_0_in_every_version(version: int) -> Non
 @pytest.mark.parametrize("version", range(6))
 def test_a_transactional_producer_is_refused_for_good_before_the_upgrade(version: int) -> None:
     _, client = booted(limits=Limits(level_max=1))
-    answer = client.ask(InitProducerIdRequest(transactional_id="x", transaction_timeout_ms=1000), version)
+    answer = client.request(InitProducerIdRequest(transactional_id="x", transaction_timeout_ms=1000), version)
     refused = ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
     assert (answer.error_code, answer.producer_id, answer.producer_epoch) == (refused, -1, -1)
 
@@ -41,7 +41,7 @@ def test_an_idempotent_producer_that_names_an_id_gets_a_new_one(producer: int, e
     request = InitProducerIdRequest(
         transactional_id=None, transaction_timeout_ms=0, producer_id=producer, producer_epoch=epoch
     )
-    answer = client.ask(request, 4)
+    answer = client.request(request, 4)
     assert (answer.error_code, answer.producer_epoch) == (0, 0)
     assert answer.producer_id > 0
 
@@ -50,7 +50,7 @@ def test_no_id_is_given_before_its_block_is_durable() -> None:
     lab, client = booted()
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     client.send(InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0), 5)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.release()
     assert client.take().error_code == 0
 
@@ -58,7 +58,7 @@ def test_no_id_is_given_before_its_block_is_durable() -> None:
 def test_a_full_disk_denies_new_blocks_with_an_error_that_is_tried_again() -> None:
     lab, client = booted()
     lab.fail = lambda effect: "ENOSPC" if isinstance(effect, ef.Append) else None
-    answer = client.ask(InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0), 5)
+    answer = client.request(InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0), 5)
     assert answer.error_code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
     lab.fail = lambda effect: None
     assert init_producer(client) >= 0
@@ -83,17 +83,17 @@ def test_a_partition_without_producers_has_none() -> None:
 
 
 def test_followers_describe_producers_too() -> None:
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     request = creation("t")
     request.topics[0].replication_factor = 3
-    assert town.ask(1, request).topics[0].error_code == 0
+    assert town.request(1, request).topics[0].error_code == 0
     leader = town.labs[1].node.broker.metadata.image.topics["t"].partitions[0].leader
     data = batch(b"a", producer_id=7, producer_epoch=0, base_sequence=0)
-    assert produced(town.ask(leader, production("t", data), 12)).error_code == 0
+    assert produced(town.request(leader, production("t", data), 12)).error_code == 0
 
     asked = DescribeProducersRequest(topics=(TopicRequest(name="t", partition_indexes=(0,)),))
-    told = [town.ask(node, asked).topics[0].partitions[0].active_producers for node in town.labs]
+    told = [town.request(node, asked).topics[0].partitions[0].active_producers for node in town.labs]
 
     assert [[one.producer_id for one in active] for active in told] == [[7]] * 3
 

@@ -20,38 +20,38 @@ from odradek.core.wire.quorum import (
     RemoveRaftVoterRequest,
 )
 from odradek.core.wire.registry import APIS
-from tests.support.talk import fetched
-from tests.support.town import CONTROLLERS, Town
+from tests.support.exchanges import fetched
+from tests.support.lab_cluster import CONTROLLERS, LabCluster
 
 STRANGER = ReplicaKey(NodeId(9), b"nine's directory")
 
 
 @pytest.fixture(scope="module")
-def town() -> Town:
-    town = Town(3)
+def town() -> LabCluster:
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     return town
 
 
-def raft(town: Town) -> Any:
+def raft(town: LabCluster) -> Any:
     return town.labs[town.controller].node.broker.metadata.raft
 
 
-def ask(town: Town, body: Any, node: int = 0) -> Any:
-    return town.ask(node or town.controller, body, among_nodes=True)
+def ask(town: LabCluster, body: Any, node: int = 0) -> Any:
+    return town.request(node or town.controller, body, among_nodes=True)
 
 
-def fetching(town: Town, cluster: str = "town") -> Any:
+def fetching(town: LabCluster, cluster: str = "town") -> Any:
     return m.fetch_request(cluster, STRANGER, raft(town).epoch, (0, 0), 0, 0, 1 << 20)
 
 
-def test_the_metadata_log_can_be_fetched_from_its_leader(town: Town) -> None:
+def test_the_metadata_log_can_be_fetched_from_its_leader(town: LabCluster) -> None:
     part = fetched(ask(town, fetching(town)))
-    assert (part.error_code, part.high_watermark) == (0, raft(town).high)
+    assert (part.error_code, part.high_watermark) == (0, raft(town).high_watermark)
     assert len(part.records) > 0
 
 
-def test_a_fetch_from_another_node_is_answered_with_the_leader_and_its_address(town: Town) -> None:
+def test_a_fetch_from_another_node_is_answered_with_the_leader_and_its_address(town: LabCluster) -> None:
     other = next(node for node in town.labs if node != town.controller)
     answer = ask(town, fetching(town), other)
     assert fetched(answer).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
@@ -59,7 +59,7 @@ def test_a_fetch_from_another_node_is_answered_with_the_leader_and_its_address(t
     assert [one.port for one in answer.node_endpoints] == [CONTROLLERS + town.controller]
 
 
-def test_a_controller_tells_where_controllers_are_and_not_of_brokers(town: Town) -> None:
+def test_a_controller_tells_where_controllers_are_and_not_of_brokers(town: LabCluster) -> None:
     other = next(node for node in town.labs if node != town.controller)
     answer = ask(town, DescribeClusterRequest(endpoint_type=2), other)
     assert (answer.error_code, answer.cluster_id, answer.controller_id) == (0, "town", town.controller)
@@ -67,60 +67,60 @@ def test_a_controller_tells_where_controllers_are_and_not_of_brokers(town: Town)
     assert ask(town, DescribeClusterRequest()).error_code == ErrorCode.MISMATCHED_ENDPOINT_TYPE
 
 
-def test_a_node_of_another_cluster_gets_nothing(town: Town) -> None:
+def test_a_node_of_another_cluster_gets_nothing(town: LabCluster) -> None:
     assert ask(town, fetching(town, "village")).error_code == ErrorCode.INCONSISTENT_CLUSTER_ID
 
 
-def test_a_replica_that_knows_less_gets_no_vote(town: Town) -> None:
+def test_a_replica_that_knows_less_gets_no_vote(town: LabCluster) -> None:
     body = m.vote_request("town", STRANGER, raft(town).key, raft(town).epoch, (0, 0), False)
     answer = m.only_partition(ask(town, body))
     assert answer is not None
     assert (answer.error_code, answer.vote_granted, answer.leader_id) == (0, False, town.controller)
 
 
-def of_begin(town: Town) -> Any:
-    return m.begin_request("town", STRANGER.id, raft(town).key, m.Standing(STRANGER.id, 0, ()))
+def of_begin(town: LabCluster) -> Any:
+    return m.begin_request("town", STRANGER.id, raft(town).key, m.KnownLeader(STRANGER.id, 0, ()))
 
 
-def of_end(town: Town) -> Any:
+def of_end(town: LabCluster) -> Any:
     return m.end_request("town", STRANGER.id, 0, (), ())
 
 
-def of_snapshot(town: Town) -> Any:
+def of_snapshot(town: LabCluster) -> Any:
     return m.snapshot_request("town", STRANGER, 0, SnapshotId(1, 1), 0, 1)
 
 
-def of_vote(town: Town) -> Any:
+def of_vote(town: LabCluster) -> Any:
     return m.vote_request("town", STRANGER, raft(town).key, 0, (0, 0), False)
 
 
-def of_describe(town: Town) -> Any:
+def of_describe(town: LabCluster) -> Any:
     part = DescribeQuorumRequestPartitionData(partition_index=0)
     return DescribeQuorumRequest(topics=(DescribeQuorumRequestTopicData(topic_name=m.TOPIC, partitions=(part,)),))
 
 
 @pytest.mark.parametrize("question", [fetching, of_vote, of_begin, of_end, of_snapshot, of_describe])
-def test_a_question_in_any_version_is_answered_in_that_version(town: Town, question: Any) -> None:
+def test_a_question_in_any_version_is_answered_in_that_version(town: LabCluster, question: Any) -> None:
     """Older versions have no fields for the addresses of nodes, and a node must not fail because of that."""
     api = APIS[type(question(town)).__wire__.key]
     for node in town.labs:
         for version in range(api.lowest, api.settled + 1):
-            answer = town.ask(node, narrowed(question(town), version), version, among_nodes=True)
+            answer = town.request(node, narrowed(question(town), version), version, among_nodes=True)
             assert isinstance(answer, api.response), version
             if question is of_describe:
-                told = m.only_partition(town.ask(node, question(town), version))
+                told = m.only_partition(town.request(node, question(town), version))
                 assert told is not None
                 assert told.leader_id == town.controller, version
 
 
 @pytest.mark.parametrize("question", [of_begin, of_end, of_snapshot])
-def test_a_question_of_an_older_epoch_is_fenced(town: Town, question: Any) -> None:
+def test_a_question_of_an_older_epoch_is_fenced(town: LabCluster, question: Any) -> None:
     answer = m.only_partition(ask(town, question(town)))
     assert answer is not None
     assert answer.error_code == ErrorCode.FENCED_LEADER_EPOCH
 
 
-def test_the_voters_of_a_quorum_that_the_settings_name_cannot_be_changed(town: Town) -> None:
+def test_the_voters_of_a_quorum_that_the_settings_name_cannot_be_changed(town: LabCluster) -> None:
     where = AddRaftVoterRequestListener(name="CONTROLLER", host="h", port=1)
     bodies = (
         AddRaftVoterRequest(cluster_id="town", voter_id=9, voter_directory_id=STRANGER.directory, listeners=(where,)),
@@ -130,7 +130,7 @@ def test_the_voters_of_a_quorum_that_the_settings_name_cannot_be_changed(town: T
     assert {ask(town, body).error_code for body in bodies} == {ErrorCode.UNSUPPORTED_VERSION}
 
 
-def test_a_description_of_thousands_of_quorums_is_refused_as_a_whole(town: Town) -> None:
+def test_a_description_of_thousands_of_quorums_is_refused_as_a_whole(town: LabCluster) -> None:
     topic = DescribeQuorumRequestTopicData(topic_name="t", partitions=(DescribeQuorumRequestPartitionData(),))
 
     answer = ask(town, DescribeQuorumRequest(topics=(topic,) * 4000))

@@ -7,8 +7,8 @@ import pytest
 from odradek.core.effects import Append, Sync
 from odradek.core.limits import Limits
 from odradek.core.wire.metadata import MetadataRequest
+from tests.support.exchanges import altering, batch, creation, deletion, fetching, production
 from tests.support.secured import acl, grant, granting, limiting, revoking, secured
-from tests.support.talk import altering, batch, creation, deletion, fetching, production
 
 CHANGES = (
     (deletion("t"), creation("t", 2)),
@@ -49,7 +49,7 @@ def lived(seed, short=True):
                 lab.release()
         if step == 395:
             lab.fail = lambda effect: "ENOSPC" if isinstance(effect, Append) and effect.cumulative else None
-    general = lab.node.broker.sessions[app.conn].unlike
+    general = lab.node.broker.sessions[app.conn].decoded_produces
     app.close()
     lab.release()
     return (lab.sent, lab.files, topic.traffic.produces, len(lab.node.broker.parked)), general

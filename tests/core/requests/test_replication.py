@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from odradek.core.base.facts import IsrWanted
+from odradek.core.base.facts import IsrProposed
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read
 from odradek.core.errors import ErrorCode
@@ -12,8 +12,7 @@ from odradek.core.quorum.image import PartitionImage, RegisteredBroker
 from odradek.core.replica.leader import Leader
 from odradek.core.types import NodeId, Now
 from odradek.core.wire.fetch import FetchRequest, ReplicaState
-from tests.support.lab import Client
-from tests.support.talk import (
+from tests.support.exchanges import (
     EARLIEST,
     LATEST,
     TS,
@@ -30,6 +29,7 @@ from tests.support.talk import (
     production,
     values,
 )
+from tests.support.lab import Client
 
 ME, OTHER = NodeId(0), NodeId(1)
 EPOCH = 40
@@ -79,7 +79,7 @@ class Pair:
         return body
 
     def fetch(self, offset: int, **more: Any) -> Any:
-        return fetched(self.replica.ask(self.asking(offset, **more)))
+        return fetched(self.replica.request(self.asking(offset, **more)))
 
 
 def test_a_replica_reads_what_no_client_may_yet_and_commits_it_by_asking_on() -> None:
@@ -88,7 +88,7 @@ def test_a_replica_reads_what_no_client_may_yet_and_commits_it_by_asking_on() ->
     producer.send(production("t", batch(b"a")), 12)
     assert values(fetch(pair.client, "t", 0)) == []
     assert values(pair.fetch(0)) == [b"a"]
-    assert producer.answers() == 0
+    assert producer.responses_waiting() == 0
     assert pair.fetch(1).high_watermark == 1
     assert producer.take().responses[0].partition_responses[0].error_code == 0
     assert values(fetch(pair.client, "t", 0)) == [b"a"]
@@ -97,7 +97,7 @@ def test_a_replica_reads_what_no_client_may_yet_and_commits_it_by_asking_on() ->
 def test_a_replica_that_waits_is_woken_by_bytes_before_they_are_committed() -> None:
     pair = Pair()
     pair.replica.send(pair.asking(0, wait_ms=500))
-    assert pair.replica.answers() == 0
+    assert pair.replica.responses_waiting() == 0
     pair.client.send(production("t", batch(b"a")), 12)
     assert values(fetched(pair.replica.take())) == [b"a"]
 
@@ -129,7 +129,7 @@ def test_a_search_by_time_that_began_too_early_does_not_say_that_there_is_nothin
     pair.client.send(listing("t", TS + 1), 11)
     assert pair.lab.held, "it reads the file"
     pair.fetch(2)
-    assert pair.leader.high == 2
+    assert pair.leader.high_watermark == 2
     pair.lab.hold = lambda effect: False
     pair.lab.release()
 
@@ -139,28 +139,28 @@ def test_a_search_by_time_that_began_too_early_does_not_say_that_there_is_nothin
 
 def test_in_a_session_quiet_partitions_are_not_looked_at_and_news_of_the_high_watermark_comes() -> None:
     pair = Pair()
-    first = pair.replica.ask(pair.asking(0, session=(0, 0)))
+    first = pair.replica.request(pair.asking(0, session=(0, 0)))
     session = pair.lab.node.broker.replica_sessions._by_use[first.session_id]
-    assert (len(session.loud), len(pair.lab.node.broker.fetch_sessions)) == (0, 0)
+    assert (len(session.dirty), len(pair.lab.node.broker.fetch_sessions)) == (0, 0)
     produce(pair.client, "t", batch(b"a"), acks=1)
     epoch = iter(range(1, 9))
 
     def go_on(*wanted: tuple[int, int]) -> Any:
         body = pair.asking(0, session=(first.session_id, next(epoch)))
         body.topics = pair.asking(wanted[0][1]).topics if wanted else ()
-        return pair.replica.ask(body)
+        return pair.replica.request(body)
 
     assert values(fetched(go_on())) == [b"a"]
     assert fetched(go_on((0, 1))).high_watermark == 1
     assert go_on().responses == ()
-    assert len(session.loud) == 0
+    assert len(session.dirty) == 0
 
 
 def test_a_replica_that_caught_up_is_asked_for() -> None:
     pair = Pair(ME)
     produce(pair.client, "t", batch(b"a"))
     told = []
-    pair.lab.node._facts[IsrWanted] = lambda fact, now, out: told.append(fact)
+    pair.lab.node._facts[IsrProposed] = lambda fact, now, out: told.append(fact)
     pair.fetch(0)
     assert told == []
     pair.fetch(1)
@@ -181,12 +181,12 @@ def test_only_a_registered_replica_reads_or_moves_the_high_watermark(more: dict[
     pair = Pair()
     produce(pair.client, "t", batch(b"a"), acks=1)
     answer = pair.fetch(1, **more)
-    assert (answer.error_code, pair.leader.high) == (code, 0)
+    assert (answer.error_code, pair.leader.high_watermark) == (code, 0)
 
 
 def test_a_session_that_is_not_known_is_refused_whole() -> None:
     pair = Pair()
-    assert pair.replica.ask(pair.asking(0, session=(5, 3))).error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
+    assert pair.replica.request(pair.asking(0, session=(5, 3))).error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
 
 
 def test_where_the_logs_differ_a_replica_is_told_and_does_not_count() -> None:
@@ -194,26 +194,26 @@ def test_where_the_logs_differ_a_replica_is_told_and_does_not_count() -> None:
     produce(pair.client, "t", batch(b"a"), acks=1)
     answer = pair.fetch(2, last_fetched_epoch=pair.leader.epoch)
     assert (answer.diverging_epoch.epoch, answer.diverging_epoch.end_offset) == (pair.leader.epoch, 1)
-    assert pair.leader.high == 0
+    assert pair.leader.high_watermark == 0
 
 
 def test_a_fetch_that_waits_gives_way_to_the_next_one_of_its_session() -> None:
     pair = Pair()
-    first = pair.replica.ask(pair.asking(0, session=(0, 0)))
+    first = pair.replica.request(pair.asking(0, session=(0, 0)))
     for epoch in (1, 2):
         body = pair.asking(0, session=(first.session_id, epoch), wait_ms=500)
         body.topics = ()
         pair.replica.send(body)
-        assert pair.replica.answers() == epoch - 1
+        assert pair.replica.responses_waiting() == epoch - 1
     assert pair.replica.take().responses == ()
-    assert pair.replica.answers() == 0
+    assert pair.replica.responses_waiting() == 0
 
 
 def test_a_partition_that_is_named_again_is_told_the_high_watermark_again() -> None:
     pair = Pair()
-    first = pair.replica.ask(pair.asking(0, session=(0, 0)))
+    first = pair.replica.request(pair.asking(0, session=(0, 0)))
     assert fetched(first).high_watermark == 0
-    again = pair.replica.ask(pair.asking(0, session=(first.session_id, 1)))
+    again = pair.replica.request(pair.asking(0, session=(first.session_id, 1)))
     assert fetched(again).high_watermark == 0
 
 
@@ -247,20 +247,20 @@ def test_throttled_replicas_are_only_those_that_are_named() -> None:
 def test_a_replica_that_has_lost_its_log_is_refused_while_an_isr_with_it_is_requested() -> None:
     pair = Pair(ME)
     produce(pair.client, "t", batch(b"a"))
-    pair.leader.followers.ask((ME, OTHER), pair.now.mono)
+    pair.leader.followers.send_request((ME, OTHER), pair.now.mono)
     lost = pair.asking(0, part_bytes=0)
-    assert fetched(pair.replica.ask(lost)).error_code == ErrorCode.REPLICA_NOT_AVAILABLE
+    assert fetched(pair.replica.request(lost)).error_code == ErrorCode.REPLICA_NOT_AVAILABLE
     pair.isr(ME)
     pair.in_metadata(elr=())
-    assert fetched(pair.replica.ask(lost)).error_code == ErrorCode.NONE
+    assert fetched(pair.replica.request(lost)).error_code == ErrorCode.NONE
 
 
 def test_a_replica_that_has_lost_its_log_is_refused_while_it_may_be_an_eligible_leader() -> None:
     pair = Pair(ME)
     produce(pair.client, "t", batch(b"a"))
     lost = pair.asking(0, part_bytes=0)
-    assert fetched(pair.replica.ask(lost)).error_code == ErrorCode.REPLICA_NOT_AVAILABLE, "the ELR is not known yet"
+    assert fetched(pair.replica.request(lost)).error_code == ErrorCode.REPLICA_NOT_AVAILABLE, "the ELR is not known yet"
     pair.in_metadata(elr=(OTHER,))
-    assert fetched(pair.replica.ask(lost)).error_code == ErrorCode.REPLICA_NOT_AVAILABLE
+    assert fetched(pair.replica.request(lost)).error_code == ErrorCode.REPLICA_NOT_AVAILABLE
     pair.in_metadata(elr=())
-    assert fetched(pair.replica.ask(lost)).error_code == ErrorCode.NONE
+    assert fetched(pair.replica.request(lost)).error_code == ErrorCode.NONE

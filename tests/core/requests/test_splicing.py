@@ -9,8 +9,8 @@ from odradek.core.limits import Limits
 from odradek.core.wire.log_dirs import DescribeLogDirsRequest
 from odradek.core.wire.metadata import MetadataRequest, MetadataRequestTopic
 from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest, DeleteTopicsRequest, DeleteTopicState
+from tests.support.exchanges import booted, request_metadata
 from tests.support.lab import Client, Lab
-from tests.support.talk import ask_metadata, booted
 
 NAMES = [f"t{number}" for number in range(300)]
 NAMED = MetadataRequest(topics=tuple(MetadataRequestTopic(name=name) for name in [*NAMES, "a/b", *NAMES]))
@@ -20,7 +20,7 @@ def crowded(work_per_turn: int) -> tuple[Lab, Client]:
     """The same topics with the same ids, whatever the turns."""
     lab, client = booted(limits=Limits(work_per_turn=work_per_turn))
     for some in (NAMES[:150], NAMES[150:]):
-        client.ask(
+        client.request(
             CreateTopicsRequest(
                 topics=tuple(CreatableTopic(name=name, num_partitions=2, replication_factor=1) for name in some)
             )
@@ -61,10 +61,10 @@ def test_others_are_served_meanwhile_and_a_topic_that_is_deleted_before_its_turn
     for _ in range(5):
         lab.feed(ev.Woke())
     other = lab.connect()
-    assert ask_metadata(other, "t1").topics[0].error_code == 0
+    assert request_metadata(other, "t1").topics[0].error_code == 0
     lab.mono += 1
-    assert other.ask(DeleteTopicsRequest(topics=(DeleteTopicState(name="t99"),))).responses[0].error_code == 0
-    assert client.answers() == 0
+    assert other.request(DeleteTopicsRequest(topics=(DeleteTopicState(name="t99"),))).responses[0].error_code == 0
+    assert client.responses_waiting() == 0
 
     lab.sleep(1)
 
@@ -81,4 +81,4 @@ def test_a_closed_connection_ends_the_listing() -> None:
     client.close()
 
     broker = lab.node.broker
-    assert (broker.backlog.bytes, broker.parked, broker.turns.lanes) == (0, {}, {})
+    assert (broker.backlog.bytes, broker.parked, broker.scheduler.lanes) == (0, {}, {})

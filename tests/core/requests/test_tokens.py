@@ -8,8 +8,8 @@ from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.security.sasl.exchange import LoginFailed
 from odradek.core.wire import tokens as w
+from tests.support.exchanges import booted
 from tests.support.logins import SCRAM, guarded, is_served, log_in, principal
-from tests.support.talk import booted
 
 SHORT = {"delegation.token.expiry.time.ms": "10000", "delegation.token.max.lifetime.ms": "15000"}
 ACLS = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:alice"}
@@ -19,7 +19,7 @@ EACH = (w.CreateDelegationTokenRequest(), w.RenewDelegationTokenRequest(), w.Exp
 
 def created(config=SHORT, version=3, **fields):
     client = log_in(guarded(config).connect())
-    return client, client.ask(w.CreateDelegationTokenRequest(**fields), version)
+    return client, client.request(w.CreateDelegationTokenRequest(**fields), version)
 
 
 def using(lab, token, mechanism=SCRAM):
@@ -27,13 +27,13 @@ def using(lab, token, mechanism=SCRAM):
 
 
 def renew(client, token):
-    return client.ask(w.RenewDelegationTokenRequest(hmac=token.hmac, renew_period_ms=-1))
+    return client.request(w.RenewDelegationTokenRequest(hmac=token.hmac, renew_period_ms=-1))
 
 
 @pytest.mark.parametrize(("version", "mechanism"), [(1, SCRAM), (3, "SCRAM-SHA-512")])
 def test_a_token_logs_in_as_its_owner_also_after_a_restart(version, mechanism):
     client, token = created(version=version)
-    assert [one.hmac for one in client.ask(ALL, version).tokens] == [token.hmac]
+    assert [one.hmac for one in client.request(ALL, version).tokens] == [token.hmac]
     files = client.lab.stop()
     assert principal(using(guarded(files=files), token, mechanism)) == "User:alice"
     assert not any(token.hmac in data for data in files.values())
@@ -48,7 +48,7 @@ def test_a_token_is_renewed_up_to_its_maximum_and_then_ends_with_its_sessions():
     client.lab.sleep(6000)
 
     assert not is_served(job)
-    assert (renew(client, token).error_code, client.ask(ALL).tokens) == (ErrorCode.DELEGATION_TOKEN_EXPIRED, ())
+    assert (renew(client, token).error_code, client.request(ALL).tokens) == (ErrorCode.DELEGATION_TOKEN_EXPIRED, ())
     with pytest.raises(LoginFailed):
         using(client.lab, token)
 
@@ -56,7 +56,7 @@ def test_a_token_is_renewed_up_to_its_maximum_and_then_ends_with_its_sessions():
 def test_a_deleted_token_no_longer_logs_in():
     client, token = created()
     using(client.lab, token)
-    assert client.ask(w.ExpireDelegationTokenRequest(hmac=token.hmac, expiry_time_period_ms=-1)).error_code == 0
+    assert client.request(w.ExpireDelegationTokenRequest(hmac=token.hmac, expiry_time_period_ms=-1)).error_code == 0
     assert renew(client, token).error_code == ErrorCode.DELEGATION_TOKEN_NOT_FOUND
     with pytest.raises(LoginFailed):
         using(client.lab, token)
@@ -66,22 +66,22 @@ def test_a_deleted_token_no_longer_logs_in():
 def test_only_the_owner_and_its_renewers_see_and_change_a_token(renewer, code, seen):
     client, token = created(ACLS, renewers=(w.CreatableRenewers(principal_type="User", principal_name=renewer),))
     bob = log_in(client.lab.connect(), SCRAM, "bob")
-    assert (renew(bob, token).error_code, len(bob.ask(ALL).tokens)) == (code, seen)
-    assert client.ask(w.DescribeDelegationTokenRequest(owners=())).tokens == ()
+    assert (renew(bob, token).error_code, len(bob.request(ALL).tokens)) == (code, seen)
+    assert client.request(w.DescribeDelegationTokenRequest(owners=())).tokens == ()
 
 
 def test_a_token_for_another_owner_needs_the_right():
     other = {"owner_principal_type": "User", "owner_principal_name": "carol"}
     client, token = created(ACLS, **other)
     assert principal(using(client.lab, token)) == "User:carol"
-    assert log_in(client.lab.connect(), SCRAM, "bob").ask(w.CreateDelegationTokenRequest(**other)).error_code == 65
+    assert log_in(client.lab.connect(), SCRAM, "bob").request(w.CreateDelegationTokenRequest(**other)).error_code == 65
 
 
 def test_tokens_need_the_secret_and_a_login_without_a_token():
     client, token = created()
     off = log_in(guarded({"delegation.token.secret.key": ""}).connect())
     for one, code in ((using(client.lab, token), 64), (booted()[1], 64), (off, 61)):
-        assert [one.ask(request).error_code for request in EACH] == [code] * 4
+        assert [one.request(request).error_code for request in EACH] == [code] * 4
 
 
 def test_renewers_are_users():
@@ -90,6 +90,6 @@ def test_renewers_are_users():
 
 def test_tokens_are_bounded_and_expired_ones_make_room():
     client = log_in(guarded(SHORT, limits=Limits(tokens_per_user=2)).connect())
-    assert [client.ask(EACH[0]).error_code for _ in range(3)] == [0, 0, ErrorCode.POLICY_VIOLATION]
+    assert [client.request(EACH[0]).error_code for _ in range(3)] == [0, 0, ErrorCode.POLICY_VIOLATION]
     client.lab.sleep(10_000)
-    assert [client.ask(EACH[0]).token_id] == list(client.lab.node.broker.metadata.image.credentials.tokens)
+    assert [client.request(EACH[0]).token_id] == list(client.lab.node.broker.metadata.image.credentials.tokens)

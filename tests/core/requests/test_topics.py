@@ -15,18 +15,29 @@ from odradek.core.wire.topics import (
     DeleteTopicsRequest,
     DeleteTopicState,
 )
+from tests.support.exchanges import (
+    batch,
+    booted,
+    create,
+    creation,
+    deletion,
+    fetch,
+    find,
+    produce,
+    read_all,
+    request_metadata,
+)
 from tests.support.lab import Client, Lab
-from tests.support.talk import ask_metadata, batch, booted, create, creation, deletion, fetch, find, produce, read_all
 
 
 def names(client: Client) -> list[str]:
-    return [topic.name for topic in ask_metadata(client).topics]
+    return [topic.name for topic in request_metadata(client).topics]
 
 
 def grown(client: Client, name: str, count: int, version: int = 3, validate_only: bool = False) -> Any:
     topic = CreatePartitionsTopic(name=name, count=count, assignments=None)
     request = CreatePartitionsRequest(topics=(topic,), timeout_ms=1000, validate_only=validate_only)
-    return client.ask(request, version).results[0]
+    return client.request(request, version).results[0]
 
 
 # Creating ------------------------------------------------------------------------------------------------------------
@@ -35,27 +46,27 @@ def grown(client: Client, name: str, count: int, version: int = 3, validate_only
 @pytest.mark.parametrize("version", range(2, 8))
 def test_a_topic_can_be_written_as_soon_as_its_creation_is_answered(version: int) -> None:
     _, client = booted()
-    (result,) = client.ask(creation("t", 3), version).topics
+    (result,) = client.request(creation("t", 3), version).topics
     assert (result.name, result.error_code) == ("t", 0)
     assert produce(client, "t", batch(b"a"), 2).error_code == 0
     if version >= 5:
         assert (result.num_partitions, result.replication_factor) == (3, 1)
     if version >= 7:
-        assert result.topic_id == ask_metadata(client, "t").topics[0].topic_id
+        assert result.topic_id == request_metadata(client, "t").topics[0].topic_id
 
 
 @pytest.mark.parametrize("version", range(2, 8))
 def test_a_topic_that_exists_is_not_created_again(version: int) -> None:
     _, client = booted()
     create(client, "t")
-    assert client.ask(creation("t"), version).topics[0].error_code == ErrorCode.TOPIC_ALREADY_EXISTS
+    assert client.request(creation("t"), version).topics[0].error_code == ErrorCode.TOPIC_ALREADY_EXISTS
 
 
 def test_a_creation_is_answered_only_when_its_record_is_durable() -> None:
     lab, client = booted()
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     client.send(creation("t"))
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.release()
     assert client.take().topics[0].error_code == 0
 
@@ -71,7 +82,7 @@ def test_a_creation_that_was_answered_survives_a_kill() -> None:
 def test_good_and_bad_topics_of_one_request_each_have_their_outcome() -> None:
     _, client = booted()
     request = CreateTopicsRequest(topics=(*creation("a/b").topics, *creation("t").topics, *creation("u", 0).topics))
-    codes = [result.error_code for result in client.ask(request).topics]
+    codes = [result.error_code for result in client.request(request).topics]
     assert codes == [ErrorCode.INVALID_TOPIC_EXCEPTION, 0, ErrorCode.INVALID_PARTITIONS]
     assert names(client) == ["t"]
 
@@ -80,7 +91,7 @@ def test_a_trial_creates_nothing() -> None:
     lab, client = booted()
     request = creation("t")
     request.validate_only = True
-    assert client.ask(request).topics[0].error_code == 0
+    assert client.request(request).topics[0].error_code == 0
     assert names(client) == []
 
 
@@ -88,19 +99,19 @@ def test_minus_one_asks_for_the_brokers_defaults() -> None:
     _, client = booted(config={"num.partitions": "5"})
     request = creation("t", -1)
     request.topics[0].replication_factor = -1
-    assert client.ask(request).topics[0].num_partitions == 5
+    assert client.request(request).topics[0].num_partitions == 5
 
 
 def test_more_replicas_than_brokers_are_refused() -> None:
     _, client = booted()
     request = creation("t")
     request.topics[0].replication_factor = 3
-    assert client.ask(request).topics[0].error_code == ErrorCode.INVALID_REPLICATION_FACTOR
+    assert client.request(request).topics[0].error_code == ErrorCode.INVALID_REPLICATION_FACTOR
 
 
 def test_an_unknown_cleanup_policy_is_refused_by_name() -> None:
     _, client = booted()
-    (result,) = client.ask(creation("t", cleanup_policy="shrink")).topics
+    (result,) = client.request(creation("t", cleanup_policy="shrink")).topics
     assert result.error_code == ErrorCode.INVALID_CONFIG
     assert "cleanup.policy" in result.error_message
 
@@ -108,10 +119,10 @@ def test_an_unknown_cleanup_policy_is_refused_by_name() -> None:
 def test_a_creation_refused_by_a_full_disk_leaves_no_topic() -> None:
     lab, client = booted()
     lab.fail = lambda effect: "ENOSPC" if isinstance(effect, ef.Append) else None
-    assert client.ask(creation("t")).topics[0].error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert client.request(creation("t")).topics[0].error_code == ErrorCode.KAFKA_STORAGE_ERROR
     lab.fail = lambda effect: None
     assert names(client) == []
-    assert client.ask(creation("t")).topics[0].error_code == 0
+    assert client.request(creation("t")).topics[0].error_code == 0
     assert Lab(files=lab.files).boot().node.broker.topics.keys() == {"t"}
 
 
@@ -138,7 +149,7 @@ def test_a_topic_is_deleted_in_every_version(version: int) -> None:
         if version >= 6
         else DeleteTopicsRequest(topic_names=("t",))
     )
-    (result,) = client.ask(wanted, version).responses
+    (result,) = client.request(wanted, version).responses
     assert (result.name, result.error_code) == ("t", 0)
     assert names(client) == []
     assert produce(client, "t", batch(b"a")).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
@@ -147,7 +158,7 @@ def test_a_topic_is_deleted_in_every_version(version: int) -> None:
 def test_a_topic_is_deleted_by_its_id() -> None:
     _, client = booted()
     topic_id = create(client, "t")
-    (result,) = client.ask(DeleteTopicsRequest(topics=(DeleteTopicState(name=None, topic_id=topic_id),))).responses
+    (result,) = client.request(DeleteTopicsRequest(topics=(DeleteTopicState(name=None, topic_id=topic_id),))).responses
     assert (result.name, result.error_code) == ("t", 0)
 
 
@@ -156,7 +167,7 @@ def test_what_is_not_there_cannot_be_deleted() -> None:
     request = DeleteTopicsRequest(
         topics=(DeleteTopicState(name="none"), DeleteTopicState(name=None, topic_id=b"x" * 16))
     )
-    codes = [result.error_code for result in client.ask(request).responses]
+    codes = [result.error_code for result in client.request(request).responses]
     assert codes == [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID]
 
 
@@ -164,7 +175,7 @@ def test_the_files_of_a_deleted_topic_go() -> None:
     lab, client = booted()
     directory = create(client, "t").hex()
     produce(client, "t", batch(b"a"))
-    client.ask(deletion("t"))
+    client.request(deletion("t"))
     lab.sleep(120_000)
     assert [name for name in lab.files if name.startswith(directory)] == []
 
@@ -173,7 +184,7 @@ def test_a_topic_deleted_right_before_a_kill_is_gone_with_its_files() -> None:
     lab, client = booted()
     directory = create(client, "t").hex()
     produce(client, "t", batch(b"a"))
-    client.ask(deletion("t"))
+    client.request(deletion("t"))
     again = Lab(files=lab.files).boot()
     again.sleep(120_000)
     assert "t" not in again.node.broker.topics
@@ -184,7 +195,7 @@ def test_a_topic_of_the_same_name_begins_empty() -> None:
     lab, client = booted()
     create(client, "t")
     produce(client, "t", batch(b"old"))
-    client.ask(deletion("t"))
+    client.request(deletion("t"))
     create(client, "t")
     assert produce(client, "t", batch(b"new")).base_offset == 0
     again = Lab(files=lab.files).boot().connect()
@@ -194,7 +205,7 @@ def test_a_topic_of_the_same_name_begins_empty() -> None:
 def test_the_offsets_topic_cannot_be_deleted() -> None:
     lab, client = booted()
     find(client, "g")
-    assert client.ask(deletion("__consumer_offsets")).responses[0].error_code != 0
+    assert client.request(deletion("__consumer_offsets")).responses[0].error_code != 0
     assert "__consumer_offsets" in lab.node.broker.topics
 
 

@@ -14,12 +14,12 @@ from tests.support.logins import SCRAM, USERS, guarded, is_served, log_in
 
 def alter(client, *upsertions, deleted=()):
     deletions = tuple(w.ScramCredentialDeletion(name=name, mechanism=code) for name, code in deleted)
-    answer = client.ask(w.AlterUserScramCredentialsRequest(upsertions=upsertions, deletions=deletions))
+    answer = client.request(w.AlterUserScramCredentialsRequest(upsertions=upsertions, deletions=deletions))
     return [one.error_code for one in answer.results]
 
 
 def described(client, *names):
-    answer = client.ask(w.DescribeUserScramCredentialsRequest(users=tuple(w.UserName(name=one) for one in names)))
+    answer = client.request(w.DescribeUserScramCredentialsRequest(users=tuple(w.UserName(name=one) for one in names)))
     return {one.user: one.error_code or [it.iterations for it in one.credential_infos] for one in answer.results}
 
 

@@ -14,9 +14,9 @@ from odradek.core.requests.versions import served_range
 from odradek.core.wire.frames import decode_response
 from odradek.core.wire.registry import APIS
 from odradek.core.wire.versions import ApiVersionsRequest
+from tests.support.exchanges import booted
 from tests.support.lab import Client
-from tests.support.talk import booted
-from tests.support.town import Town
+from tests.support.lab_cluster import LabCluster
 
 PEOPLE = ("librdkafka", "2.16.0")
 
@@ -25,7 +25,7 @@ def ask(client: Client, version: int, name: str = PEOPLE[0], software: str = PEO
     request = ApiVersionsRequest()
     if version >= 3:
         request.client_software_name, request.client_software_version = name, software
-    return client.ask(request, version)
+    return client.request(request, version)
 
 
 @pytest.mark.parametrize("version", range(5))
@@ -63,20 +63,20 @@ def test_the_levels_of_features_are_told_the_quorums_own_too() -> None:
 
 def test_what_is_passed_on_is_advertised_as_the_controller_has_it() -> None:
     """It may be older in the middle of a rolling upgrade."""
-    town = Town(3)
+    town = LabCluster(3)
     assert town.run(10_000, lambda: town.ready)
     other = next(node for node in town.labs if node != town.controller)
-    where = town.labs[other].node.broker.metadata.controller_at
+    where = town.labs[other].node.broker.metadata.controller_address
     link = town.labs[other].node.broker.links.links[LinkKey(LANE, where.host, where.port)]
     del link.ranges[57]
     link.ranges |= {1: (4, 5), 19: (3, 6)}
 
     told = {
-        one.api_key: (one.min_version, one.max_version) for one in town.ask(other, ApiVersionsRequest(), 0).api_keys
+        one.api_key: (one.min_version, one.max_version) for one in town.request(other, ApiVersionsRequest(), 0).api_keys
     }
     assert (told[1][1], told[19]) == (served_range(1)[1], (3, 6))
     assert sorted(CLIENT_APIS) == sorted([*told, 57, 71, 72])
-    among = town.ask(other, ApiVersionsRequest(), 0, among_nodes=True).api_keys
+    among = town.request(other, ApiVersionsRequest(), 0, among_nodes=True).api_keys
     assert {one.api_key: one.max_version for one in among}[19] == served_range(19)[1]
 
 

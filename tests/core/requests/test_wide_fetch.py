@@ -11,8 +11,7 @@ from odradek.core.records.batch import parse
 from odradek.core.requests import wide_fetch
 from odradek.core.requests.fetch import FetchCall
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic
-from tests.support.secured import codes, grant, granting, limiting, revoking, secured
-from tests.support.talk import (
+from tests.support.exchanges import (
     batch,
     booted,
     create,
@@ -24,6 +23,7 @@ from tests.support.talk import (
     production,
     values,
 )
+from tests.support.secured import codes, grant, granting, limiting, revoking, secured
 
 COUNT = 5
 CHANGES = (
@@ -39,7 +39,7 @@ def drawn(rng, leaders, version):
     first = rng.randrange(len(leaders))
     topics = []
     for (name, topic_id), same in groupby(leaders[first:] + leaders[:first], lambda one: (one.name, one.partition[0])):
-        parts = [FetchPartition(partition=one.partition[1], fetch_offset=one.high) for one in same]
+        parts = [FetchPartition(partition=one.partition[1], fetch_offset=one.high_watermark) for one in same]
         for part in parts:
             part.partition_max_bytes = 200
         topics.append(FetchTopic(topic=name, topic_id=topic_id, partitions=parts))
@@ -70,10 +70,10 @@ def lived(seed, version):
     for step in range(90):
         topics |= {name: (topic, [*topic.leaders]) for name, topic in broker.topics.items()}
         app.send(drawn(rng, topics["a"][1] + topics["b"][1], version), version)
-        answered.append(app.answers())
+        answered.append(app.responses_waiting())
         leader = rng.choice(topics["b"][1])
         if step % 10 in (6, 8):
-            root.ask(CHANGES[step // 10 % len(CHANGES)][step % 10 == 8])
+            root.request(CHANGES[step // 10 % len(CHANGES)][step % 10 == 8])
         elif step == 87:
             lab.act(lambda now, out, log=leader.log: log.quarantine("damaged", out))
         elif step % 10 == 1:
@@ -81,8 +81,8 @@ def lived(seed, version):
         elif step % 10 == 3:
             delete_records(root, "b", -1, leader.partition[1])
         for _ in range(rng.randrange(3)):
-            root.ask(production(rng.choice("ab"), batch(b"v"), rng.randrange(COUNT)), 12)
-        answered.append(app.answers())
+            root.request(production(rng.choice("ab"), batch(b"v"), rng.randrange(COUNT)), 12)
+        answered.append(app.responses_waiting())
         lab.sleep(100)
     assert not any(leader.listeners for _, leaders in topics.values() for leader in leaders)
     traffic = topics["b"][0].traffic
@@ -121,7 +121,7 @@ def test_a_right_that_is_revoked_during_the_wait_hides_the_marks():
     grant(root, "READ TOPIC t")
     waiting(app)
 
-    root.ask(revoking())
+    root.request(revoking())
     lab.sleep(500)
 
     response = app.take()

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core.wire.frames import decode_request, encode_request, payload
 from odradek.core.wire.produce_form import ProduceForm
-from tests.support.talk import production
+from tests.support.exchanges import production
 
 
 @pytest.mark.parametrize("version", range(7, 14))

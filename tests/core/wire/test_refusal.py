@@ -7,8 +7,8 @@ from odradek.core.wire.frames import decode_response, encode_response, payload
 from odradek.core.wire.refusal import refusal
 from odradek.core.wire.registry import APIS
 from odradek.sim.clients.contents import filled
+from tests.support.exchanges import produced, production
 from tests.support.secured import CODELESS, codes
-from tests.support.talk import produced, production
 
 
 @pytest.mark.parametrize("key", sorted(CLIENT_APIS | CONTROLLER_APIS))

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from odradek.core.metrics.metric import Figure, Kind
+from odradek.core.metrics.metric import Kind, Metric
 from odradek.io.broker.metrics.pages import TABLES
 from tests.docs.markdown import code, plain, table
 
@@ -16,17 +16,17 @@ def parts() -> Iterator[str]:
         "A node serves these on [`/metrics`](../operating/monitoring.md). A name in brackets is the spelling with "
         "`http.metrics.names=flat`. The [lag monitor](../operating/lag.md#the-monitor) has metrics of its own."
     )
-    figures: dict[str, Figure] = {}
+    figures: dict[str, Metric] = {}
     labels: dict[str, dict[str, None]] = {}
     for one in TABLES:
         for figure in (*one.each, *one.groups, *one.sums, *one.peaks):
             own = () if figure in one.sums or figure in one.peaks else one.labels
             figures.setdefault(figure.name, figure)
-            labels.setdefault(figure.name, {}).update(dict.fromkeys((*own, *dict(figure.under))))
+            labels.setdefault(figure.name, {}).update(dict.fromkeys((*own, *dict(figure.aggregate_labels))))
 
     sections: dict[str, list[tuple[str, ...]]] = {title: [] for title in SECTIONS.values()}
     for name, figure in sorted(figures.items()):
-        names = f"`{name}`" + (f" (`{figure.flat}`)" if figure.flat else "")
+        names = f"`{name}`" + (f" (`{figure.flat_name}`)" if figure.flat_name else "")
         row = (names, KINDS.get(figure.kind, figure.kind.value), code(labels[name]), plain(figure.help))
         sections[SECTIONS[name.partition("_")[0]]].append(row)
     for title, rows in sections.items():

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 
 from odradek.core.config import foreign, topic
-from odradek.core.config.broker import ALONE, BROKER
+from odradek.core.config.broker import BROKER, SINGLE_NODE_DEFAULTS
 from odradek.core.config.setting import INT_MAX, LONG_MAX, Setting
 from tests.docs.markdown import code, plain, table
 
@@ -51,7 +51,7 @@ def _values(row: Setting) -> str:
 def _default(row: Setting) -> str:
     """The settings that are used in its place come before its own default."""
     places = [f"`{name}`" for name, _ in row.synonyms] + ([f"`{row.default}`"] if row.default else [])
-    alone = f"; `{ALONE[row.name]}` on a single node" if row.name in ALONE else ""
+    alone = f"; `{SINGLE_NODE_DEFAULTS[row.name]}` on a single node" if row.name in SINGLE_NODE_DEFAULTS else ""
     return ", else ".join(places) + alone
 
 

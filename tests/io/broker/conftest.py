@@ -38,7 +38,7 @@ class Client:
             data += more
         return data
 
-    def ask(self, verb, payload=b""):
+    def request(self, verb, payload=b""):
         self.send(verb.encode().ljust(8) + payload)
         return self.answer()
 

@@ -30,7 +30,7 @@ class Dialled:
     def wait(self, *kinds):
         """The first event of these kinds, once it is there."""
         for _ in range(100_000):
-            assert self.client.ask("echo") is not None
+            assert self.client.request("echo") is not None
             found = self.seen(*kinds)
             if found:
                 return found[0]
@@ -195,7 +195,7 @@ def test_a_hub_that_ends_while_it_dials_leaves_nothing_behind(serve, names):
     with deaf() as port:
         dialled = Dialled(serve, port=port)
         dialled.client.send(b"dial    somewhere 1")
-        dialled.client.ask("echo")
+        dialled.client.request("echo")
         assert dialled.hub.stop() == ""
         assert not dialled.hub.hub.net.dialler.attempts
     found.set()
@@ -210,7 +210,7 @@ def test_connections_that_the_node_dialled_are_not_counted_and_may_be_silent(ser
         slow = dialled.hub.client()
         slow.sock.sendall(b"\0\0")
         assert slow.answer() is None
-        assert dialled.hub.client().ask("echo") is not None
+        assert dialled.hub.client().request("echo") is not None
         assert dialled.seen(ev.Closed) == []
         sock.close()
 

@@ -17,14 +17,14 @@ def kinds(hub):
 
 def test_the_first_event_of_a_life_is_started(serve):
     hub = serve()
-    hub.client().ask("echo")
+    hub.client().request("echo")
 
     assert kinds(hub) == [ev.Started, ev.SpaceMeasured, ev.Opened, ev.Received]
 
 
 def test_a_node_knows_how_much_space_there_is_when_it_is_asked(serve, tmp_path):
     hub = serve()
-    hub.client().ask("echo")
+    hub.client().request("echo")
 
     (space,) = [event for event in hub.node.seen if isinstance(event, ev.SpaceMeasured)]
     found = os.statvfs(tmp_path)
@@ -33,13 +33,13 @@ def test_a_node_knows_how_much_space_there_is_when_it_is_asked(serve, tmp_path):
 
 
 def test_a_frame_is_answered(serve):
-    assert serve().client().ask("echo", b"hello") == b"echo    hello"
+    assert serve().client().request("echo", b"hello") == b"echo    hello"
 
 
 def test_a_node_is_told_both_ends_of_a_connection(serve):
     hub = serve()
     client = hub.client()
-    client.ask("echo")
+    client.request("echo")
 
     (opened,) = [event for event in hub.node.seen if isinstance(event, ev.Opened)]
     assert opened == ev.Opened(1, client.sock.getsockname(), client.sock.getpeername())
@@ -48,8 +48,8 @@ def test_a_node_is_told_both_ends_of_a_connection(serve):
 def test_a_frame_belongs_to_the_node_and_can_be_written_to(serve):
     hub = serve()
     client = hub.client()
-    client.ask("echo", b"one")
-    client.ask("echo", b"two")
+    client.request("echo", b"one")
+    client.request("echo", b"two")
 
     first, second = [event.frame for event in hub.node.seen if isinstance(event, ev.Received)]
     first[:4] = b"ECHO"
@@ -83,9 +83,9 @@ def test_offered_frames_that_the_node_does_not_take_follow_one_by_one(serve):
 def test_an_append_is_answered_and_read_back(serve):
     client = serve().client()
 
-    assert client.ask("append", b"hello ") == b"done"
-    assert client.ask("durable", b"world") == b"done"
-    assert client.ask("read") == b"hello world"
+    assert client.request("append", b"hello ") == b"done"
+    assert client.request("durable", b"world") == b"done"
+    assert client.request("read") == b"hello world"
 
 
 def test_a_completion_never_arrives_inside_the_step_that_asked_for_it(serve):
@@ -101,7 +101,7 @@ def test_a_completion_never_arrives_inside_the_step_that_asked_for_it(serve):
 
     hub = serve(Watchful())
 
-    assert hub.client().ask("append", b"x") == b"done"
+    assert hub.client().request("append", b"x") == b"done"
     assert hub.stop() == ""
 
 
@@ -114,7 +114,7 @@ def test_events_of_one_batch_carry_one_time(serve):
             return super().step(event, now)
 
     client = serve(Clocked()).client()
-    client.ask("append", b"x")
+    client.request("append", b"x")
 
     (received,) = [now for kind, now in times if kind is ev.Received]
     (done,) = [now for kind, now in times if kind is ev.Done]
@@ -134,7 +134,7 @@ def test_the_node_is_woken_at_its_deadline_and_not_before(serve):
 
     hub = serve(Sleepy())
 
-    assert hub.client().ask("later", b"30") == b"later"
+    assert hub.client().request("later", b"30") == b"later"
     ((deadline, mono),) = woken
     assert mono >= deadline
 
@@ -144,9 +144,9 @@ def test_a_hub_that_never_rests_wakes_the_node_all_the_same(serve):
     client = hub.client()
     whole = hub.hub._round
     hub.hub._round = lambda ready, *events: (whole(ready, *events), hub.hub.ring())
-    client.ask("echo")
+    client.request("echo")
 
-    assert client.ask("later", b"30") == b"later"
+    assert client.request("later", b"30") == b"later"
 
 
 def test_a_node_that_wants_to_be_woken_over_and_over_can_still_be_stopped(serve):
@@ -154,14 +154,14 @@ def test_a_node_that_wants_to_be_woken_over_and_over_can_still_be_stopped(serve)
         deadline = property(lambda self: 1, lambda self, when: None)
 
     hub = serve(Restless())
-    hub.client().ask("echo")
+    hub.client().request("echo")
 
     assert hub.stop() == ""
 
 
 def test_an_idle_hub_takes_no_rounds(serve):
     hub = serve()
-    hub.client().ask("echo")
+    hub.client().request("echo")
     rounds = []
     whole = hub.hub._round
     hub.hub._round = lambda ready, *events: (rounds.append(ready), whole(ready, *events))
@@ -174,7 +174,7 @@ def test_an_idle_hub_takes_no_rounds(serve):
 def test_a_stopping_node_that_halts_ends_the_run_cleanly(serve):
     hub = serve()
     client = hub.client()
-    client.ask("echo")
+    client.request("echo")
 
     assert hub.stop() == ""
     assert kinds(hub)[-1] is ev.Stopping
@@ -191,14 +191,14 @@ def test_a_node_that_does_not_stop_is_given_up(serve):
 
 def test_a_fault_of_the_node_ends_the_run_with_its_reason(serve):
     hub = serve()
-    hub.client().ask("halt", b"disk on fire")
+    hub.client().request("halt", b"disk on fire")
 
     assert hub.join() == "disk on fire"
 
 
 def test_a_bug_of_the_node_ends_the_run_with_its_exception(serve):
     hub = serve()
-    hub.client().ask("break")
+    hub.client().request("break")
 
     assert isinstance(hub.join(), AssertionError)
 
@@ -207,7 +207,7 @@ def test_nothing_stays_open_when_the_hub_has_ended(serve):
     before = sorted(os.listdir("/dev/fd"))
     hub = serve()
     client = hub.client()
-    client.ask("durable", b"x")
+    client.request("durable", b"x")
     hub.stop()
     client.sock.close()
 
@@ -226,7 +226,7 @@ def test_clients_that_come_before_the_node_is_ready_are_served_when_it_is(serve)
                 return [do.note("ready")]
             return super().step(event, now)
 
-    assert serve(Slow()).client().ask("echo") == b"echo    "
+    assert serve(Slow()).client().request("echo") == b"echo    "
 
 
 @pytest.mark.parametrize("busy_poll_us", [0, 50])
@@ -243,14 +243,14 @@ def test_each_connection_is_closed_exactly_once(serve):
     hub = serve()
     clients = [hub.client() for _ in range(5)]
     for client in clients:
-        client.ask("echo")
-    clients[0].ask("bye")
+        client.request("echo")
+    clients[0].request("bye")
     clients[1].send(b"bye     ")
     clients[1].sock.close()
     clients[2].sock.close()
-    hub.client().ask("echo")
+    hub.client().request("echo")
     while len([event for event in hub.node.seen if isinstance(event, ev.Closed)]) < 3:
-        hub.client().ask("echo")
+        hub.client().request("echo")
 
     closed = [event.conn for event in hub.node.seen if isinstance(event, ev.Closed)]
     assert sorted(closed[:3]) == [1, 2, 3]
@@ -261,11 +261,11 @@ def test_other_tasks_run_while_a_client_sends_one_request_after_the_other(serve)
     hub = serve()
     client, ran = hub.client(), threading.Event()
     for _ in range(20):
-        client.ask("echo")
+        client.request("echo")
 
     hub.token.run_sync_soon(ran.set)
 
-    assert any(client.ask("echo") and ran.is_set() for _ in range(2_000))
+    assert any(client.request("echo") and ran.is_set() for _ in range(2_000))
 
 
 def test_a_busy_hub_waits_for_the_next_request_without_trio(serve, monkeypatch):
@@ -276,6 +276,6 @@ def test_a_busy_hub_waits_for_the_next_request_without_trio(serve, monkeypatch):
     client = serve().client()
 
     for _ in range(100):
-        client.ask("echo")
+        client.request("echo")
 
     assert len(sleeps) <= 1

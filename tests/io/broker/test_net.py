@@ -21,7 +21,7 @@ def hungry(hub):
 def test_a_frame_of_any_size_arrives_whole(serve, size):
     payload = bytes(range(256)) * (size // 256 + 1)
 
-    assert serve().client().ask("echo", payload[:size]) == b"echo    " + payload[:size]
+    assert serve().client().request("echo", payload[:size]) == b"echo    " + payload[:size]
 
 
 @pytest.mark.parametrize("step", [1, 3, 1000])
@@ -59,7 +59,7 @@ def test_an_announced_length_takes_no_memory_until_bytes_come(serve):
     hub = serve(frame_bytes_max=100 * MIB)
     client = hub.client()
     client.sock.sendall((100 * MIB).to_bytes(4, "big") + bytes(20))
-    hub.client().ask("echo")
+    hub.client().request("echo")
 
     assert hungry(hub)[0] == 0
 
@@ -69,7 +69,7 @@ def test_room_for_a_frame_is_at_most_four_times_what_came(serve):
     client = hub.client()
     client.sock.sendall((100 * MIB).to_bytes(4, "big") + bytes(1 * MIB))
     while hub.inside(lambda: sum(inbox.filled for inbox in hub.hub.net.receiver.growing)) < MIB:
-        hub.client().ask("echo")
+        hub.client().request("echo")
 
     assert hungry(hub)[0] <= 4 * MIB
 
@@ -91,7 +91,7 @@ def test_unfinished_frames_beyond_the_bound_wait_for_the_oldest_and_all_arrive(s
     stream = len(frame).to_bytes(4, "big") + frame
     for client in clients:
         client.sock.sendall(stream[:200_000])
-    hub.client().ask("echo")
+    hub.client().request("echo")
     for client in clients:
         client.sock.setblocking(False)
     left = dict.fromkeys(clients, stream[200000:])
@@ -123,10 +123,10 @@ def test_a_peer_that_takes_no_answers_is_not_read_from_and_then_closed(serve):
     client = hub.client()
     client.send(b"flood   64")
     while not hub.inside(lambda: [conn for conn in hub.hub.net.by_id.values() if conn.stuck]):
-        hub.client().ask("echo")
+        hub.client().request("echo")
     client.send(*[b"echo    " + bytes(1000)] * 100)
     while not any(isinstance(event, ev.Closed) for event in hub.node.seen):
-        hub.client().ask("echo")
+        hub.client().request("echo")
 
     assert sum(isinstance(event, ev.Received) and len(event.frame) > 1000 for event in hub.node.seen) == 0
     assert "takes no answers" in [fields.get("why") for _, fields in hub.notes]
@@ -137,7 +137,7 @@ def test_answers_kept_for_peers_that_do_not_read_are_bounded(serve):
     client = hub.client()
     client.send(b"flood   64")
     while not any(isinstance(event, ev.Closed) for event in hub.node.seen):
-        hub.client().ask("echo")
+        hub.client().request("echo")
 
     assert hub.inside(lambda: hub.hub.net.memory) == 0
     reasons = [fields.get("why") for _, fields in hub.notes]
@@ -157,7 +157,7 @@ def test_a_paused_connection_delivers_nothing_until_it_is_resumed(serve):
     client, other = hub.client(), hub.client()
     client.send(b"pause   ", b"echo    1", b"echo    2")
     client.send(b"echo    3")
-    assert other.ask("echo") == b"echo    "
+    assert other.request("echo") == b"echo    "
     before = [bytes(event.frame) for event in hub.node.seen if isinstance(event, ev.Received) and event.conn == 1]
     other.send(b"resume  ")
 
@@ -177,18 +177,18 @@ def test_close_lets_everything_sent_before_leave(serve):
 def test_one_connection_too_many_is_closed_at_once(serve):
     hub = serve(connections_max=2)
     first, second = hub.client(), hub.client()
-    first.ask("echo")
-    second.ask("echo")
+    first.request("echo")
+    second.request("echo")
 
     assert hub.client().answer() is None
-    assert first.ask("echo") == b"echo    "
+    assert first.request("echo") == b"echo    "
 
 
 def test_a_client_for_which_there_is_no_descriptor_waits_until_another_left(serve):
     hub = serve(open_files=3)
     first, second = hub.client(), hub.client()
-    assert first.ask("append", b"kept") == b"done"
-    assert second.ask("echo") == b"echo    "
+    assert first.request("append", b"kept") == b"done"
+    assert second.request("echo") == b"echo    "
     third = hub.client()
     third.send(b"echo    ")
     assert hub.inside(lambda: hub.hub.net.clients) == 2
@@ -196,19 +196,19 @@ def test_a_client_for_which_there_is_no_descriptor_waits_until_another_left(serv
     first.sock.close()
 
     assert third.answer() == b"echo    "
-    assert second.ask("read") == b"kept"
+    assert second.request("read") == b"kept"
 
 
 def test_one_connection_of_a_host_too_many_is_closed_at_once(serve):
     hub = serve(connections_per_host=1)
     first = hub.client()
-    first.ask("echo")
+    first.request("echo")
     assert hub.client().answer() is None
     first.sock.close()
 
     while not any(isinstance(event, ev.Closed) for event in hub.node.seen):
         hub.inside(lambda: None)
-    assert hub.client().ask("echo") == b"echo    "
+    assert hub.client().request("echo") == b"echo    "
 
 
 @pytest.mark.parametrize("size", [5, 40_000, 3 * MIB])
@@ -216,19 +216,19 @@ def test_a_slice_of_a_file_is_sent(serve, size):
     hub = serve()
     client = hub.client()
     data = bytes(range(251)) * (size // 251 + 1)
-    client.ask("append", data)
+    client.request("append", data)
 
-    assert client.ask("slice", b"%d" % size) == data[:size]
+    assert client.request("slice", b"%d" % size) == data[:size]
 
 
 def test_a_slice_of_a_removed_file_is_still_sent(serve):
     hub = serve()
     client = hub.client()
-    client.ask("append", bytes(20 * MIB))
+    client.request("append", bytes(20 * MIB))
     client.send(b"slice   %d" % (20 * MIB))
     other = hub.client()
-    other.ask("echo")
-    other.ask("cut", b"%d" % (20 * MIB))
+    other.request("echo")
+    other.request("cut", b"%d" % (20 * MIB))
     hub.inside(lambda: hub.hub.disk.remove(Remove("toy/log", None)))
 
     assert client.answer() == bytes(20 * MIB)
@@ -237,11 +237,11 @@ def test_a_slice_of_a_removed_file_is_still_sent(serve):
 def test_a_slice_whose_bytes_were_cut_off_ends_the_connection(serve):
     hub = serve()
     client, other = hub.client(), hub.client()
-    client.ask("append", bytes(20 * MIB))
+    client.request("append", bytes(20 * MIB))
     client.send(b"slice   %d" % (20 * MIB))
-    other.ask("echo")
-    assert other.ask("cut", b"0") == b"done"
-    other.ask("append", b"\1" * (20 * MIB))
+    other.request("echo")
+    assert other.request("cut", b"0") == b"done"
+    other.request("append", b"\1" * (20 * MIB))
 
     head = client.exactly(4)
     data = b""
@@ -253,7 +253,7 @@ def test_a_slice_whose_bytes_were_cut_off_ends_the_connection(serve):
 
 
 def test_a_slice_of_a_missing_file_ends_the_connection(serve):
-    assert serve().client().ask("slice", b"10") is None
+    assert serve().client().request("slice", b"10") is None
 
 
 class Rotten:
@@ -280,14 +280,14 @@ class Rotten:
 def test_bytes_the_disk_does_not_give_end_the_connection_and_the_node_hears_of_them(serve, monkeypatch, size, found_at):
     hub = serve()
     client = hub.client()
-    client.ask("append", bytes(size))
+    client.request("append", bytes(size))
     Rotten(monkeypatch, min(size // 2, 50_000))
 
     client.send(b"slice   %d" % size)
     while client.sock.recv(1 << 16):
         pass
 
-    assert hub.client().ask("echo") == b"echo    "
+    assert hub.client().request("echo") == b"echo    "
     told = [event for event in hub.node.seen if isinstance(event, ev.Unreadable | ev.Closed)]
     assert told == [ev.Unreadable("toy/log", found_at, "EIO"), ev.Closed(1)]
 
@@ -296,21 +296,21 @@ def test_bytes_the_disk_does_not_give_end_the_connection_and_the_node_hears_of_t
 def test_a_file_that_somebody_else_cut_ends_the_connection_and_the_node_hears_of_it(serve, size):
     hub = serve()
     client = hub.client()
-    client.ask("append", bytes(size))
+    client.request("append", bytes(size))
     os.truncate(hub.root / "toy" / "log", 10)
 
     client.send(b"slice   %d" % size)
     while client.sock.recv(1 << 16):
         pass
 
-    assert hub.client().ask("echo") == b"echo    "
+    assert hub.client().request("echo") == b"echo    "
     assert ev.Unreadable("toy/log", 10, "EOF") in hub.node.seen
 
 
 def test_a_peer_that_goes_while_a_slice_is_sent_is_no_fault_of_the_disk(serve, monkeypatch):
     hub = serve()
     client = hub.client()
-    client.ask("append", bytes(200_000))
+    client.request("append", bytes(200_000))
 
     def reset(to, fd, at, size):
         raise ConnectionResetError(errno.ECONNRESET, "reset")
@@ -320,5 +320,5 @@ def test_a_peer_that_goes_while_a_slice_is_sent_is_no_fault_of_the_disk(serve, m
 
     while client.sock.recv(1 << 16):
         pass
-    assert hub.client().ask("echo") == b"echo    "
+    assert hub.client().request("echo") == b"echo    "
     assert not [event for event in hub.node.seen if isinstance(event, ev.Unreadable)]

@@ -10,7 +10,7 @@ import pytest
 from odradek.io.base.words import command_first
 from odradek.io.cli import profile_files
 from odradek.io.cli.commands import COMMANDS
-from odradek.io.cli.terminal import Parser, reaching, security
+from odradek.io.cli.terminal import Parser, add_cluster_options, security
 
 
 @pytest.fixture(autouse=True)
@@ -30,7 +30,7 @@ def prod(odradek, monkeypatch):
 
 def reached(*argv):
     parser = Parser("", "", "")
-    reaching(parser)
+    add_cluster_options(parser)
     chosen = parser.parse_args(argv)
     return chosen.brokers, security(chosen).get("sasl.password")
 
@@ -136,7 +136,7 @@ def test_only_a_terminal_gets_the_table_of_topics(odradek, at_broker, monkeypatc
 def test_an_option_with_two_different_values_gets_one_warning(capsys, line, repeated):
     parser = Parser("", "", "")
     parser.add_argument("topic")
-    reaching(parser)
+    add_cluster_options(parser)
 
     assert parser.parse_args(command_first(line.split())[1:]).brokers == "a:1"
 

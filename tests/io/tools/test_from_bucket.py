@@ -33,8 +33,8 @@ from tests.compat.harness import eventually
 from tests.support import seaweed, secured, sharing
 from tests.support.compacting import keyed
 from tests.support.described import DESCRIBING, ROUND_MS, lost
+from tests.support.exchanges import alter, commit, coordinating, create, find, produce
 from tests.support.scraping import get, http_port
-from tests.support.talk import alter, commit, coordinating, create, find, produce
 from tests.support.tiers import STORE, TIERED, fill, filled, tiered_lab, waited
 from tests.support.transacting import another
 
@@ -56,7 +56,7 @@ def objects():
     for name, settings in {"old": TIERED, "table": {"cleanup_policy": "compact"}, "plain": {}}.items():
         create(client, name, **{**settings, "retention_ms": "-1"})
     find(client, "g")
-    client.ask(coordinating("a", 4, kind=1), 4)
+    client.request(coordinating("a", 4, kind=1), 4)
     kept, aborted, undecided = (another(lab, name) for name in "abc")
     for number, one in enumerate((kept, aborted, kept, aborted, kept, kept)):
         one.write(b"%d" % number + b"." * 105)
@@ -74,7 +74,7 @@ def objects():
     key = {"keytype": "SCHEMA", "subject": "s", "version": 1, "magic": 1}
     schema = {"subject": "s", "version": 1, "id": 7, "schema": '"int"', "deleted": False}
     produce(client, "_schemas", bytes(keyed(f"{json.dumps(key)}={json.dumps(schema)}".replace(" ", ""), lab.wall)))
-    client.ask(AlterUserScramCredentialsRequest(upsertions=(upsertion("app", "secret", "SCRAM-SHA-256"),)))
+    client.request(AlterUserScramCredentialsRequest(upsertions=(upsertion("app", "secret", "SCRAM-SHA-256"),)))
     alter(client, BROKER_RESOURCE, "", message_max_bytes="99999", log_message_timestamp_type="LogAppendTime")
     alter(client, GROUP_RESOURCE, "g", consumer_session_timeout_ms="50000")
     lab.sleep(3 * ROUND_MS)
@@ -264,7 +264,7 @@ def transactions():
     lab = tiered_lab(DESCRIBING | ONE_LOG)
     client = lab.connect()
     create(client, "t", **TIERED)
-    client.ask(coordinating("a", 4, kind=1), 4)
+    client.request(coordinating("a", 4, kind=1), 4)
     producers = [another(lab, name) for name in "ab"]
     for turn in range(8):
         commits = (turn % 2 == 0, turn % 3 == 0)
@@ -380,7 +380,7 @@ def test_a_wrong_command_is_explained(odradek, tmp_path, words, complaint):
 
 @pytest.mark.expects_errors("the bucket fails")
 def test_refused_keys_are_reported_everywhere_and_shown_nowhere(odradek, tmp_path):
-    with seaweed.Proxy(behind=0) as refusing:
+    with seaweed.Proxy(upstream_port=0) as refusing:
         refusing.shares = {"deny": 1}
         config = seaweed.settings(refusing.port, "refused") | QUICK | {"http.listener": "0"}
         (tmp_path / "keys").write_text("".join(f"{name}={value}\r\n" for name, value in config.items()), "utf-8-sig")

@@ -71,20 +71,22 @@ class Pair:
 
 def _clean(side):
     side.disconnect()
-    if side.ask("DeleteAcls", 1, filters=[ANY_ACL])["filter_results"][0]["matching_acls"]:
+    if side.request("DeleteAcls", 1, filters=[ANY_ACL])["filter_results"][0]["matching_acls"]:
         side.catch_up()
-    topics = [one["name"] for one in side.ask("Metadata", 1, topics=None)["topics"] if one["name"].startswith(PREFIX)]
-    side.ask("DeleteTopics", 5, topic_names=topics, timeout_ms=30_000)
-    for quota in side.ask("DescribeClientQuotas", 1)["entries"]:
+    topics = [
+        one["name"] for one in side.request("Metadata", 1, topics=None)["topics"] if one["name"].startswith(PREFIX)
+    ]
+    side.request("DeleteTopics", 5, topic_names=topics, timeout_ms=30_000)
+    for quota in side.request("DescribeClientQuotas", 1)["entries"]:
         changes = [{"key": one["key"], "remove": True} for one in quota["values"]]
-        side.ask("AlterClientQuotas", 1, entries=[quota | {"ops": changes}])
-    for user in side.ask("DescribeUserScramCredentials", 0, users=None)["results"]:
+        side.request("AlterClientQuotas", 1, entries=[quota | {"ops": changes}])
+    for user in side.request("DescribeUserScramCredentials", 0, users=None)["results"]:
         for credential in user["credential_infos"]:
-            side.ask("AlterUserScramCredentials", 0, deletions=[credential | {"name": user["user"]}])
+            side.request("AlterUserScramCredentials", 0, deletions=[credential | {"name": user["user"]}])
     for name, source in DYNAMIC_SOURCES.items():
         resource = {"resource_type": BROKER, "resource_name": name, "configuration_keys": None}
-        for setting in side.ask("DescribeConfigs", 4, resources=[resource])["results"][0]["configs"]:
+        for setting in side.request("DescribeConfigs", 4, resources=[resource])["results"][0]["configs"]:
             if setting["config_source"] == source:
                 removal = {"name": setting["name"], "value": None, "config_operation": DELETE}
-                side.ask("IncrementalAlterConfigs", 1, resources=[resource | {"configs": [removal]}])
+                side.request("IncrementalAlterConfigs", 1, resources=[resource | {"configs": [removal]}])
     side.catch_up()

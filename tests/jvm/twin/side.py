@@ -34,10 +34,10 @@ class Side:
         """This node's id, by the kind and the value of Kafka's."""
         self._connections = {}
         self._marks = itertools.count(int(time.time()))
-        served = self.ask("ApiVersions", 0)["api_keys"]
+        served = self.request("ApiVersions", 0)["api_keys"]
         self.versions = {row["api_key"]: (row["min_version"], row["max_version"]) for row in served}
 
-    def ask(self, api, version, **values):
+    def request(self, api, version, **values):
         """The answer, after the errors that every client retries."""
         for tries in range(1, round(TIMEOUT_S / PAUSE_S) + 1):
             self.send(api, version, values)
@@ -85,13 +85,13 @@ class Side:
     def _pass_mark(self, mark):
         entity = {"entity_type": "client-id", "entity_name": BARRIER, "match": BARRIER}
         change = {"key": "consumer_byte_rate", "value": mark}
-        self.ask("AlterClientQuotas", 1, entries=[{"entity": [entity], "ops": [change]}])
+        self.request("AlterClientQuotas", 1, entries=[{"entity": [entity], "ops": [change]}])
         self.wait_for(lambda answer: str(mark) in str(answer), "DescribeClientQuotas", 1, components=[entity])
 
     def wait_for(self, condition, api, version, **values):
         """Repeat a request until its answer meets the condition."""
         deadline = time.monotonic() + TIMEOUT_S
-        while not condition(answer := self.ask(api, version, **values)):
+        while not condition(answer := self.request(api, version, **values)):
             assert time.monotonic() < deadline, f"{self.address} still answers {api} with {answer}"
             time.sleep(0.002)
 

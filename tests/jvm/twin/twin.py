@@ -78,10 +78,10 @@ class Twin:
 
     # Requests
 
-    def ask(self, api, label="", version=None, **values):
+    def request(self, api, label="", version=None, **values):
         """Send a request to both nodes, and return Kafka's answer.  `label` names what is special about it."""
         version = self.version(api) if version is None else version
-        answers = [side.ask(api, version, **values) for side in self.sides]
+        answers = [side.request(api, version, **values) for side in self.sides]
         if api in DECIDED and not values.get("validate_only") and OK in error_codes(answers):
             self.catch_up()
         return self._compare(api, label, version, values, *answers)
@@ -143,11 +143,11 @@ class Twin:
         settings = {"segment_ms": 2**62, "retention_ms": -1} | settings
         configs = [{"name": key.replace("_", "."), "value": str(value)} for key, value in settings.items()]
         topic = {"name": self.prefix + name, "num_partitions": partitions, "replication_factor": 1, "configs": configs}
-        self.learn_ids(self.ask("CreateTopics", version=7, topics=[topic]))
+        self.learn_ids(self.request("CreateTopics", version=7, topics=[topic]))
 
     def create_again(self, name):
         """Delete a topic and create it anew, when the coordinators have dropped its offsets."""
-        self.ask("DeleteTopics", version=5, topic_names=[self.prefix + name], timeout_ms=30_000)
+        self.request("DeleteTopics", version=5, topic_names=[self.prefix + name], timeout_ms=30_000)
         self.catch_up()
         self.create(name)
 

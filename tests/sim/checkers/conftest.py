@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.quorum.image import Image
-from odradek.core.quorum.partitions import Terms
+from odradek.core.quorum.partitions import ElectionSettings
 from odradek.core.quorum.records import PartitionRecord, RegisterBrokerRecord, TopicRecord
 from odradek.core.quorum.view import DecisionAction
 from odradek.core.types import NodeId, TopicPartition
@@ -29,7 +29,7 @@ class Case:
         first = {"replicas": NODES, "isr": NODES, "leader": 1, "leader_epoch": 0, "partition_epoch": 0}
         self.image.apply(PartitionRecord(partition_id=0, topic_id=TOPIC, **first))
         known = {node: Known((lives or {}).get(node, node), 10) for node in NODES}
-        terms = Terms(min_insync=2, unclean=False, synced=False)
+        terms = ElectionSettings(min_insync=2, unclean=False, synced=False)
         self.judge = judge(Start("t-0", terms, 10, self.image, self.partition, known), self.counted.append)
 
     @property

@@ -10,8 +10,8 @@ from odradek.core.replica.leader import Leader
 from odradek.sim.checkers.agreement import Agreement, check_fenced
 from odradek.sim.checkers.invariants import Marks
 from odradek.sim.world import Violation, World
-from odradek.sim.world.chance import stream
 from odradek.sim.world.disk import Disk
+from odradek.sim.world.randomness import stream
 
 
 class Replica:
@@ -129,11 +129,11 @@ def test_two_do_not_lead_a_partition_in_one_epoch_and_each_that_begins_is_told_o
 def test_nothing_is_committed_while_too_few_are_in_sync(agreement):
     node = leading(3)
     leader = node.broker.replicas.by_log["t-0"]
-    leader.isr, leader.partition_epoch, leader.high = (1,), 5, 8
+    leader.isr, leader.partition_epoch, leader.high_watermark = (1,), 5, 8
     host = SimpleNamespace(name="n1", lives=1, node=node)
     agreement.stepped(host, None, [])
 
-    leader.high = 9
+    leader.high_watermark = 9
     with pytest.raises(Violation, match=r"^NoLossBelowMinIsrFailures"):
         agreement.stepped(host, None, [])
 
@@ -153,7 +153,7 @@ def test_nobody_leads_an_epoch_in_two_of_its_lives(agreement):
 @pytest.mark.interpreted
 def test_who_is_elected_has_all_that_was_committed(agreement):
     marks = agreement.marks["n1"] = Marks()
-    marks.highs["t-0"] = 8
+    marks.high_watermarks["t-0"] = 8
     agreement._successions("n2", 1, leading(4, end=8))
 
     with pytest.raises(Violation, match=r"^CandidateCompleteness"):
@@ -164,7 +164,7 @@ def test_who_is_elected_has_all_that_was_committed(agreement):
 def test_who_hears_late_of_an_election_that_others_have_followed_may_have_less(agreement):
     agreement.marks["n1"] = marks = Marks()
     agreement._successions("n1", 1, leading(5))
-    marks.highs["t-0"] = 9
+    marks.high_watermarks["t-0"] = 9
 
     agreement._successions("n2", 1, leading(4, end=7))
 

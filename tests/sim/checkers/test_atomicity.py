@@ -2,19 +2,19 @@
 
 import pytest
 
-from odradek.sim.checkers.atomicity import INPUT, OUTPUT, Atomicity, Standing, Txn
+from odradek.sim.checkers.atomicity import INPUT, OUTPUT, Atomicity, Txn, TxnStatus
 from odradek.sim.world import Violation, World
 
 IN, OUT = (INPUT, 0), (OUTPUT, 0)
 
 
-def begun(standing=Standing.OPEN):
+def begun(standing=TxnStatus.OPEN):
     atomicity, txn = Atomicity(World("1"), beyond=False), Txn("t", {IN: ["a", "b"]}, {IN: 7}, standing, {(IN, "a"): 4})
     atomicity.begin(txn)
     return atomicity, txn
 
 
-@pytest.mark.parametrize("standing", [Standing.OPEN, Standing.ABORTED])
+@pytest.mark.parametrize("standing", [TxnStatus.OPEN, TxnStatus.ABORTED])
 def test_nothing_of_a_transaction_is_visible_unless_its_commit_was_asked_for(standing):
     atomicity, _ = begun(standing)
 
@@ -25,7 +25,7 @@ def test_nothing_of_a_transaction_is_visible_unless_its_commit_was_asked_for(sta
 
 
 def test_one_record_that_was_read_demands_the_others():
-    atomicity, _ = begun(Standing.ASKED)
+    atomicity, _ = begun(TxnStatus.ASKED)
     atomicity.check_atomic({IN: []})
     atomicity.read(IN, 4, "a")
 
@@ -36,7 +36,7 @@ def test_one_record_that_was_read_demands_the_others():
 def test_a_transaction_below_the_stable_offset_must_not_commit_later():
     atomicity, txn = begun()
     atomicity.stable(IN, 4)
-    assert txn.doom is None
+    assert txn.violation_if_committed is None
     atomicity.stable(IN, 5)
 
     with pytest.raises(Violation, match="stable up to 5"):

@@ -4,14 +4,14 @@ import attrs
 import pytest
 
 from odradek.core.quorum import brokers
-from odradek.core.quorum.partitions import Changes
+from odradek.core.quorum.partitions import PartitionChanges
 from odradek.core.raft.leader import RaftLeader
 from odradek.sim.checkers.refinement import snapshots
 from odradek.sim.checkers.refinement.changing import Changing
 from odradek.sim.checkers.refinement.crowd import Replica
 from odradek.sim.checkers.refinement.reconfig import Reconfig, Records, Steps, record
 from odradek.sim.checkers.refinement.snapshots import SnapshotTie, cut, same_end, stretch
-from odradek.sim.plans.draw import changing, draw_fixed
+from odradek.sim.plans.draw import draw_fixed, with_changing_voters
 from odradek.sim.plans.plan import FaultPlan
 from odradek.sim.run import Run
 from odradek.sim.world import Violation, World
@@ -19,7 +19,7 @@ from odradek.sim.world import Violation, World
 
 def drawn(*voters):
     """A quick run of three nodes, of which these vote at first."""
-    plan = changing(draw_fixed("46", 10_000, within=True, nodes=3))
+    plan = with_changing_voters(draw_fixed("46", 10_000, within=True, nodes=3))
     return attrs.evolve(plan, voters=voters or plan.voters)
 
 
@@ -78,7 +78,7 @@ def test_a_controller_that_puts_an_empty_replica_into_the_isr_is_found(monkeypat
         old = changes.partition(topic, number)
         changes.change(topic, number, old._replace(isr=old.replicas), live)
 
-    monkeypatch.setattr(Changes, "emptied", emptied)
+    monkeypatch.setattr(PartitionChanges, "emptied", emptied)
     monkeypatch.setattr(brokers, "_having", lambda image, *_: image.partitions())
 
     with pytest.raises(Violation, match="after Replace"):

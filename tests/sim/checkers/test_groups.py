@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from odradek.core.features.groups.classic.group import Group
-from odradek.core.features.groups.memory_budget import Room
+from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.sim.checkers.refinement.groups import GroupWalk
 from odradek.sim.world import Violation
 
@@ -13,12 +13,12 @@ EMPTIED = [("Join", ("a", "")), ("Leave", ("a", "")), ("CompleteEmpty", ())]
 STABLE = [EMPTIED[0], ("Complete", ("a",)), ("Assign", ("a", 1, {"a": frozenset()}))]
 REFUSED = ("Refused", (1,))
 PLACE = ("t", 0)
-GROUP = Group("g", 0, 0, Room(0))
+GROUP = Group("g", 0, 0, CoordinatorMemory(0))
 
 
 def shard(generation=None, stored=None):
     """A shard with an empty group of this generation in memory, and of that one in its ledger."""
-    group = Group("g", 0, 0, Room(0))
+    group = Group("g", 0, 0, CoordinatorMemory(0))
     group.generation = generation
     record = SimpleNamespace(generation=stored, leader=None, members=())
     ledger = SimpleNamespace(metadata={"g": record} if stored else {}, offsets_of=lambda _: {})

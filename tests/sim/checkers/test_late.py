@@ -79,11 +79,11 @@ NEGLECTS = {
     "WaitsForTheDisk": (alone, COMMIT, "if self.recorder.urgent and", "if False and"),
     "RoomNoticed": (alone, COMMIT, "(other := self.fullness.retry_due)", "(other := None)"),
     "ShrunkAtLast": (cluster, REPLICAS, "lag_ms * MS // 2", "lag_ms * MS * 20"),
-    "LaggardsIgnored": (cluster, FOLLOWERS, "and one.caught_up >= since", ""),
-    "IsrRequestSound": (cluster, FOLLOWERS, "if follower.takes and not", "if not"),
-    "FullHandsOver": (cluster, "replica.leader", "if self.member.full and", "if False and"),
+    "LaggardsIgnored": (cluster, FOLLOWERS, "and follower.caught_up_at >= since", ""),
+    "IsrRequestSound": (cluster, FOLLOWERS, "if follower.accepts_records and not", "if not"),
+    "FullHandsOver": (cluster, "replica.leader", "if self.context.disk_full and", "if False and"),
     "CopyingEnds": (cluster, "replica.leader", "or last_epoch == NO_EPOCH", "or last_epoch != NO_EPOCH"),
-    "DamagedIsCopied": (damaged, REPLICAS, "self._mend(current, state, now, out)", "pass"),
+    "DamagedIsCopied": (damaged, REPLICAS, "self._update_electable(current, state, now, out)", "pass"),
     "DamagedHandsOver": (damaged, REPLICAS, "replica.review(now, out)  # It", "pass  # It"),
 }
 

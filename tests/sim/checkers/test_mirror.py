@@ -7,12 +7,12 @@ import pytest
 from odradek.core.log.segment import log_file
 from odradek.sim.checkers.model import Payload
 from odradek.sim.checkers.refinement.mirror import CommittedReader, MirroredPartition
-from odradek.sim.clients import words
+from odradek.sim.clients import messages
 
 
 @pytest.mark.parametrize("base", [0, 1], ids=["its segment stays", "its segment is deleted"])
 def test_a_batch_is_read_although_the_step_that_committed_it_moved_the_start_beyond_it(base):
-    file = SimpleNamespace(cache=bytes(words.batch([Payload("a", 0)], [0], b"k")))
+    file = SimpleNamespace(cache=bytes(messages.batch([Payload("a", 0)], [0], b"k")))
     segment = SimpleNamespace(base=base, file=log_file("t-0", base))
     log = SimpleNamespace(name="t-0", start=0, generation=0, segment_of=lambda offset: segment)
     reader = CommittedReader(log, 0)

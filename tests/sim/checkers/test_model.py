@@ -78,9 +78,9 @@ def test_what_was_acknowledged_is_there_at_the_end(model):
     model.send(FIRM, {"a": 0})
     acked(model, FIRM, 0, "a")
 
-    model.whole(FIRM, 0, {0: "a"})
+    model.check_complete(FIRM, 0, {0: "a"})
     with broken("AckedSurvives"):
-        model.whole(FIRM, 0, {})
+        model.check_complete(FIRM, 0, {})
 
 
 def test_a_power_cut_may_take_what_was_not_promised_and_nothing_else(model):
@@ -91,9 +91,9 @@ def test_a_power_cut_may_take_what_was_not_promised_and_nothing_else(model):
 
     model.power_cut(elsewhere=False)
 
-    model.whole(LOOSE, 0, {})
+    model.check_complete(LOOSE, 0, {})
     with broken("AckedSurvives"):
-        model.whole(FIRM, 0, {})
+        model.check_complete(FIRM, 0, {})
 
 
 def test_an_answer_that_was_under_way_during_a_loss_says_nothing(model):
@@ -103,7 +103,7 @@ def test_an_answer_that_was_under_way_during_a_loss_says_nothing(model):
 
     model.ack(LOOSE, 0, ["b"], since=since, committed=True, once=True)
 
-    assert not model.places[LOOSE].acked
+    assert not model.partitions[LOOSE].acked
 
 
 def test_a_leader_that_has_not_heard_of_its_successor_need_not_know_what_came_after(model):
@@ -154,14 +154,14 @@ def test_what_a_power_cut_took_is_demanded_of_nobody(model):
 
 
 def test_a_log_that_nobody_cuts_begins_at_zero(model):
-    model.whole(BRIEF, 5, {})
+    model.check_complete(BRIEF, 5, {})
     with broken("LogEqualsModel"):
-        model.whole(FIRM, 5, {})
+        model.check_complete(FIRM, 5, {})
 
 
 def test_a_high_watermark_does_not_go_back(model):
-    model.highs(FIRM, 5, asked_at=0, listed=False)
-    model.highs(FIRM, 4, asked_at=3, listed=False)
+    model.check_high_watermark(FIRM, 5, known_at_request=0, listed=False)
+    model.check_high_watermark(FIRM, 4, known_at_request=3, listed=False)
 
     with broken("HwMonotone"):
-        model.highs(FIRM, 4, asked_at=5, listed=False)
+        model.check_high_watermark(FIRM, 4, known_at_request=5, listed=False)

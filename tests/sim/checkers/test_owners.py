@@ -33,14 +33,14 @@ def test_a_group_that_was_removed_counts_its_generations_anew(owners):
     incarnation = owners.incarnations["g"]
 
     owners.given("g", 1, "b", [T0], incarnation)
-    owners.commit_acked("g", 1, {T0: 5}, owners.commit_asked("g", 1, {T0: 5}, incarnation))
+    owners.commit_acked("g", 1, {T0: 5}, owners.commit_sent("g", 1, {T0: 5}, incarnation))
     with broken("NoDoubleOwnership"):
         owners.given("g", 1, "c", [T0], incarnation)
 
 
 def test_a_commit_of_an_old_generation_is_fenced(owners):
     owners.given("g", 2, "a", [T0])
-    newest = owners.commit_asked("g", 1, {T0: 5})
+    newest = owners.commit_sent("g", 1, {T0: 5})
 
     with broken("CommitFencedByGen"):
         owners.commit_acked("g", 1, {T0: 5}, newest)
@@ -48,14 +48,14 @@ def test_a_commit_of_an_old_generation_is_fenced(owners):
 
 def test_a_commit_may_be_overtaken_by_a_generation_that_began_after_it_was_asked(owners):
     owners.given("g", 1, "a", [T0])
-    newest = owners.commit_asked("g", 1, {T0: 5})
+    newest = owners.commit_sent("g", 1, {T0: 5})
     owners.given("g", 2, "b", [T0])
 
     owners.commit_acked("g", 1, {T0: 5}, newest)
 
 
 def test_an_offset_that_is_fetched_was_committed_by_someone(owners):
-    owners.commit_asked("g", 1, {T0: 5})
+    owners.commit_sent("g", 1, {T0: 5})
     owners.fetched("g", T0, 5, {})
 
     with broken("OffsetWasCommitted"):
@@ -64,7 +64,7 @@ def test_an_offset_that_is_fetched_was_committed_by_someone(owners):
 
 def test_an_offset_that_is_fetched_is_not_older_than_the_last_acknowledged(owners):
     for offset in (5, 9):
-        newest = owners.commit_asked("g", 1, {T0: offset})
+        newest = owners.commit_sent("g", 1, {T0: offset})
         owners.commit_acked("g", 1, {T0: offset}, newest)
 
     known = owners.known("g", [T0, T1])
@@ -76,7 +76,7 @@ def test_an_offset_that_is_fetched_is_not_older_than_the_last_acknowledged(owner
 
 def test_a_commit_that_was_never_answered_may_be_taken_late(owners):
     for offset in (5, 9):
-        newest = owners.commit_asked("g", 1, {T0: offset})
+        newest = owners.commit_sent("g", 1, {T0: offset})
     owners.commit_unknown("g", {T0: 5})
     owners.commit_acked("g", 1, {T0: 9}, newest)
 
@@ -89,10 +89,10 @@ def test_of_two_static_members_under_one_name_the_older_is_fenced(owners):
     owners.world.now = 20
     owners.joined("g", "s", "new", asked_at=15)
 
-    owners.confirmed("g", "s", "new", asked_at=30)
-    owners.confirmed("g", "s", "old", asked_at=15)
+    owners.confirmed("g", "s", "new", sent_at=30)
+    owners.confirmed("g", "s", "old", sent_at=15)
     with broken("StaticIdUnique"):
-        owners.confirmed("g", "s", "old", asked_at=30)
+        owners.confirmed("g", "s", "old", sent_at=30)
 
 
 def test_of_two_that_joined_at_the_same_time_nobody_knows_which_came_last(owners):
@@ -101,23 +101,23 @@ def test_of_two_that_joined_at_the_same_time_nobody_knows_which_came_last(owners
     owners.world.now = 20
     owners.joined("g", "s", "other", asked_at=6)
 
-    owners.confirmed("g", "s", "one", asked_at=30)
-    owners.confirmed("g", "s", "other", asked_at=30)
+    owners.confirmed("g", "s", "one", sent_at=30)
+    owners.confirmed("g", "s", "other", sent_at=30)
 
 
 def test_a_crash_may_bring_the_older_static_member_back(owners):
     owners.joined("g", "s", "new", asked_at=0)
     owners.crashed()
 
-    owners.confirmed("g", "s", "old", asked_at=30)
+    owners.confirmed("g", "s", "old", sent_at=30)
 
 
 def test_a_join_fences_the_older_static_member_only_at_the_same_coordinator(owners):
     owners.joined("g", "s", "new", asked_at=0, node="n2")
 
-    owners.confirmed("g", "s", "old", asked_at=30, node="n3")
+    owners.confirmed("g", "s", "old", sent_at=30, node="n3")
     with broken("StaticIdUnique"):
-        owners.confirmed("g", "s", "old", asked_at=30, node="n2")
+        owners.confirmed("g", "s", "old", sent_at=30, node="n2")
 
 
 def test_a_third_join_that_overlaps_the_second_decides_nothing_either(owners):
@@ -125,7 +125,7 @@ def test_a_third_join_that_overlaps_the_second_decides_nothing_either(owners):
         owners.world.now = now
         owners.joined("g", "s", member, asked_at)
 
-    owners.confirmed("g", "s", "new", asked_at=30)
+    owners.confirmed("g", "s", "new", sent_at=30)
     assert owners.holders["g", "s", ""] == (None, 21)
 
 

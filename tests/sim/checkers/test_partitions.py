@@ -9,7 +9,7 @@ import pytest
 
 from odradek.core.replica.followers import Followers
 from odradek.core.replica.leader import Leader
-from odradek.sim.checkers.model import Kept
+from odradek.sim.checkers.model import PartitionKnowledge
 from odradek.sim.checkers.refinement.copies import BATCHES_KEPT, BATCHES_MAX, record
 from odradek.sim.checkers.refinement.partitions import Committed, PartitionWalk, Terms, control
 from odradek.sim.checkers.refinement.replicas import NO_ONE, Shown, seen
@@ -36,7 +36,7 @@ class Cluster:
     """Three replicas; node 1 leads.  `tell` makes one of them show something else."""
 
     def __init__(self, sync=True, min_isr=2):
-        self.kept = Kept(True, True, False)
+        self.kept = PartitionKnowledge(True, True, False)
         self.tallies = []
         self.walk = PartitionWalk("t-0", NODES, Terms(sync, min_isr), self.kept, self.tallies.append)
         self.state = State()
@@ -295,7 +295,7 @@ def test_what_survived_a_loss_may_not_be_lost_again(told):
     told.shows(2, ctl=state, seen=seen(1, 2), high=0, **LEFT, **log(1))
     told.shows(3, ctl=state, seen=seen(1, 2), high=0, **LEFT, **log(0))
     told.shows(1, seen=seen(1, 2, (1, 2), 2), start=1, high=0, **LEFT, **log(1))
-    assert (told.walk.unclean, told.walk.told) == (False, 0)
+    assert (told.walk.unclean, told.walk.received_end) == (False, 0)
     assert "spec partitions judged anew after a loss" in told.tallies
 
     told.shows(1, sender=2, ends={2: (1, EPOCH + 1)}, high=1)
@@ -324,12 +324,12 @@ def test_a_loss_is_not_over_while_a_replica_serves_the_lost_records(told):
 def test_what_became_firm_was_told_in_the_role_before():
     before, now = Shown(), Shown()
     before.seen, now.seen = seen(1, 0), seen(2, 1, NODES)
-    now.length, now.firm = 2, 2
+    now.length, now.durable = 2, 2
 
     still = now.still(before, 0)
 
-    assert (still.seen, still.length, still.firm) == (before.seen, 2, 2)
-    assert (before.length, before.firm) == (0, 0)
+    assert (still.seen, still.length, still.durable) == (before.seen, 2, 2)
+    assert (before.length, before.durable) == (0, 0)
 
 
 def test_a_leader_that_asks_for_a_follower_that_is_behind_is_found(cluster):
@@ -440,7 +440,7 @@ def test_a_replica_that_loses_what_was_left_out_is_seen_whole_again(cluster):
     test_what_all_replicas_have_is_left_out_once_it_is_long(cluster)
     cluster.walk.roles[3].shown = copy.copy(cluster.walk.roles[3].shown)
     shown = cluster.walk.roles[3].shown
-    shown._part, shown.length, shown.firm = None, 1, 1
+    shown._part, shown.length, shown.durable = None, 1, 1
 
     with pytest.raises(Violation) as caught:
         cluster.go()
@@ -458,7 +458,7 @@ def test_a_leader_may_send_its_high_watermark_in_the_step_in_which_it_is_replace
     walk.remember("n1", 9, before, walk.roles[1].shown)
     follower = walk.roles[3]
     before, follower.shown = follower.shown, copy.copy(follower.shown)
-    follower.shown.high, follower.shown._part = 1, None
+    follower.shown.high_watermark, follower.shown._part = 1, None
 
     walk.moved(3, before, control(State()), 1, list(walk.past.until("n1", 9, 8)))
 

@@ -112,8 +112,10 @@ def test_a_generation_that_is_not_counted_is_found(monkeypatch):
 
 @pytest.mark.extended
 def test_an_answer_of_a_coordinator_that_does_not_wait_for_the_commit_is_found(monkeypatch):
-    answer = ShardHost._answer
-    monkeypatch.setattr(ShardHost, "_answer", lambda self, held, *more: answer(self, held._replace(upto=0), *more))
+    answer = ShardHost._hold_or_release
+    monkeypatch.setattr(
+        ShardHost, "_hold_or_release", lambda self, held, *more: answer(self, held._replace(upto=0), *more)
+    )
 
     found = violation_of("1")
 
@@ -157,7 +159,7 @@ def after(*headers):
 def test_a_batch_of_a_producer_is_taken_and_its_answer_is_true():
     walk = producer_walk()
     walk.stepped(shown(2, after(header(0, 2))), 2, [header(0, 2)], [])
-    walk.answered(7, 0, 0, 0)
+    walk.acknowledged(7, 0, 0, 0)
 
     assert len(walk.walk["acked"]) == 1
 
@@ -167,7 +169,7 @@ def test_an_answer_with_another_offset_is_found():
     walk.stepped(shown(2, after(header(0, 2))), 2, [header(0, 2)], [])
 
     with pytest.raises(Violation, match=r"Answer.*is not allowed"):
-        walk.answered(7, 0, 0, 5)
+        walk.acknowledged(7, 0, 0, 5)
 
 
 def test_a_batch_that_is_stored_twice_is_found():
@@ -197,7 +199,7 @@ def test_a_retry_that_is_answered_from_memory_is_judged_by_what_it_is_told():
     walk.stepped(shown(2, after(header(0, 2))), 0, [header(0, 2)], [])
     log = shown(2, after(header(0, 2)))
     log.producers.verdicts = []
-    log.producers.judged(header(0, 2), Duplicate(3, 4, 0))
+    log.producers.record_verdict(header(0, 2), Duplicate(3, 4, 0))
 
     with pytest.raises(Violation, match="Recognise"):
         walk.stepped(log, 0, [], [])

@@ -4,7 +4,7 @@ import pytest
 
 from odradek.core.effects import Note
 from odradek.core.raft.leader import RaftLeader
-from odradek.sim.checkers.refinement.ballots import Heard
+from odradek.sim.checkers.refinement.ballots import MessageOrigin
 from odradek.sim.checkers.refinement.copies import record
 from odradek.sim.checkers.refinement.voters import Voters
 from odradek.sim.plans.draw import draw_plan
@@ -36,7 +36,7 @@ class Quorum:
         world.step(f"n{node}", "steps")
         notes = [Note("quorum role", {"role": role, "epoch": epoch, "leader": lead}) for role, epoch, lead in roles]
         notes += [Note("metadata log cut", {})] if cut else []
-        heard = Heard(by, f"n{by}", at or world.steps) if by else None
+        heard = MessageOrigin(by, f"n{by}", at or world.steps) if by else None
         self.voters.shows(node, f"n{node}", self.voters.parts[node]._replace(**shown), notes, heard)
         return world.steps
 

@@ -41,7 +41,7 @@ def test_an_ack_of_what_was_sent_before_the_death_ends_no_wait():
     world.now += 700 * MS
     waits.acked(PLACE, 999 * MS)
 
-    assert PLACE in waits.standing
+    assert PLACE in waits.unacknowledged
 
 
 def test_a_death_in_a_cluster_that_is_not_at_rest_is_not_judged():

@@ -16,10 +16,10 @@ from odradek.core.wire.metadata import (
     MetadataResponseTopic,
 )
 from odradek.core.wire.offsets import ListOffsetsRequest, ListOffsetsResponse
-from odradek.sim.clients import words
-from odradek.sim.clients.client import Ask, Client, Sleep
-from odradek.sim.clients.guide import Guide, Lead
+from odradek.sim.clients import messages
+from odradek.sim.clients.client import Client, SendRequests, Sleep
 from odradek.sim.clients.history import History
+from odradek.sim.clients.metadata_cache import CachedLeader, MetadataCache
 from odradek.sim.plans.plan import PORT, ClientPlan
 from odradek.sim.world import World
 from odradek.sim.world.net import Conn, Net
@@ -92,7 +92,7 @@ def test_a_client_asks_whom_metadata_names_as_the_leader():
     lab = Lab(of_leaders(2, 1), of_leaders(2, 1))
 
     assert lab.run(lab.client.leader(T0)) == "n2"
-    assert lab.client.guide.epoch(T0) == 3
+    assert lab.client.metadata.epoch(T0) == 3
     assert lab.brokers[0].asked == ["MetadataRequest"]
 
 
@@ -113,7 +113,11 @@ def test_questions_to_two_nodes_are_answered_each_in_its_place():
     def program():
         second = yield from lab.client.leader(T1)
         first = yield from lab.client.leader(T0)
-        return (yield Ask(((second, words.list_offsets([T1], words.LATEST)), (first, MetadataRequest())), 1000))
+        return (
+            yield SendRequests(
+                ((second, messages.list_offsets([T1], messages.LATEST)), (first, MetadataRequest())), 1000
+            )
+        )
 
     assert [type(answer).__name__ for answer in lab.run(program())] == ["ListOffsetsResponse", "MetadataResponse"]
     assert lab.brokers[1].asked == [ListOffsetsRequest.__name__]
@@ -123,7 +127,7 @@ def test_a_question_that_takes_too_long_is_answered_with_none_and_its_connection
     lab = Lab(lambda body: None, lambda body: None)
 
     def program():
-        answer = yield from lab.client.one(MetadataRequest(), 500)
+        answer = yield from lab.client.request(MetadataRequest(), 500)
         return answer, list(lab.client.channels)
 
     assert lab.run(program()) == (None, [])
@@ -137,7 +141,7 @@ def test_when_one_connection_breaks_the_others_answer_still_counts():
         for node in ("n1", "n2"):
             assert (yield from lab.client.reached(node))
         lab.world.after(20 * MS, "test", lambda: lab.client.channels["n2"].conn.reset(0))
-        return (yield Ask((("n2", MetadataRequest()), ("n1", MetadataRequest())), 1000))
+        return (yield SendRequests((("n2", MetadataRequest()), ("n1", MetadataRequest())), 1000))
 
     nothing, answer = lab.run(program())
 
@@ -156,25 +160,25 @@ def test_the_coordinator_is_looked_for_until_somebody_knows():
 
 
 def test_a_leader_epoch_never_goes_back_whoever_tells_of_it():
-    guide = Guide()
-    guide.learn(told(1, epoch=5), "n1")
+    guide = MetadataCache()
+    guide.update(told(1, epoch=5), "n1")
     guide.forget(T0)
 
-    guide.learn(told(2, epoch=4), "n2")
-    assert T0 not in guide.leads
+    guide.update(told(2, epoch=4), "n2")
+    assert T0 not in guide.leaders
 
-    guide.learn(told(2, epoch=5), "n1")
-    assert guide.leads[T0] == Lead("n2", 5)
+    guide.update(told(2, epoch=5), "n1")
+    assert guide.leaders[T0] == CachedLeader("n2", 5)
 
 
 def test_only_what_a_leader_says_of_itself_is_passed_on():
     heard = []
-    guide = Guide()
-    guide.heard = lambda place, lead: heard.append((place, lead))
+    guide = MetadataCache()
+    guide.on_leader = lambda place, lead: heard.append((place, lead))
 
-    guide.learn(told(1, 2), "n1")
+    guide.update(told(1, 2), "n1")
 
-    assert heard == [(T0, Lead("n1", 3))]
+    assert heard == [(T0, CachedLeader("n1", 3))]
 
 
 @pytest.mark.parametrize("ms", [1, 400])

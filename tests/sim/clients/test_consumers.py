@@ -4,20 +4,20 @@ from types import SimpleNamespace
 
 import pytest
 
-from odradek.sim.checkers.model import Kept
+from odradek.sim.checkers.model import PartitionKnowledge
 from odradek.sim.clients import consumers
 from odradek.sim.world import Violation
 
 
 def test_an_end_is_compared_with_what_was_told_before_the_request(monkeypatch):
     """Seed 8300427 of three nodes."""
-    kept = Kept(True, True, False)
-    kept.high = 180
+    kept = PartitionKnowledge(True, True, False)
+    kept.high_watermark = 180
     model = SimpleNamespace(places={("t", 0): kept}, beyond=False)
 
     def offset_of(client, place, timestamp):
         yield place
-        kept.high = 182
+        kept.high_watermark = 182
         return 0, 180
 
     monkeypatch.setattr(consumers, "offset_of", offset_of)

@@ -36,7 +36,7 @@ def test_what_the_swarm_left_out_does_not_come():
 def test_every_fault_and_every_client_is_left_out_of_some_seeds_and_comes_in_others():
     plans = [draw_plan(seed, nodes=3) for seed in SEEDS]
 
-    for kind in (name for name, how in faults.KINDS.items() if how.often):
+    for kind in (name for name, how in faults.KINDS.items() if how.count_max):
         assert any(kind in plan.off for plan in plans), kind
         assert any(kind not in plan.off for plan in plans), kind
     assert all(kind not in plan.off for plan in plans for kind in NEVER_OFF)

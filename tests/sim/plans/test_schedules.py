@@ -3,7 +3,7 @@
 import attrs
 import pytest
 
-from odradek.sim.plans.draw import changing, draw_fixed
+from odradek.sim.plans.draw import draw_fixed, with_changing_voters
 from odradek.sim.plans.schedules import rare, removed_and_killed, stopped_while_cut_off
 from odradek.sim.run import OK, perform
 
@@ -18,7 +18,7 @@ def test_each_node_is_asked_to_stop_while_it_is_cut_off():
 
 
 def test_voters_come_and_go_while_nodes_are_killed():
-    plan = removed_and_killed(changing(draw_fixed("1", within=True, nodes=3)))
+    plan = removed_and_killed(with_changing_voters(draw_fixed("1", within=True, nodes=3)))
 
     assert sum(fault.kind == "kill" for fault in plan.faults) > 20
     assert not any(fault.kind == "wipe" for fault in plan.faults)
@@ -30,7 +30,7 @@ def test_some_clusters_get_the_schedule_that_fits_them():
 
     fixed = [plan for plan in plans if rare(plan) != plan]
     assert 0 < len(fixed) < len(plans) / 2
-    assert all(rare(changing(plan)) == removed_and_killed(changing(plan)) for plan in fixed)
+    assert all(rare(with_changing_voters(plan)) == removed_and_killed(with_changing_voters(plan)) for plan in fixed)
     assert all(rare(attrs.evolve(plan, beyond=True)) == attrs.evolve(plan, beyond=True) for plan in plans)
 
 
@@ -45,6 +45,6 @@ def test_a_cluster_whose_nodes_stop_while_they_are_cut_off_comes_back():
 
 @pytest.mark.extended
 def test_a_quorum_whose_voters_come_and_go_while_nodes_are_killed_has_a_leader_in_the_end():
-    outcome = perform(removed_and_killed(changing(draw_fixed("1", 20_000, within=True, nodes=3))))
+    outcome = perform(removed_and_killed(with_changing_voters(draw_fixed("1", 20_000, within=True, nodes=3))))
 
     assert outcome.code == OK, outcome.what

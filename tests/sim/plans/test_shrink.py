@@ -24,7 +24,7 @@ def outcome(code: int, rule: str = "") -> Outcome:
         notes={},
         history=[],
         where="",
-        trail="",
+        traceback_text="",
     )
 
 

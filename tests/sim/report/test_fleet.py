@@ -5,12 +5,12 @@ import ast
 import pytest
 
 from odradek.sim.report import fleet as fleets
-from odradek.sim.report.fleet import One, effective_faults, is_standard, missed_by, run_one, table
+from odradek.sim.report.fleet import SeedResult, effective_faults, is_standard, missed_by, run_one, table
 from odradek.sim.report.marks import marks, texts
 from odradek.sim.run import OK, WRONG, Outcome
 
 
-def one(seed: str = "1", code: int = OK, **tallies: int) -> One:
+def one(seed: str = "1", code: int = OK, **tallies: int) -> SeedResult:
     named = {name.replace("_", " "): count for name, count in tallies.items()}
     outcome = Outcome(
         code=code,
@@ -24,9 +24,9 @@ def one(seed: str = "1", code: int = OK, **tallies: int) -> One:
         notes={"ready": 1},
         history=[],
         where="",
-        trail="",
+        traceback_text="",
     )
-    return One(seed, outcome, False, 2_000_000_000)
+    return SeedResult(seed, outcome, False, 2_000_000_000)
 
 
 @pytest.mark.extended

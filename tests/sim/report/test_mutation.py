@@ -20,9 +20,9 @@ from odradek.sim.report.mutation import (
     UNREACHED,
     baseline,
     chosen,
-    fate_of,
-    place_of,
+    result_of,
     sampled,
+    target_of,
     untried,
 )
 from odradek.sim.run import perform
@@ -77,8 +77,8 @@ def test_probes_change_no_step_and_choose_the_runs_in_which_a_mutant_matters():
     run = baseline(plan, [name], every)
 
     assert run.outcome.digest == perform(plan).digest
-    assert fate_of(vital, chosen(vital, [run], 1))[0] == FOUND
-    assert fate_of(idle, chosen(idle, [run], 1)) == (SAME, "in seeds 7")
+    assert result_of(vital, chosen(vital, [run], 1))[0] == FOUND
+    assert result_of(idle, chosen(idle, [run], 1)) == (SAME, "in seeds 7")
     assert chosen(vital, [run._replace(cases=run.cases - Counter({vital: run.cases[vital]}))], 1) == []
     assert untried(vital, {name: set()}) == NO_CASE
     assert untried(vital, {name: {vital.line}}) == UNREACHED
@@ -114,7 +114,7 @@ def test_a_loop_without_end_is_ended(module):
 
 
 def test_a_small_place_has_as_many_of_the_sample_as_a_large_one():
-    sample = sampled([place_of("replica"), place_of("log/retention.py")], 10, "1")
+    sample = sampled([target_of("replica"), target_of("log/retention.py")], 10, "1")
 
     assert [one.module for one in sample].count(FLOOR) == 5
     assert len(sample) == 10
@@ -134,8 +134,8 @@ def test_the_report_has_a_row_for_each_place_and_the_lines_that_are_missed(capsy
 def test_a_folder_stands_for_its_modules_and_a_line_for_its_mutants():
     first = mutants(FLOOR, source_of(FLOOR))[0]
 
-    assert FLOOR in place_of("core/log/").modules
-    assert {one.line for one in place_of(f"log/retention.py:{first.line}").mutants()} == {first.line}
+    assert FLOOR in target_of("core/log/").modules
+    assert {one.line for one in target_of(f"log/retention.py:{first.line}").mutants()} == {first.line}
 
 
 @pytest.mark.parametrize("place", ["nowhere", "log/retention.py:1", "log/retention.py:x", "log:3"])

@@ -2,8 +2,8 @@
 
 from collections import Counter
 
-from odradek.sim.world.chance import stream
 from odradek.sim.world.disk import Disk
+from odradek.sim.world.randomness import stream
 
 NOTHING, EVERYTHING, TORN = 1, 0, 5
 
@@ -127,7 +127,7 @@ def test_a_full_disk_refuses_an_append_and_leaves_the_file_as_it_was():
 def test_a_spoilt_range_cannot_be_read_until_it_is_written_anew():
     one = disk()
     one.append("f", b"abcdef")
-    one.spoil("f", 3, 1)
+    one.make_unreadable("f", 3, 1)
 
     assert one.read("f", 0, 3) == b"abc"
     assert one.read("f", 2, 2) is None
@@ -165,11 +165,11 @@ def test_the_disk_knows_which_bytes_are_wrong_and_since_when():
     one.flip("f", 1, 0, now=5)
     one.overwrite("f", 2, b"cX", now=9)
 
-    assert one.rotten("f", 0, 4, before=5) is None
-    assert one.rotten("f", 0, 4, before=6) == 1
-    assert one.rotten("f", 2, 2, before=10) == 3, "the byte at 2 is what it was"
+    assert one.first_corrupt_byte("f", 0, 4, before=5) is None
+    assert one.first_corrupt_byte("f", 0, 4, before=6) == 1
+    assert one.first_corrupt_byte("f", 2, 2, before=10) == 3, "the byte at 2 is what it was"
     one.flip("f", 1, 0, now=12)
-    assert one.rotten("f", 0, 2, before=99) is None
+    assert one.first_corrupt_byte("f", 0, 2, before=99) is None
 
 
 def test_what_is_written_where_rot_was_cut_off_is_right():
@@ -179,4 +179,4 @@ def test_what_is_written_where_rot_was_cut_off_is_right():
     one.truncate("f", 3)
     one.append("f", b"x")
 
-    assert one.rotten("f", 0, 4, before=99) is None
+    assert one.first_corrupt_byte("f", 0, 4, before=99) is None

@@ -18,7 +18,7 @@ class Bench:
 
     def ask(self, *effects) -> None:
         for effect in effects:
-            self.timed_disk.ask(effect)
+            self.timed_disk.submit(effect)
 
     def run(self) -> list:
         while self.world.next is not None:
@@ -74,7 +74,7 @@ def test_after_a_failed_write_nothing_succeeds_in_this_process():
     assert bench.run() == [Failed(1, "EIO")]
     bench.ask(Append("g", (b"x",), 2), Sync("g", 3))
     assert bench.run() == [Failed(2, "EIO"), Failed(3, "EIO")]
-    assert bench.timed_disk.excuse == "EIO"
+    assert bench.timed_disk.halt_reason == "EIO"
 
 
 def test_no_file_can_be_opened_any_more():
@@ -129,7 +129,7 @@ def test_a_slice_that_cannot_be_read_says_why():
     assert bench.timed_disk.send_slice("f", 0, 4) == "EOF"
     assert bench.timed_disk.send_slice("cut", 0, 3) == ""
     assert bench.timed_disk.send_slice("none", 0, 3) == ""
-    bench.disk.spoil("f", 1, 1)
+    bench.disk.make_unreadable("f", 1, 1)
     assert bench.timed_disk.send_slice("f", 0, 3) == "EIO"
 
 
@@ -148,7 +148,7 @@ def test_what_was_asked_before_the_node_could_know_of_a_full_disk_fails_too_thou
     bench.ask(Append("f", (b"too large",), 1), Append("f", (b"fits",), 2))
     while not bench.came:
         bench.world.pop()
-    bench.timed_disk.told(bench.came[0])
+    bench.timed_disk.delivered(bench.came[0])
     bench.ask(Append("f", (b"new",), 3))
 
     assert bench.run() == [Failed(1, "ENOSPC"), Failed(2, "ENOSPC"), Done(3)]

@@ -28,16 +28,16 @@ CRASH = {"down_ms": 100, "pending": False, "lag_us": 0, "mood": 5}
 def test_a_fault_beyond_the_budget_is_granted_only_in_a_run_that_is_labelled_so():
     rot = fault("flip_rest")
 
-    assert not faults.granted(rot, QUIET)
-    assert faults.granted(rot, attrs.evolve(QUIET, beyond=True))
-    assert faults.granted(fault("power"), QUIET)
+    assert not faults.is_allowed(rot, QUIET)
+    assert faults.is_allowed(rot, attrs.evolve(QUIET, beyond=True))
+    assert faults.is_allowed(fault("power"), QUIET)
 
 
 def test_a_wiped_disk_is_granted_only_where_two_others_remain():
     three = tuple(NodePlan(name=f"n{n}", lives=QUIET.nodes[0].lives) for n in range(3))
 
-    assert not faults.granted(fault("wipe"), attrs.evolve(QUIET, beyond=True))
-    assert faults.granted(fault("wipe"), attrs.evolve(QUIET, nodes=three))
+    assert not faults.is_allowed(fault("wipe"), attrs.evolve(QUIET, beyond=True))
+    assert faults.is_allowed(fault("wipe"), attrs.evolve(QUIET, nodes=three))
 
 
 def test_a_node_that_lost_its_disk_comes_back_empty_and_is_given_everything_anew():
@@ -132,7 +132,7 @@ def test_a_restart_after_a_failed_write_may_lose_records_only_if_a_machine_has_l
     if cut:
         run.faults.up(run.hosts["n2"])
         run.faults.cut_power(run.hosts["n2"], 1)
-    run.faults.lossy[:] = [told.append]
+    run.faults.on_power_cut[:] = [told.append]
     run.hosts["n1"].timed_disk.failed = failed
 
     run.faults.up(run.hosts["n1"])

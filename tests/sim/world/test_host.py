@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.links import RequestFailure
 from odradek.core.events import Closed, Opened, Woke
 from odradek.core.types import MS, Now
 from odradek.core.wire.metadata import MetadataRequest
@@ -50,10 +50,10 @@ class Asked:
     def __init__(self) -> None:
         self.ends: list[Any] = []
 
-    def answered(self, body: Any, now: Now, out: Out) -> None:
+    def on_response(self, body: Any, now: Now, out: Out) -> None:
         self.ends.append(body.brokers[0].node_id)
 
-    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
+    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
         self.ends.append(why)
 
 
@@ -80,7 +80,7 @@ class Two:
         """n1 asks n2 for its metadata."""
         asked, out, host = Asked(), Out(), self.hosts[0]
         assert host.node is not None
-        host.node.broker.links.ask("test", "n2", port, MetadataRequest(), timeout_ms, asked, host.now, out)
+        host.node.broker.links.send_request("test", "n2", port, MetadataRequest(), timeout_ms, asked, host.now, out)
         for effect in out.effects:
             host._perform(effect)
         host.post(Woke())
@@ -123,7 +123,7 @@ def test_nobody_listens_at_another_port() -> None:
     two = Two()
     asked = two.ask(port=9093)
     two.run(100)
-    assert asked.ends == [Unanswered.UNREACHABLE]
+    assert asked.ends == [RequestFailure.UNREACHABLE]
     assert (two.told(Opened), two.told(Closed)) == (0, 1)
 
 
@@ -132,7 +132,7 @@ def test_a_partition_before_the_connection_is_there_lets_the_dial_fail() -> None
     two.net.block(("n1", "n2"), 250)
     asked = two.ask()
     two.run(400)
-    assert asked.ends == [Unanswered.UNREACHABLE]
+    assert asked.ends == [RequestFailure.UNREACHABLE]
     again = two.ask()
     two.run(400)
     assert again.ends == [2]
@@ -145,7 +145,7 @@ def test_a_partition_behind_the_request_lets_the_answer_come_late() -> None:
     two.net.block(("n2", "*"), 2000)
     asked = two.ask(timeout_ms=500)
     two.run(1000)
-    assert asked.ends == [Unanswered.LATE]
+    assert asked.ends == [RequestFailure.LATE]
     assert (two.told(Opened), two.told(Closed)) == (1, 1)
 
 
@@ -156,7 +156,7 @@ def test_a_node_that_dies_takes_its_connections_with_it_and_is_reached_again() -
     two.hosts[1].kill()
     asked = two.ask()
     two.run(1000)
-    assert asked.ends in ([Unanswered.BROKEN], [Unanswered.UNREACHABLE])
+    assert asked.ends in ([RequestFailure.BROKEN], [RequestFailure.UNREACHABLE])
 
     two.hosts[1].start()
     two.run(2000)
@@ -172,7 +172,7 @@ def test_a_request_is_taken_though_who_sent_it_is_gone() -> None:
     two.net.block(("n1", "n2"), 500)
     asked = two.ask(timeout_ms=200)
     two.run(300)
-    assert asked.ends == [Unanswered.LATE]
+    assert asked.ends == [RequestFailure.LATE]
     heard = len(two.seen.sent)
     two.run(2000)
     assert two.seen.sent[heard:] == [("n2", "n1")]

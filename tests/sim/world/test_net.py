@@ -179,7 +179,7 @@ def test_after_a_power_cut_nobody_says_anything_until_the_machine_is_back_and_by
     assert pair.dial() is None
     assert (pair.client.ends, pair.net.conns) == (0, {1: conn})
 
-    pair.net.back("n1")
+    pair.net.powered_on("n1")
     pair.run()
 
     assert (pair.client.ends, pair.server.data, pair.net.conns) == (1, b"", {})
@@ -189,7 +189,7 @@ def test_who_says_nothing_to_a_machine_that_lost_power_never_hears_of_it():
     pair = Pair()
     conn = pair.dial()
     pair.net.died("n1", power=True)
-    pair.net.back("n1")
+    pair.net.powered_on("n1")
     pair.run()
     assert pair.client.ends == 0
 
@@ -207,7 +207,7 @@ def test_what_had_not_left_a_machine_is_lost_with_its_power():
     conn.close(by_server=True)
 
     pair.net.died("n1", power=True)
-    pair.net.back("n1")
+    pair.net.powered_on("n1")
     pair.run()
 
     assert (pair.client.data, pair.client.ends) == (b"", 0)

@@ -68,14 +68,14 @@ def test_a_listener_is_told_of_each_step():
 
     world.step("n1", "said")
 
-    assert [(step.number, step.who, step.said) for step in told] == [(1, "n1", "said")]
+    assert [(step.number, step.subject, step.text) for step in told] == [(1, "n1", "said")]
 
 
 def test_a_fault_that_changes_something_counts_once_however_often_it_is_felt():
     world = World("1")
-    world.felt("slow")
+    world.took_effect("slow")
     world.struck("slow")
-    world.felt("slow")
-    world.felt("slow")
+    world.took_effect("slow")
+    world.took_effect("slow")
 
     assert world.tallies == {TOOK_EFFECT + "slow": 1}

@@ -10,7 +10,7 @@ member.  `supporters`, `joining` and `weight` always agree with the members.
 from odradek.core.features.groups.classic.member import (
     Client,
     GroupMember,
-    PendingAnswer,
+    ParkedRequest,
     Protocols,
     restored,
     weight_of,
@@ -18,7 +18,7 @@ from odradek.core.features.groups.classic.member import (
 from odradek.core.features.groups.classic.states import MAY_BECOME, GroupState
 from odradek.core.features.groups.events import GroupHistory
 from odradek.core.features.groups.kinds import CLASSIC
-from odradek.core.features.groups.memory_budget import GROUP_OVERHEAD, MEMBER_OVERHEAD, Room
+from odradek.core.features.groups.memory_budget import GROUP_OVERHEAD, MEMBER_OVERHEAD, CoordinatorMemory
 from odradek.core.features.groups.schema import GroupMetadataValue
 from odradek.core.features.groups.subscription import CONSUMER, subscribed_topics
 from odradek.core.types import Instant, WallMs
@@ -37,10 +37,10 @@ class Group:
         "kind",
         "leader",
         "members",
+        "memory_budget",
         "pending",
         "protocol",
         "protocol_type",
-        "room",
         "since",
         "state",
         "static",
@@ -49,7 +49,7 @@ class Group:
         "weight",
     )
 
-    def __init__(self, group_id: str, since: WallMs, history: int, room: Room) -> None:
+    def __init__(self, group_id: str, since: WallMs, history: int, memory_budget: CoordinatorMemory) -> None:
         self.id = group_id
         self.kind = CLASSIC
         self.state = GroupState.EMPTY
@@ -75,13 +75,13 @@ class Group:
         self.delay_left: Instant | None = None
         """By how many nanoseconds the first rebalance may still be delayed; None outside such a delay (KIP-134)."""
         self.history = GroupHistory(history)
-        self.room = room
+        self.memory_budget = memory_budget
         """The node's memory budget for groups, to which `weight` is charged."""
         self.weight = 0
         """The bytes of all members and pending member ids, and of the group itself once it is in a table."""
 
     def restore(self, value: GroupMetadataValue, now: WallMs) -> None:
-        """Take over the last stored generation.  Only for a group that was just created."""
+        """Restore the last stored generation into a group that was just created."""
         assert not self.members and self.state is GroupState.EMPTY
         self.generation = value.generation
         self.protocol_type = value.protocol_type or None
@@ -155,18 +155,18 @@ class Group:
         member.weight = weight
 
     def add_pending(self, member_id: str) -> None:
-        """A member id was handed out; its client is expected to join with it."""
+        """Record a member id that was handed out, and with which its client is expected to join."""
         self.pending[member_id] = None
         self._weigh(MEMBER_OVERHEAD)
 
     def drop_pending(self, member_id: str) -> None:
-        """A member id that was handed out was used, or is no longer valid."""
+        """Forget a pending member id, because it was used or is no longer valid."""
         del self.pending[member_id]
         self._weigh(-MEMBER_OVERHEAD)
 
     def _weigh(self, extra_bytes: int) -> None:
         self.weight += extra_bytes
-        self.room.take(extra_bytes)
+        self.memory_budget.take(extra_bytes)
 
     def _count(self, protocols: Protocols, change: int) -> None:
         for name in protocols:
@@ -178,13 +178,13 @@ class Group:
                 del self.supporters[name]
 
     # Parked joins ------------------------------------------------------------------------------------------------
-    def park_join(self, member: GroupMember, waiting: PendingAnswer) -> None:
+    def park_join(self, member: GroupMember, waiting: ParkedRequest) -> None:
         """Keep a JoinGroup until the generation begins."""
         assert member.join is None
         member.join = waiting
         self.joining += 1
 
-    def take_join(self, member: GroupMember) -> PendingAnswer | None:
+    def take_join(self, member: GroupMember) -> ParkedRequest | None:
         """Remove and return the parked JoinGroup."""
         waiting, member.join = member.join, None
         if waiting is not None:
@@ -264,14 +264,17 @@ class Group:
         return self.topics() if self.state is GroupState.STABLE else None
 
     def age_from(self, committed: WallMs) -> WallMs:
-        """Retention counts from the commit, and not before the time at which the group became empty.  Kafka does not
-        look at the commit in an empty group, so an offset that an operator has just reset can expire at once."""
+        """Return when the retention of an offset begins: at its commit, and not before the group became empty.
+
+        Kafka ignores the time of the commit in an empty group, so there an offset that an operator has just reset can
+        expire at once.
+        """
         was_abandoned = self.protocol_type is not None and self.state is GroupState.EMPTY
         return max(committed, self.since) if was_abandoned else committed
 
     def topics(self) -> tuple[str, ...] | None:
-        """The topics that the members subscribe to, sorted.  None if they cannot be read: another protocol type, or
-        other bytes."""
+        """Return the topics that the members subscribe to, sorted. Returns None if the protocol type is not "consumer",
+        or a subscription cannot be decoded."""
         if self.protocol_type != CONSUMER:
             return None
         if not self.members:

@@ -11,22 +11,22 @@ from uuid import UUID
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import events
 from odradek.core.features.groups.classic.group import Group, empty_weight
-from odradek.core.features.groups.classic.member import Client, GroupMember, PendingAnswer, Protocols, weight_of
+from odradek.core.features.groups.classic.member import Client, GroupMember, ParkedRequest, Protocols, weight_of
 from odradek.core.features.groups.classic.rebalance import (
     NEW_MEMBER_JOIN_MS,
-    answer_join,
-    answer_sync,
     expel,
+    fail_join,
+    fail_sync,
     forget_pending,
     maybe_prepare,
     prepare,
-    tell_given_up,
+    report_revoking,
     try_complete,
 )
 from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.responses import join_error, joined
 from odradek.core.features.groups.schema import GroupKey, group_change
-from odradek.core.features.groups.shard_context import PENDING, SESSION, Timer, Turn
+from odradek.core.features.groups.shard_context import PENDING, SESSION, ShardContext, Timer
 from odradek.core.features.groups.subscription import CONSUMER, subscribed_topics
 from odradek.core.wire.membership import HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest
 
@@ -47,7 +47,7 @@ class Join(NamedTuple):
     request: JoinGroupRequest
     version: int
     client: Client
-    waiting: PendingAnswer
+    waiting: ParkedRequest
     protocols: Protocols
     rebalance_timeout_ms: int
 
@@ -56,15 +56,15 @@ ClassicRequest = Join | SyncGroupRequest | HeartbeatRequest | LeaveGroupRequest
 """A request of a member that uses the classic protocol."""
 
 
-def check_join(t: Turn, request: JoinGroupRequest, protocols: Protocols) -> None:
+def check_join(ctx: ShardContext, request: JoinGroupRequest, protocols: Protocols) -> None:
     """Reject what no group accepts: an empty group id, a session timeout out of bounds, too much metadata."""
     if not request.group_id:
         raise Refused(ErrorCode.INVALID_GROUP_ID)
-    config = t.config
+    config = ctx.config
     if not config.group_min_session_timeout_ms <= request.session_timeout_ms <= config.group_max_session_timeout_ms:
         raise Refused(ErrorCode.INVALID_SESSION_TIMEOUT)
     size = sum([len(name) + len(metadata) for name, metadata in protocols.items()])
-    if size > t.limits.group_metadata_bytes_max:
+    if size > ctx.limits.group_metadata_bytes_max:
         raise Refused(ErrorCode.MESSAGE_TOO_LARGE)
 
 
@@ -86,34 +86,34 @@ def check_member(group: Group, member_id: str, instance_id: str | None) -> Group
     return member
 
 
-def join(t: Turn, group: Group, attempt: Join) -> None:
+def join(ctx: ShardContext, group: Group, attempt: Join) -> None:
     """Add a member to the group, or let a member join again.  Raises `Refused`."""
     member_id = attempt.request.member_id
-    if not _has_room(t, group, member_id):
-        _turn_away(t, group, member_id)
-        t.out.reply(attempt.waiting.ticket, join_error(ErrorCode.GROUP_MAX_SIZE_REACHED, attempt.version))
+    if not _size_allows(ctx, group, member_id):
+        _reject_as_full(ctx, group, member_id)
+        ctx.out.reply(attempt.waiting.ticket, join_error(ErrorCode.GROUP_MAX_SIZE_REACHED, attempt.version))
         return
-    _check_bytes(t, group, attempt)
+    _check_bytes(ctx, group, attempt)
     if not group.supports(attempt.request.protocol_type, attempt.protocols):
         raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
     if not member_id:
-        _join_unknown(t, group, attempt)
+        _join_unknown(ctx, group, attempt)
     elif member_id in group.pending:
         if attempt.request.group_instance_id is not None:
             raise Refused(ErrorCode.INVALID_REQUEST)
-        forget_pending(t, group, member_id)
-        _add(t, group, attempt, member_id)
+        forget_pending(ctx, group, member_id)
+        _add(ctx, group, attempt, member_id)
     else:
-        _join_known(t, group, attempt, check_member(group, member_id, attempt.request.group_instance_id))
+        _join_known(ctx, group, attempt, check_member(group, member_id, attempt.request.group_instance_id))
 
 
-def _has_room(t: Turn, group: Group, member_id: str) -> bool:
+def _size_allows(ctx: ShardContext, group: Group, member_id: str) -> bool:
     """Whether the group's maximum size allows this member (KIP-389).  During a rebalance, members are accepted in the
     order in which they join.  Members that have not joined again still count towards `group_members_max`, because
     static members stay; otherwise their number could grow with each rebalance."""
-    size_max = min(t.config.group_max_size, t.limits.group_members_max)
+    size_max = min(ctx.config.group_max_size, ctx.limits.group_members_max)
     member = group.members.get(member_id)
-    if member is None and len(group.members) >= t.limits.group_members_max:
+    if member is None and len(group.members) >= ctx.limits.group_members_max:
         return False
     if group.state is GroupState.EMPTY:
         return True
@@ -122,7 +122,7 @@ def _has_room(t: Turn, group: Group, member_id: str) -> bool:
     return member is not None or len(group.members) < size_max
 
 
-def _check_bytes(t: Turn, group: Group, attempt: Join) -> None:
+def _check_bytes(ctx: ShardContext, group: Group, attempt: Join) -> None:
     """Reject a member that would make the group, or all groups of this node together, exceed their memory bound.
 
     Kafka has no such bounds.  The error code is Kafka's for a full group: it tells the client not to retry at once.
@@ -135,54 +135,62 @@ def _check_bytes(t: Turn, group: Group, attempt: Join) -> None:
     )
     if not group.weight:
         extra_bytes += empty_weight(group.id)
-    if extra_bytes > 0 and (group.weight + extra_bytes > t.limits.group_bytes_max or not group.room.has(extra_bytes)):
-        t.tell(group, "member would make groups too large", bytes=extra_bytes, held=group.weight, total=group.room.used)
+    if extra_bytes > 0 and (
+        group.weight + extra_bytes > ctx.limits.group_bytes_max or not group.memory_budget.has(extra_bytes)
+    ):
+        ctx.report(
+            group,
+            "member would make groups too large",
+            bytes=extra_bytes,
+            held=group.weight,
+            total=group.memory_budget.used,
+        )
         raise Refused(ErrorCode.GROUP_MAX_SIZE_REACHED)
 
 
-def _turn_away(t: Turn, group: Group, member_id: str) -> None:
+def _reject_as_full(ctx: ShardContext, group: Group, member_id: str) -> None:
     if member_id in group.pending:
-        forget_pending(t, group, member_id)
-        try_complete(t, group)
+        forget_pending(ctx, group, member_id)
+        try_complete(ctx, group)
     elif member_id in group.members:
-        expel(t, group, group.members[member_id], "group is full")
-    t.tell(group, "group is full", members=len(group.members))
+        expel(ctx, group, group.members[member_id], "group is full")
+    ctx.report(group, "group is full", members=len(group.members))
 
 
 # A member without an id --------------------------------------------------------------------------------------------
 
 
-def _join_unknown(t: Turn, group: Group, attempt: Join) -> None:
+def _join_unknown(ctx: ShardContext, group: Group, attempt: Join) -> None:
     instance_id = attempt.request.group_instance_id
     old = None if instance_id is None else group.static.get(instance_id)
     if old is not None:
-        _replace(t, group, attempt, group.members[old])
+        _replace(ctx, group, attempt, group.members[old])
     elif instance_id is None and attempt.version >= KNOWN_ID_SINCE:
-        _hand_out_id(t, group, attempt)
+        _hand_out_id(ctx, group, attempt)
     else:
-        _add(t, group, attempt, new_id(t, attempt))
+        _add(ctx, group, attempt, new_id(ctx, attempt))
 
 
-def new_id(t: Turn, attempt: Join) -> str:
+def new_id(ctx: ShardContext, attempt: Join) -> str:
     """A member id in Kafka's format: the static id or the client id, a dash, a random UUID."""
     prefix = attempt.request.group_instance_id
     if prefix is None:
         prefix = attempt.client.id
     prefix = prefix[:MEMBER_ID_PREFIX_CHARS_MAX]
-    return f"{prefix}-{UUID(int=t.rng.getrandbits(128), version=4)}"
+    return f"{prefix}-{UUID(int=ctx.rng.getrandbits(128), version=4)}"
 
 
-def _hand_out_id(t: Turn, group: Group, attempt: Join) -> None:
-    if len(group.pending) >= t.limits.group_members_max:
+def _hand_out_id(ctx: ShardContext, group: Group, attempt: Join) -> None:
+    if len(group.pending) >= ctx.limits.group_members_max:
         raise Refused(ErrorCode.GROUP_MAX_SIZE_REACHED)
 
-    member_id = new_id(t, attempt)
+    member_id = new_id(ctx, attempt)
     group.add_pending(member_id)
-    t.arm(Timer(PENDING, group.id, member_id), attempt.request.session_timeout_ms)
-    t.out.reply(attempt.waiting.ticket, join_error(ErrorCode.MEMBER_ID_REQUIRED, attempt.version, member_id))
+    ctx.arm(Timer(PENDING, group.id, member_id), attempt.request.session_timeout_ms)
+    ctx.out.reply(attempt.waiting.ticket, join_error(ErrorCode.MEMBER_ID_REQUIRED, attempt.version, member_id))
 
 
-def _add(t: Turn, group: Group, attempt: Join, member_id: str) -> None:
+def _add(ctx: ShardContext, group: Group, attempt: Join, member_id: str) -> None:
     request = attempt.request
     member = GroupMember(
         member_id,
@@ -197,35 +205,35 @@ def _add(t: Turn, group: Group, attempt: Join, member_id: str) -> None:
         group.arrived = True
     group.add(member, request.protocol_type)
     group.park_join(member, attempt.waiting)
-    t.label(group.id, "Join", member_id, request.group_instance_id)
-    t.arm(Timer(SESSION, group.id, member_id), NEW_MEMBER_JOIN_MS)
-    t.tell(group, events.JOINED, member=member_id, instance=request.group_instance_id, reason=request.reason)
-    maybe_prepare(t, group, "member joined")
+    ctx.label(group.id, "Join", member_id, request.group_instance_id)
+    ctx.arm(Timer(SESSION, group.id, member_id), NEW_MEMBER_JOIN_MS)
+    ctx.report(group, events.JOINED, member=member_id, instance=request.group_instance_id, reason=request.reason)
+    maybe_prepare(ctx, group, "member joined")
 
 
-def _replace(t: Turn, group: Group, attempt: Join, member: GroupMember) -> None:
+def _replace(ctx: ShardContext, group: Group, attempt: Join, member: GroupMember) -> None:
     """A static member was restarted: fence the old instance.  The others rebalance only if the protocol or the topics
     change."""
     old_id, old_leader = member.id, group.leader
-    answer_join(t, group, member, ErrorCode.FENCED_INSTANCE_ID, old_id)
-    answer_sync(t, member, ErrorCode.FENCED_INSTANCE_ID)
-    t.disarm(Timer(SESSION, group.id, old_id))
-    group.rename(member, new_id(t, attempt))
+    fail_join(ctx, group, member, ErrorCode.FENCED_INSTANCE_ID, old_id)
+    fail_sync(ctx, member, ErrorCode.FENCED_INSTANCE_ID)
+    ctx.disarm(Timer(SESSION, group.id, old_id))
+    group.rename(member, new_id(ctx, attempt))
     same_topics = _same_topics(group, member, attempt.protocols)
-    t.tell(group, events.REPLACED, member=member.id, old=old_id, instance=member.instance_id)
-    _refresh(t, group, attempt, member)
-    t.arm(Timer(SESSION, group.id, member.id), NEW_MEMBER_JOIN_MS if member.is_new else member.session_timeout_ms)
+    ctx.report(group, events.REPLACED, member=member.id, old=old_id, instance=member.instance_id)
+    _refresh(ctx, group, attempt, member)
+    ctx.arm(Timer(SESSION, group.id, member.id), NEW_MEMBER_JOIN_MS if member.is_new else member.session_timeout_ms)
 
     if group.state is not GroupState.STABLE:
-        t.label(group.id, "StaticRejoin", old_id, member.id)
-        maybe_prepare(t, group, "static member replaced")
+        ctx.label(group.id, "StaticRejoin", old_id, member.id)
+        maybe_prepare(ctx, group, "static member replaced")
         return
     changes = [group_change(GroupKey(group.id), group.stored())]
-    if group.elected_protocol() != group.protocol or not same_topics or not t.fits(changes):
-        t.label(group.id, "StaticRejoin", old_id, member.id)
-        prepare(t, group, "static member replaced with other subscription")
+    if group.elected_protocol() != group.protocol or not same_topics or not ctx.fits(changes):
+        ctx.label(group.id, "StaticRejoin", old_id, member.id)
+        prepare(ctx, group, "static member replaced with other subscription")
         return
-    t.label(group.id, "StaticReplace", old_id, member.id)
+    ctx.label(group.id, "StaticReplace", old_id, member.id)
     waiting = group.take_join(member)
     assert waiting is not None
     if attempt.version >= SKIP_SINCE:
@@ -235,7 +243,7 @@ def _replace(t: Turn, group: Group, attempt: Join, member: GroupMember) -> None:
         # An older client that reads that it is the leader would compute an assignment in vain: it gets the leader's old
         # id.
         body = joined(group, member, with_members=False, leader=old_leader)
-    t.write(changes, [(waiting.ticket, body)])
+    ctx.write(changes, [(waiting.ticket, body)])
 
 
 def _same_topics(group: Group, member: GroupMember, protocols: Protocols) -> bool:
@@ -254,31 +262,31 @@ def _same_topics(group: Group, member: GroupMember, protocols: Protocols) -> boo
 # A member with an id -------------------------------------------------------------------------------------------------
 
 
-def _join_known(t: Turn, group: Group, attempt: Join, member: GroupMember) -> None:
-    same = member.says_the_same(attempt.protocols)
+def _join_known(ctx: ShardContext, group: Group, attempt: Join, member: GroupMember) -> None:
+    same = member.has_protocols(attempt.protocols)
     is_leader = group.leader == member.id
     if group.state is GroupState.PREPARING:
-        _refresh(t, group, attempt, member)
-        t.label(group.id, "Rejoin", member.id)
-        tell_given_up(t, group, member)
-        try_complete(t, group)
+        _refresh(ctx, group, attempt, member)
+        ctx.label(group.id, "Rejoin", member.id)
+        report_revoking(ctx, group, member)
+        try_complete(ctx, group)
     elif group.state is GroupState.COMPLETING and same:
         # The response to its first JoinGroup was lost.
-        t.out.reply(attempt.waiting.ticket, joined(group, member, with_members=is_leader))
+        ctx.out.reply(attempt.waiting.ticket, joined(group, member, with_members=is_leader))
     elif group.state is GroupState.STABLE and same and not is_leader:
-        t.out.reply(attempt.waiting.ticket, joined(group, member, with_members=False))
+        ctx.out.reply(attempt.waiting.ticket, joined(group, member, with_members=False))
     else:
         # A leader that joins again requests a new assignment: the topics may have changed.
-        _refresh(t, group, attempt, member)
-        t.label(group.id, "Rejoin", member.id)
+        _refresh(ctx, group, attempt, member)
+        ctx.label(group.id, "Rejoin", member.id)
         why = "leader rejoined" if same else "member changed its subscription"
-        prepare(t, group, why, member=member.id, reason=attempt.request.reason)
-        tell_given_up(t, group, member)
+        prepare(ctx, group, why, member=member.id, reason=attempt.request.reason)
+        report_revoking(ctx, group, member)
 
 
-def _refresh(t: Turn, group: Group, attempt: Join, member: GroupMember) -> None:
+def _refresh(ctx: ShardContext, group: Group, attempt: Join, member: GroupMember) -> None:
     """Update the member from the request and park the request, in place of an older one of the same member."""
-    answer_join(t, group, member, ErrorCode.REBALANCE_IN_PROGRESS, member.id)
+    fail_join(ctx, group, member, ErrorCode.REBALANCE_IN_PROGRESS, member.id)
     group.revise(member, attempt.client, attempt.protocols)
     member.session_timeout_ms = attempt.request.session_timeout_ms
     member.rebalance_timeout_ms = attempt.rebalance_timeout_ms

@@ -21,7 +21,7 @@ class Client(NamedTuple):
     host: str
 
 
-class PendingAnswer(NamedTuple):
+class ParkedRequest(NamedTuple):
     """A parked request, and the API version that its response must have."""
 
     ticket: Ticket
@@ -63,9 +63,9 @@ class GroupMember:
         self.assignment = b""
         self.is_new = False
         """Whether the member has not yet received its first generation, so that it cannot have sent a heartbeat."""
-        self.join: PendingAnswer | None = None
+        self.join: ParkedRequest | None = None
         """The member's parked JoinGroup, if any."""
-        self.sync: PendingAnswer | None = None
+        self.sync: ParkedRequest | None = None
         """The member's parked SyncGroup, if any."""
         self.weight = weight_of(client, instance_id, protocols)
         """The bytes that its group charges to the memory budget for this member."""
@@ -74,7 +74,7 @@ class GroupMember:
         """The member's metadata for a protocol; empty for a protocol that it does not support."""
         return b"" if protocol is None else self.protocols.get(protocol, b"")
 
-    def says_the_same(self, protocols: Protocols) -> bool:
+    def has_protocols(self, protocols: Protocols) -> bool:
         """Whether the protocols are the ones that the member joined with, in the same order of preference."""
         return list(self.protocols.items()) == list(protocols.items())
 

@@ -17,7 +17,7 @@ from odradek.core.features.groups.classic.member import GroupMember
 from odradek.core.features.groups.classic.states import REBALANCES, GroupState
 from odradek.core.features.groups.responses import join_error, joined, sync_error
 from odradek.core.features.groups.schema import GroupKey, group_change
-from odradek.core.features.groups.shard_context import PENDING, REJOIN, SESSION, SYNC, Timer, Turn
+from odradek.core.features.groups.shard_context import PENDING, REJOIN, SESSION, SYNC, ShardContext, Timer
 from odradek.core.features.groups.subscription import CONSUMER, assigned_partitions, owned_partitions
 from odradek.core.types import MS
 
@@ -29,126 +29,130 @@ MOVES_BYTES_MAX: Final = 16_384
 """Larger assignments of one member are not decoded for the history."""
 
 
-def rearm(t: Turn, group: Group, member: GroupMember) -> None:
+def rearm(ctx: ShardContext, group: Group, member: GroupMember) -> None:
     """The member sent a request: restart its session timeout."""
-    t.arm(Timer(SESSION, group.id, member.id), member.session_timeout_ms)
+    ctx.arm(Timer(SESSION, group.id, member.id), member.session_timeout_ms)
 
 
-def maybe_prepare(t: Turn, group: Group, why: str) -> None:
+def maybe_prepare(ctx: ShardContext, group: Group, why: str) -> None:
     """Begin a rebalance; if one is in progress, check whether it can complete."""
     if group.state in REBALANCES:
-        prepare(t, group, why)
+        prepare(ctx, group, why)
     else:
-        try_complete(t, group)
+        try_complete(ctx, group)
 
 
-def prepare(t: Turn, group: Group, why: str, **event_fields: str | None) -> None:
+def prepare(ctx: ShardContext, group: Group, why: str, **event_fields: str | None) -> None:
     """Begin a rebalance: parked SyncGroups get REBALANCE_IN_PROGRESS, and the group waits for all members to join.
     Keyword arguments become further fields of the reported event."""
     assert group.state in REBALANCES
     was_empty = group.state is GroupState.EMPTY
     if group.state is GroupState.COMPLETING:
-        reset_assignments(t, group, ErrorCode.REBALANCE_IN_PROGRESS)
-    t.disarm(Timer(SYNC, group.id))
-    group.move(GroupState.PREPARING, t.now.wall)
-    t.tell(group, events.REBALANCE, why=why, generation=group.generation, members=len(group.members), **event_fields)
+        reset_assignments(ctx, group, ErrorCode.REBALANCE_IN_PROGRESS)
+    ctx.disarm(Timer(SYNC, group.id))
+    group.move(GroupState.PREPARING, ctx.now.wall)
+    ctx.report(
+        group, events.REBALANCE, why=why, generation=group.generation, members=len(group.members), **event_fields
+    )
 
-    delay_ms = t.config.group_initial_rebalance_delay_ms
+    delay_ms = ctx.config.group_initial_rebalance_delay_ms
     timeout_ms = group.rebalance_timeout_ms
     group.arrived = False
     if was_empty and delay_ms > 0:
         group.delay_left = max(timeout_ms - delay_ms, 0) * MS
-        t.arm(Timer(REJOIN, group.id), delay_ms)
+        ctx.arm(Timer(REJOIN, group.id), delay_ms)
         return
-    t.arm(Timer(REJOIN, group.id), timeout_ms)
+    ctx.arm(Timer(REJOIN, group.id), timeout_ms)
     if was_empty or not group.members:
-        complete(t, group)
+        complete(ctx, group)
     else:
-        try_complete(t, group)
+        try_complete(ctx, group)
 
 
-def reset_assignments(t: Turn, group: Group, code: ErrorCode) -> None:
+def reset_assignments(ctx: ShardContext, group: Group, code: ErrorCode) -> None:
     """Delete the assignments of the generation; parked SyncGroups fail with `code`."""
     for member in group.members.values():
         member.assignment = b""
-        if answer_sync(t, member, code):
-            rearm(t, group, member)
+        if fail_sync(ctx, member, code):
+            rearm(ctx, group, member)
 
 
-def answer_sync(t: Turn, member: GroupMember, code: ErrorCode) -> bool:
+def fail_sync(ctx: ShardContext, member: GroupMember, code: ErrorCode) -> bool:
     """Fail the member's parked SyncGroup, if any, with `code`; returns whether there was one."""
     waiting, member.sync = member.sync, None
     if waiting is not None:
-        t.out.reply(waiting.ticket, sync_error(code))
+        ctx.out.reply(waiting.ticket, sync_error(code))
     return waiting is not None
 
 
-def answer_join(t: Turn, group: Group, member: GroupMember, code: ErrorCode, member_id: str = "") -> None:
+def fail_join(ctx: ShardContext, group: Group, member: GroupMember, code: ErrorCode, member_id: str = "") -> None:
     """Fail the member's parked JoinGroup, if any, with `code`."""
     waiting = group.take_join(member)
     if waiting is not None:
-        t.out.reply(waiting.ticket, join_error(code, waiting.version, member_id))
+        ctx.out.reply(waiting.ticket, join_error(code, waiting.version, member_id))
 
 
-def try_complete(t: Turn, group: Group) -> None:
+def try_complete(ctx: ShardContext, group: Group) -> None:
     """Complete the rebalance if every member has joined.  The initial delay of an empty group always runs to its
     end."""
     if group.state is GroupState.PREPARING and group.delay_left is None and group.all_joined:
-        complete(t, group)
+        complete(ctx, group)
 
 
-def complete(t: Turn, group: Group) -> None:
+def complete(ctx: ShardContext, group: Group) -> None:
     """Begin the next generation with the members that have joined.  Dynamic members that are late are removed; static
     members stay until their session expires."""
     assert group.state is GroupState.PREPARING
     late = [member for member in group.members.values() if member.join is None and member.instance_id is None]
     for member in late:
-        t.tell(group, events.LATE, member=member.id)
-        forget(t, group, member)
+        ctx.report(group, events.LATE, member=member.id)
+        forget(ctx, group, member)
     group.delay_left = None
     if group.members and not group.elect_joined_leader():
         if late:
-            t.label(group.id, "DropLate", group.leader)
-        t.arm(Timer(REJOIN, group.id), group.rebalance_timeout_ms)
+            ctx.label(group.id, "DropLate", group.leader)
+        ctx.arm(Timer(REJOIN, group.id), group.rebalance_timeout_ms)
         return
 
-    t.disarm(Timer(REJOIN, group.id))
-    group.next_generation(t.now.wall)
-    t.label(group.id, *(("Complete", group.leader) if group.members else ("CompleteEmpty",)))
-    t.tell(group, events.GENERATION, generation=group.generation, members=len(group.members), protocol=group.protocol)
+    ctx.disarm(Timer(REJOIN, group.id))
+    group.next_generation(ctx.now.wall)
+    ctx.label(group.id, *(("Complete", group.leader) if group.members else ("CompleteEmpty",)))
+    ctx.report(
+        group, events.GENERATION, generation=group.generation, members=len(group.members), protocol=group.protocol
+    )
     if not group.members:
-        t.write([group_change(GroupKey(group.id), group.stored())])
+        ctx.write([group_change(GroupKey(group.id), group.stored())])
         return
     for member in group.members.values():
         waiting = group.take_join(member)
         if waiting is not None:
-            t.out.reply(waiting.ticket, joined(group, member, with_members=member.id == group.leader))
-        rearm(t, group, member)
+            ctx.out.reply(waiting.ticket, joined(group, member, with_members=member.id == group.leader))
+        rearm(ctx, group, member)
         member.is_new = False
         group.unsynced[member.id] = None
-    t.arm(Timer(SYNC, group.id), group.rebalance_timeout_ms)
+    ctx.arm(Timer(SYNC, group.id), group.rebalance_timeout_ms)
 
 
-def forget(t: Turn, group: Group, member: GroupMember) -> None:
+def forget(ctx: ShardContext, group: Group, member: GroupMember) -> None:
     """Remove a member, in any state.  Its parked requests get UNKNOWN_MEMBER_ID."""
-    answer_join(t, group, member, ErrorCode.UNKNOWN_MEMBER_ID)
-    answer_sync(t, member, ErrorCode.UNKNOWN_MEMBER_ID)
-    t.disarm(Timer(SESSION, group.id, member.id))
-    tell_moves(t, group, member.id, member.assignment, b"")
+    fail_join(ctx, group, member, ErrorCode.UNKNOWN_MEMBER_ID)
+    fail_sync(ctx, member, ErrorCode.UNKNOWN_MEMBER_ID)
+    ctx.disarm(Timer(SESSION, group.id, member.id))
+    report_moves(ctx, group, member.id, member.assignment, b"")
     group.remove(member)
 
 
-def tell_moves(t: Turn, group: Group, member_id: str, old: bytes, new: bytes) -> None:
+def report_moves(ctx: ShardContext, group: Group, member_id: str, old: bytes, new: bytes) -> None:
     """Report how the assignment of a consumer has changed."""
     if old == new or group.protocol_type != CONSUMER or len(old) + len(new) > MOVES_BYTES_MAX:
         return
     before, after = assigned_partitions(old), assigned_partitions(new)
     for text, these, others in ((events.REVOKED, before, after), (events.ASSIGNED, after, before)):
         if moved := tuple([partition for partition in these if partition not in others]):
-            t.tell(group, text, member=member_id, partitions=moved)
+            ctx.report(group, text, member=member_id, partitions=moved)
 
 
-def tell_given_up(t: Turn, group: Group, member: GroupMember) -> None:
+def report_revoking(ctx: ShardContext, group: Group, member: GroupMember) -> None:
     """Report the partitions that a consumer no longer reads, now that it has joined again."""
     if not member.assignment or group.protocol_type != CONSUMER:
         return
@@ -158,69 +162,69 @@ def tell_given_up(t: Turn, group: Group, member: GroupMember) -> None:
         if stopped := tuple(
             [partition for partition in assigned_partitions(member.assignment) if partition not in kept]
         ):
-            t.tell(group, events.REVOKING, member=member.id, partitions=stopped)
+            ctx.report(group, events.REVOKING, member=member.id, partitions=stopped)
 
 
-def expel(t: Turn, group: Group, member: GroupMember, why: str) -> None:
+def expel(ctx: ShardContext, group: Group, member: GroupMember, why: str) -> None:
     """Remove a member, and begin a rebalance or, if one is in progress, check whether it can complete."""
-    forget(t, group, member)
-    t.label(group.id, "SessionTimeout" if why == events.TIMED_OUT else "Leave", member.id, group.leader)
-    maybe_prepare(t, group, why)
+    forget(ctx, group, member)
+    ctx.label(group.id, "SessionTimeout" if why == events.TIMED_OUT else "Leave", member.id, group.leader)
+    maybe_prepare(ctx, group, why)
 
 
-def forget_pending(t: Turn, group: Group, member_id: str) -> None:
-    """A member id that was handed out is no longer valid."""
+def forget_pending(ctx: ShardContext, group: Group, member_id: str) -> None:
+    """Drop a pending member id and its timer."""
     group.drop_pending(member_id)
-    t.disarm(Timer(PENDING, group.id, member_id))
+    ctx.disarm(Timer(PENDING, group.id, member_id))
 
 
 # Timers ----------------------------------------------------------------------------------------------------------
 
 
-def session_ended(t: Turn, group: Group, member_id: str) -> None:
-    """The session timeout of a member expired.  A member whose request is parked here cannot send another: it stays,
-    unless it is new."""
+def session_ended(ctx: ShardContext, group: Group, member_id: str) -> None:
+    """Remove a member whose session timeout has expired. A member with a parked request cannot send heartbeats, so it
+    stays, unless it is new."""
     member = group.members.get(member_id)
     if member is None:
         return
     if not member.is_new and (member.join is not None or member.sync is not None):
         return
     silence = {} if member.is_new else {"silent_ms": member.session_timeout_ms}
-    t.tell(group, events.TIMED_OUT, member=member_id, new=member.is_new, **silence)
-    expel(t, group, member, events.TIMED_OUT)
+    ctx.report(group, events.TIMED_OUT, member=member_id, new=member.is_new, **silence)
+    expel(ctx, group, member, events.TIMED_OUT)
 
 
-def pending_ended(t: Turn, group: Group, member_id: str) -> None:
-    """No client joined in time with a member id that was handed out."""
+def pending_ended(ctx: ShardContext, group: Group, member_id: str) -> None:
+    """Drop a pending member id with which no client has joined in time."""
     if member_id not in group.pending:
         return
-    t.tell(group, "pending member never joined", member=member_id)
-    forget_pending(t, group, member_id)
-    try_complete(t, group)
+    ctx.report(group, "pending member never joined", member=member_id)
+    forget_pending(ctx, group, member_id)
+    try_complete(ctx, group)
 
 
-def rejoin_ended(t: Turn, group: Group) -> None:
-    """The rebalance timeout expired.  The initial delay of an empty group is extended while members keep joining
-    (KIP-134)."""
+def rejoin_ended(ctx: ShardContext, group: Group) -> None:
+    """Complete the rebalance, because its timeout has expired. The initial delay of an empty group is instead extended
+    while members keep joining (KIP-134)."""
     if group.state is not GroupState.PREPARING:
         return
     left = group.delay_left
     if left is not None and left > 0 and group.arrived:
-        extension = min(t.config.group_initial_rebalance_delay_ms * MS, left)
+        extension = min(ctx.config.group_initial_rebalance_delay_ms * MS, left)
         group.arrived = False
         group.delay_left = left - extension
-        t.arm(Timer(REJOIN, group.id), extension // MS)
+        ctx.arm(Timer(REJOIN, group.id), extension // MS)
         return
-    complete(t, group)
+    complete(ctx, group)
 
 
-def sync_ended(t: Turn, group: Group) -> None:
+def sync_ended(ctx: ShardContext, group: Group) -> None:
     """Remove members that joined and never requested their assignment (KAFKA-9752, KAFKA-12890)."""
     if group.state not in (GroupState.COMPLETING, GroupState.STABLE) or not group.unsynced:
         return
     silent = list(group.unsynced)
     for member_id in silent:
-        t.tell(group, events.NEVER_SYNCED, member=member_id)
-        forget(t, group, group.members[member_id])
-    t.label(group.id, "SyncTimeout", silent, group.leader)
-    prepare(t, group, "members never synced")
+        ctx.report(group, events.NEVER_SYNCED, member=member_id)
+        forget(ctx, group, group.members[member_id])
+    ctx.label(group.id, "SyncTimeout", silent, group.leader)
+    prepare(ctx, group, "members never synced")

@@ -8,21 +8,21 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups import events
 from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.joining import check_member
-from odradek.core.features.groups.classic.member import GroupMember, PendingAnswer
+from odradek.core.features.groups.classic.member import GroupMember, ParkedRequest
 from odradek.core.features.groups.classic.rebalance import (
-    answer_sync,
     expel,
+    fail_sync,
     forget_pending,
     prepare,
     rearm,
+    report_moves,
     reset_assignments,
-    tell_moves,
     try_complete,
 )
 from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.responses import synced
 from odradek.core.features.groups.schema import GroupKey, group_change
-from odradek.core.features.groups.shard_context import SYNC, Timer, Turn
+from odradek.core.features.groups.shard_context import SYNC, ShardContext, Timer
 from odradek.core.wire.membership import (
     HeartbeatRequest,
     HeartbeatResponse,
@@ -38,7 +38,7 @@ BATCHED_LEAVE_SINCE = 3
 """From this version of LeaveGroup on, a request can name several members, also by their static ids (KIP-345)."""
 
 
-def sync(t: Turn, group: Group, request: SyncGroupRequest, waiting: PendingAnswer) -> None:
+def sync(ctx: ShardContext, group: Group, request: SyncGroupRequest, waiting: ParkedRequest) -> None:
     """Handle a SyncGroup: send the member its assignment, or park the request until the leader has sent the assignments
     of all members.  Raises `Refused`."""
     member = check_member(group, request.member_id, request.group_instance_id)
@@ -52,50 +52,50 @@ def sync(t: Turn, group: Group, request: SyncGroupRequest, waiting: PendingAnswe
         raise Refused(ErrorCode.REBALANCE_IN_PROGRESS)
     is_leader = group.leader == member.id
     if group.state is GroupState.COMPLETING and is_leader:
-        _check_assignments(t, group, request)
+        _check_assignments(ctx, group, request)
 
-    _has_synced(t, group, member)
+    _has_synced(ctx, group, member)
     if group.state is GroupState.STABLE:
-        rearm(t, group, member)
-        t.label(group.id, "SyncAgain", member.id, group.generation)
-        t.out.reply(waiting.ticket, synced(group, member), after_commit=True)
+        rearm(ctx, group, member)
+        ctx.label(group.id, "SyncAgain", member.id, group.generation)
+        ctx.out.reply(waiting.ticket, synced(group, member), after_commit=True)
         return
     assert group.state is GroupState.COMPLETING
-    answer_sync(t, member, ErrorCode.REBALANCE_IN_PROGRESS)
+    fail_sync(ctx, member, ErrorCode.REBALANCE_IN_PROGRESS)
     member.sync = waiting
     if is_leader:
-        _assign(t, group, request)
+        _assign(ctx, group, request)
     else:
-        t.label(group.id, "Sync", member.id, group.generation)
+        ctx.label(group.id, "Sync", member.id, group.generation)
 
 
-def _check_assignments(t: Turn, group: Group, request: SyncGroupRequest) -> None:
-    stored = t.ledger.weights.get(group.id, 0)
+def _check_assignments(ctx: ShardContext, group: Group, request: SyncGroupRequest) -> None:
+    stored = ctx.ledger.weights.get(group.id, 0)
     extra_bytes = sum([len(assigned.assignment) for assigned in request.assignments]) - stored
-    if extra_bytes > 0 and not group.room.has(extra_bytes):
+    if extra_bytes > 0 and not group.memory_budget.has(extra_bytes):
         raise Refused(ErrorCode.MESSAGE_TOO_LARGE)
     for assigned in request.assignments:
-        if len(assigned.assignment) > t.limits.group_metadata_bytes_max:
+        if len(assigned.assignment) > ctx.limits.group_metadata_bytes_max:
             raise Refused(ErrorCode.MESSAGE_TOO_LARGE)
 
 
-def _has_synced(t: Turn, group: Group, member: GroupMember) -> None:
+def _has_synced(ctx: ShardContext, group: Group, member: GroupMember) -> None:
     group.unsynced.pop(member.id, None)
     if not group.unsynced:
-        t.disarm(Timer(SYNC, group.id))
+        ctx.disarm(Timer(SYNC, group.id))
 
 
-def _assign(t: Turn, group: Group, request: SyncGroupRequest) -> None:
+def _assign(ctx: ShardContext, group: Group, request: SyncGroupRequest) -> None:
     """The leader sent the assignments: store the generation.  The parked SyncGroups get their responses once it is
     committed."""
     sent_assignments = {assigned.member_id: bytes(assigned.assignment) for assigned in request.assignments}
     for member in group.members.values():
         member.assignment = sent_assignments.get(member.id, b"")
     changes = [group_change(GroupKey(group.id), group.stored())]
-    if not t.fits(changes):
-        t.tell(group, "assignment too large to store", bytes=len(changes[0].record[1] or b""))
-        reset_assignments(t, group, ErrorCode.UNKNOWN_SERVER_ERROR)
-        prepare(t, group, "assignment too large to store")
+    if not ctx.fits(changes):
+        ctx.report(group, "assignment too large to store", bytes=len(changes[0].record[1] or b""))
+        reset_assignments(ctx, group, ErrorCode.UNKNOWN_SERVER_ERROR)
+        prepare(ctx, group, "assignment too large to store")
         return
 
     replies: list[tuple[Ticket, SyncGroupResponse]] = []
@@ -103,38 +103,38 @@ def _assign(t: Turn, group: Group, request: SyncGroupRequest) -> None:
         waiting, member.sync = member.sync, None
         if waiting is not None:
             replies.append((waiting.ticket, synced(group, member)))
-            rearm(t, group, member)
-    group.move(GroupState.STABLE, t.now.wall)
+            rearm(ctx, group, member)
+    group.move(GroupState.STABLE, ctx.now.wall)
     assignments = {assignee.id: assignee.assignment for assignee in group.members.values()}
-    t.label(group.id, "Assign", group.leader, group.generation, assignments)
-    stored = t.ledger.metadata.get(group.id)
+    ctx.label(group.id, "Assign", group.leader, group.generation, assignments)
+    stored = ctx.ledger.metadata.get(group.id)
     before = (
         {stored_member.member_id: bytes(stored_member.assignment) for stored_member in stored.members}
         if stored is not None
         else {}
     )
     for member_id, assignment in assignments.items():
-        tell_moves(t, group, member_id, before.get(member_id, b""), assignment)
-    t.tell(group, events.STORED, generation=group.generation, members=len(group.members))
-    t.write(changes, list(replies))
+        report_moves(ctx, group, member_id, before.get(member_id, b""), assignment)
+    ctx.report(group, events.STORED, generation=group.generation, members=len(group.members))
+    ctx.write(changes, list(replies))
 
 
-def heartbeat(t: Turn, group: Group, request: HeartbeatRequest) -> HeartbeatResponse:
+def heartbeat(ctx: ShardContext, group: Group, request: HeartbeatRequest) -> HeartbeatResponse:
     """Restart the member's session, and report whether a rebalance is in progress.  Raises `Refused`."""
     member = check_member(group, request.member_id, request.group_instance_id)
     if request.generation_id != group.generation:
         raise Refused(ErrorCode.ILLEGAL_GENERATION)
 
     if not member.is_new:
-        rearm(t, group, member)
+        rearm(ctx, group, member)
     preparing = group.state is GroupState.PREPARING
     return HeartbeatResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS if preparing else ErrorCode.NONE)
 
 
-def leave(t: Turn, group: Group, request: LeaveGroupRequest, version: int) -> LeaveGroupResponse:
+def leave(ctx: ShardContext, group: Group, request: LeaveGroupRequest, version: int) -> LeaveGroupResponse:
     """Remove members, each with its own error code."""
     if version < BATCHED_LEAVE_SINCE:
-        code = _leave_one(t, group, MemberIdentity(member_id=request.member_id))
+        code = _remove_member(ctx, group, MemberIdentity(member_id=request.member_id))
         return LeaveGroupResponse(error_code=code)
     return LeaveGroupResponse(
         members=tuple(
@@ -142,7 +142,7 @@ def leave(t: Turn, group: Group, request: LeaveGroupRequest, version: int) -> Le
                 MemberResponse(
                     member_id=identity.member_id,
                     group_instance_id=identity.group_instance_id,
-                    error_code=_leave_one(t, group, identity),
+                    error_code=_remove_member(ctx, group, identity),
                 )
                 for identity in request.members
             ]
@@ -161,10 +161,10 @@ def leave_refused(request: LeaveGroupRequest, version: int, code: ErrorCode) -> 
     return LeaveGroupResponse(members=tuple(members))
 
 
-def _leave_one(t: Turn, group: Group, identity: MemberIdentity) -> ErrorCode:
+def _remove_member(ctx: ShardContext, group: Group, identity: MemberIdentity) -> ErrorCode:
     if identity.member_id in group.pending:
-        forget_pending(t, group, identity.member_id)
-        try_complete(t, group)
+        forget_pending(ctx, group, identity.member_id)
+        try_complete(ctx, group)
         return ErrorCode.NONE
     member_id = identity.member_id
     if not member_id and identity.group_instance_id is not None:
@@ -174,6 +174,6 @@ def _leave_one(t: Turn, group: Group, identity: MemberIdentity) -> ErrorCode:
         member = check_member(group, member_id, identity.group_instance_id)
     except Refused as refused:
         return refused.code
-    t.tell(group, events.LEFT, member=member.id, instance=member.instance_id, reason=identity.reason)
-    expel(t, group, member, "member left")
+    ctx.report(group, events.LEFT, member=member.id, instance=member.instance_id, reason=identity.reason)
+    expel(ctx, group, member, "member left")
     return ErrorCode.NONE

@@ -19,8 +19,9 @@ from odradek.core.features.groups.cluster_view import Racks, TopicShape
 from odradek.core.types import TopicPartition, made
 
 PASSES_MAX: Final = 16
-LEVELLING_WORK_MAX: Final = 200_000
-"""Another pass over the pools begins only while the earlier ones have looked at fewer subscribers."""
+BALANCING_WORK_MAX: Final = 200_000
+"""The bound on the work of balancing: another pass over the pools begins only while the earlier passes have examined at
+most this many subscribers."""
 
 
 class Subscriber(NamedTuple):
@@ -65,15 +66,15 @@ def uniform(members: Sequence[Subscriber], topics: Mapping[str, TopicShape]) -> 
     work = 0
     for _ in range(PASSES_MAX):
         changed = [
-            _level(each_pool.members, len(plan[0]), plan[3], loads)
+            _balance_quotas(each_pool.members, len(plan[0]), plan[3], loads)
             for each_pool, plan in zip(pools, dealt, strict=True)
         ]
         work += sum([len(pool.members) for pool in pools])
-        if not any(changed) or len(pools) == 1 or work > LEVELLING_WORK_MAX:
+        if not any(changed) or len(pools) == 1 or work > BALANCING_WORK_MAX:
             break
     targets: Targets = [[] for _ in members]
     for partitions, racks, owners, quotas in dealt:
-        for partition, owner in zip(partitions, _deal(members, quotas, owners, racks), strict=True):
+        for partition, owner in zip(partitions, _assign_units(members, quotas, owners, racks), strict=True):
             targets[owner].append(partition)
     return targets
 
@@ -96,8 +97,8 @@ def in_ranges(members: Sequence[Subscriber], topics: Mapping[str, TopicShape]) -
             racks = [_common(replica_racks) for replica_racks in zip(*[topic.racks for topic in alike], strict=True)]
             loads = [0] * len(members)
             quotas = _counted(owners, loads)
-            _level(pool.members, size, quotas, loads)
-            for number, owner in enumerate(_deal(members, quotas, owners, racks)):
+            _balance_quotas(pool.members, size, quotas, loads)
+            for number, owner in enumerate(_assign_units(members, quotas, owners, racks)):
                 targets[owner] += [made(TopicPartition, (topic.id, number)) for topic in alike]
     return targets
 
@@ -148,7 +149,7 @@ def _counted(owners: Sequence[int | None], loads: list[int]) -> dict[int, int]:
     return counts
 
 
-def _level(subscribers: list[int], units: int, quotas: dict[int, int], loads: list[int]) -> bool:
+def _balance_quotas(subscribers: list[int], units: int, quotas: dict[int, int], loads: list[int]) -> bool:
     """Give the free units of a pool to the subscribers with the least load, then move units from those with the most.
     Returns whether anything changed."""
     free = units - sum(quotas.values())
@@ -178,27 +179,27 @@ def _level(subscribers: list[int], units: int, quotas: dict[int, int], loads: li
     return True
 
 
-class Dealer:
+class PoolAssignment:
     """The units of one pool while they are being assigned to members."""
 
-    __slots__ = ("owners", "room")
+    __slots__ = ("owners", "quota_left")
 
     def __init__(self, quotas: Mapping[int, int], units: int) -> None:
-        self.room = dict(sorted(quotas.items()))
+        self.quota_left = dict(sorted(quotas.items()))
         """How many more units each member is to get."""
         self.owners = [-1] * units
         """The index of the member that owns each unit; -1 while it has none."""
 
     def keep(self, unit: int, owner: int | None) -> None:
         """Leave a unit with its previous owner, unless it is assigned already or that member's quota is used up."""
-        if owner is not None and self.owners[unit] < 0 and self.room.get(owner):
+        if owner is not None and self.owners[unit] < 0 and self.quota_left.get(owner):
             self.owners[unit] = owner
-            self.room[owner] -= 1
+            self.quota_left[owner] -= 1
 
     def give(self, unit: int, takers: deque[int]) -> None:
         """Assign a unit to the first of `takers`, the members whose quotas are not used up."""
         self.keep(unit, takers[0])
-        if not self.room[takers[0]]:
+        if not self.quota_left[takers[0]]:
             takers.popleft()
 
     def free(self) -> list[int]:
@@ -206,42 +207,46 @@ class Dealer:
         return [unit for unit, owner in enumerate(self.owners) if owner < 0]
 
 
-def _deal(
+def _assign_units(
     members: Sequence[Subscriber], quotas: dict[int, int], previous: list[int | None], racks: list[Racks]
 ) -> list[int]:
     """Return the owner of each unit of a pool. `previous` has the previous owners."""
-    dealer = Dealer(quotas, len(previous))
+    assignment = PoolAssignment(quotas, len(previous))
     if racks and any(members[index].rack for index in quotas):
-        _deal_in_racks(dealer, members, previous, racks)
+        _assign_in_racks(assignment, members, previous, racks)
     for unit, owner in enumerate(previous):
-        dealer.keep(unit, owner)
-    takers = deque([index for index, quota_left in dealer.room.items() if quota_left])
-    for unit in dealer.free():
-        dealer.give(unit, takers)
-    return dealer.owners
+        assignment.keep(unit, owner)
+    takers = deque([index for index, quota_left in assignment.quota_left.items() if quota_left])
+    for unit in assignment.free():
+        assignment.give(unit, takers)
+    return assignment.owners
 
 
-def _deal_in_racks(
-    dealer: Dealer, members: Sequence[Subscriber], previous: list[int | None], racks: list[Racks]
+def _assign_in_racks(
+    assignment: PoolAssignment, members: Sequence[Subscriber], previous: list[int | None], racks: list[Racks]
 ) -> None:
     """Assign units to members in a rack that has one of their replicas, as far as the quotas allow."""
     previous_counts = _counted(previous, [0] * len(members))
     gaining = frozenset(
-        [members[index].rack for index, room in dealer.room.items() if room > previous_counts.get(index, 0)]
+        [
+            members[index].rack
+            for index, quota_left in assignment.quota_left.items()
+            if quota_left > previous_counts.get(index, 0)
+        ]
     )
     # A member that must give up units keeps first those that are of no use to the racks that gain.
     for unit in sorted(range(len(previous)), key=lambda unit: not gaining.isdisjoint(racks[unit])):
         if (owner := previous[unit]) is not None and members[owner].rack in racks[unit]:
-            dealer.keep(unit, owner)
+            assignment.keep(unit, owner)
     takers: dict[str | None, deque[int]] = {}
     rack_quotas: dict[str | None, int] = {}
-    for index, room in dealer.room.items():
+    for index, room in assignment.quota_left.items():
         if room:
             rack = members[index].rack
             takers.setdefault(rack, deque()).append(index)
             rack_quotas[rack] = rack_quotas.get(rack, 0) + room
-    for unit in sorted(dealer.free(), key=lambda unit: sum(map(takers.__contains__, racks[unit]))):
+    for unit in sorted(assignment.free(), key=lambda unit: sum(map(takers.__contains__, racks[unit]))):
         rack = max(racks[unit], key=lambda rack: rack_quotas.get(rack, 0), default=None)
         if rack is not None and rack_quotas.get(rack):
             rack_quotas[rack] -= 1
-            dealer.give(unit, takers[rack])
+            assignment.give(unit, takers[rack])

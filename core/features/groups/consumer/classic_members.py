@@ -18,7 +18,7 @@ from odradek.core.features.groups.consumer.members import MEMBERSHIP
 from odradek.core.features.groups.consumer.reconciling import reconcile, wanted_by
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.responses import join_error
-from odradek.core.features.groups.shard_context import Timer, Turn
+from odradek.core.features.groups.shard_context import ShardContext, Timer
 from odradek.core.features.groups.subscription import CONSUMER
 from odradek.core.wire.membership import (
     HeartbeatRequest,
@@ -34,11 +34,11 @@ from odradek.core.wire.membership import (
 from odradek.core.wire.primitives import WireError
 
 
-def join(t: Turn, group: ConsumerGroup, joining: Join) -> None:
+def join(ctx: ShardContext, group: ConsumerGroup, joining: Join) -> None:
     """Handle a JoinGroup: add a member, or let it take its next step. Raises `Refused`."""
     request, instance_id = joining.request, joining.request.group_instance_id
-    epochs.check_size(t, group, request.member_id, instance_id)
-    if not _is_welcome(t, group, joining):
+    epochs.check_size(ctx, group, request.member_id, instance_id)
+    if not _may_join(ctx, group, joining):
         raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
     chosen, timeouts_ms = next(iter(joining.protocols)), (request.session_timeout_ms, joining.rebalance_timeout_ms)
     try:
@@ -49,33 +49,33 @@ def join(t: Turn, group: ConsumerGroup, joining: Join) -> None:
         raise Refused(ErrorCode.INCONSISTENT_GROUP_PROTOCOL) from None  # KAFKA-20662
     if request.member_id and (instance_id is not None or request.member_id in group.members):
         _find(group, request.member_id, instance_id)
-    member_id = request.member_id or new_id(t, joining)
+    member_id = request.member_id or new_id(ctx, joining)
     if not request.member_id and instance_id is None and joining.version >= KNOWN_ID_SINCE:
-        t.out.reply(joining.waiting.ticket, join_error(ErrorCode.MEMBER_ID_REQUIRED, joining.version, member_id))
+        ctx.out.reply(joining.waiting.ticket, join_error(ErrorCode.MEMBER_ID_REQUIRED, joining.version, member_id))
         return
 
-    draft = Draft(t, group)
+    draft = Draft(ctx, group)
     with MEMBERSHIP.discarding_if_refused(draft, group):
         member = MEMBERSHIP.update(draft, group, member_id, metadata, reason=request.reason)
         MEMBERSHIP.refresh(draft, group)
-        reconcile(draft, group, member, migration.places_of(t, subscription.owned_partitions))
+        reconcile(draft, group, member, migration.resolve_partitions(ctx, subscription.owned_partitions))
         body = JoinGroupResponse(
             generation_id=member.epoch, protocol_type=CONSUMER, protocol_name=chosen, member_id=member_id
         )
         draft.write([(joining.waiting.ticket, body)])
-    epochs.rearm(t, group, member)
-    t.arm(Timer(epochs.REVOKE, group.id, member_id), metadata.rebalance_timeout_ms)
+    epochs.rearm(ctx, group, member)
+    ctx.arm(Timer(epochs.REVOKE, group.id, member_id), metadata.rebalance_timeout_ms)
     if instance_id is not None and not request.member_id:
-        migration.downgrade_if_due(t, group)
+        migration.downgrade_if_due(ctx, group)
 
 
-def _is_welcome(t: Turn, group: ConsumerGroup, joining: Join) -> bool:
+def _may_join(ctx: ShardContext, group: ConsumerGroup, joining: Join) -> bool:
     """Return whether the migration policy and the member's protocols allow it to join.
 
     All classic members must share a protocol, because they need one when the group becomes classic again.
     """
     is_known = joining.request.member_id in group.members
-    if t.cluster.config().group_consumer_migration_policy.lower() == "disabled" and not is_known:
+    if ctx.cluster.config().group_consumer_migration_policy.lower() == "disabled" and not is_known:
         return False
     shared = any(group.protocols[name] == group.classic_members for name in joining.protocols)
     return joining.request.protocol_type == CONSUMER and shared
@@ -90,7 +90,7 @@ def _find(group: ConsumerGroup, member_id: str, instance_id: str | None, epoch: 
     return member
 
 
-def sync(t: Turn, group: ConsumerGroup, request: SyncGroupRequest, ticket: Ticket) -> None:
+def sync(ctx: ShardContext, group: ConsumerGroup, request: SyncGroupRequest, ticket: Ticket) -> None:
     """Handle a SyncGroup: respond with the member's partitions. Raises `Refused`."""
     member = _find(group, request.member_id, request.group_instance_id, request.generation_id)
     assert member.metadata.classic_member_metadata is not None
@@ -101,49 +101,49 @@ def sync(t: Turn, group: ConsumerGroup, request: SyncGroupRequest, ticket: Ticke
     if member.epoch < group.target_epoch and member.state != schema.UNREVOKED:
         raise Refused(ErrorCode.REBALANCE_IN_PROGRESS)
 
-    epochs.rearm(t, group, member)
-    epochs.await_revocation(t, group, member)
-    assignment = migration.assignment_bytes(t, member.assigned, protocols[0].metadata)
+    epochs.rearm(ctx, group, member)
+    epochs.await_revocation(ctx, group, member)
+    assignment = migration.assignment_bytes(ctx, member.assigned, protocols[0].metadata)
     body = SyncGroupResponse(protocol_type=CONSUMER, protocol_name=name, assignment=assignment)
-    t.out.reply(ticket, body, after_commit=True)
+    ctx.out.reply(ticket, body, after_commit=True)
 
 
-def heartbeat(t: Turn, group: ConsumerGroup, request: HeartbeatRequest, ticket: Ticket) -> None:
+def heartbeat(ctx: ShardContext, group: ConsumerGroup, request: HeartbeatRequest, ticket: Ticket) -> None:
     """Handle a Heartbeat: restart the session, and report whether the member must join again. Raises `Refused`.
 
     The target assignment is computed here too, because the group may have no members of the new protocol.
     """
     member = _find(group, request.member_id, request.group_instance_id, request.generation_id)
 
-    epochs.rearm(t, group, member)
-    if not targets.is_current(t, group):
-        draft = Draft(t, group)
+    epochs.rearm(ctx, group, member)
+    if not targets.is_current(ctx, group):
+        draft = Draft(ctx, group)
         MEMBERSHIP.refresh(draft, group)
         MEMBERSHIP.write(draft, group)
     code, timer = ErrorCode.NONE, Timer(epochs.REVOKE, group.id, member.id)
-    if _has_a_step(t, group, member):
+    if _must_rejoin(ctx, group, member):
         code = ErrorCode.REBALANCE_IN_PROGRESS
-        if timer not in t.timers:
-            t.arm(timer, member.metadata.rebalance_timeout_ms)
-    t.out.reply(ticket, HeartbeatResponse(error_code=code))
+        if timer not in ctx.timers:
+            ctx.arm(timer, member.metadata.rebalance_timeout_ms)
+    ctx.out.reply(ticket, HeartbeatResponse(error_code=code))
 
 
-def _has_a_step(t: Turn, group: ConsumerGroup, member: ConsumerMember) -> bool:
+def _must_rejoin(ctx: ShardContext, group: ConsumerGroup, member: ConsumerMember) -> bool:
     if member.epoch < group.target_epoch or member.state == schema.UNREVOKED:
         return True
-    return member.state == schema.UNRELEASED and not all(map(group.owners.__contains__, wanted_by(t, group, member)))
+    return member.state == schema.UNRELEASED and not all(map(group.owners.__contains__, wanted_by(ctx, group, member)))
 
 
-def leave(t: Turn, group: ConsumerGroup, request: LeaveGroupRequest, version: int, ticket: Ticket) -> None:
+def leave(ctx: ShardContext, group: ConsumerGroup, request: LeaveGroupRequest, version: int, ticket: Ticket) -> None:
     """Handle a LeaveGroup. Administration tools use it too, so it removes members of either protocol.
 
     Each member gets its own error code.
     """
-    draft = Draft(t, group)
+    draft = Draft(ctx, group)
     if version < BATCHED_LEAVE_SINCE:
-        body = LeaveGroupResponse(error_code=_leave_one(draft, group, MemberIdentity(member_id=request.member_id)))
+        body = LeaveGroupResponse(error_code=_remove_member(draft, group, MemberIdentity(member_id=request.member_id)))
     else:
-        codes = [(identity, _leave_one(draft, group, identity)) for identity in request.members]
+        codes = [(identity, _remove_member(draft, group, identity)) for identity in request.members]
         results = [
             MemberResponse(member_id=identity.member_id, group_instance_id=identity.group_instance_id, error_code=code)
             for identity, code in codes
@@ -152,10 +152,10 @@ def leave(t: Turn, group: ConsumerGroup, request: LeaveGroupRequest, version: in
     removed = bool(draft.changes)
     MEMBERSHIP.write(draft, group, [(ticket, body)])
     if removed:
-        migration.downgrade_if_due(t, group)
+        migration.downgrade_if_due(ctx, group)
 
 
-def _leave_one(draft: Draft, group: ConsumerGroup, identity: MemberIdentity) -> ErrorCode:
+def _remove_member(draft: Draft, group: ConsumerGroup, identity: MemberIdentity) -> ErrorCode:
     holder = group.holder_of(identity.group_instance_id)
     member_id = identity.member_id or ("" if holder is None else holder.id)
     try:

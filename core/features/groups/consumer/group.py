@@ -16,7 +16,7 @@ from odradek.core.features.groups.consumer import schema
 from odradek.core.features.groups.consumer.schema import ConsumerGroupMemberMetadataValue, Held
 from odradek.core.features.groups.epoch_group import EpochGroup, EpochMember, RecordKinds
 from odradek.core.features.groups.settings import CONSUMER_SETTINGS
-from odradek.core.features.groups.state_records import RowKey
+from odradek.core.features.groups.state_records import RecordKey
 from odradek.core.features.groups.subscription import CONSUMER
 from odradek.core.types import TopicPartition
 
@@ -115,14 +115,14 @@ class ConsumerGroup(EpochGroup[ConsumerMember]):
     def _new_member(self, member_id: str) -> ConsumerMember:
         return ConsumerMember(member_id)
 
-    def _apply_other(self, key: RowKey, value: Any) -> None:
+    def _apply_other(self, key: RecordKey, value: Any) -> None:
         if key.kind == schema.REGEX and value is None:
             self.resolved.pop(key.name, None)
         elif key.kind == schema.REGEX:
             self.resolved[key.name] = value.topics
 
     def _apply_target(self, member: ConsumerMember, value: Any) -> None:
-        member.target = {} if value is None else schema.places_in(value.topic_partitions)
+        member.target = {} if value is None else schema.partitions_in(value.topic_partitions)
 
     def _apply_metadata(self, member: ConsumerMember, value: ConsumerGroupMemberMetadataValue | None) -> None:
         self._count(member, -1)

@@ -14,7 +14,7 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.cluster_view import Viewer
 from odradek.core.features.groups.consumer import describe as viewing
 from odradek.core.features.groups.consumer import heartbeats, members
-from odradek.core.features.groups.handlers import ShardCall, ask_shard, client_of
+from odradek.core.features.groups.handlers import ShardCall, client_of, run_in_shard
 from odradek.core.features.groups.output import refuse
 from odradek.core.features.groups.protocol_handlers import (
     DescribeApi,
@@ -55,18 +55,20 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
         broker.reply(call, _refusal(refused.code, refused.message), out)
         return
     ticket = ShardCall(broker, call)
-    beat = heartbeats.MemberBeat(body, client_of(call), Viewer(call.session.principal, call.session.peer), ticket)
+    incoming = heartbeats.ConsumerHeartbeat(
+        body, client_of(call), Viewer(call.session.principal, call.session.peer), ticket
+    )
 
     def ask(shard: Shard, step: ShardOut) -> None:
-        turn = shard.turn(now, step)
+        ctx = shard.context(now, step)
         try:
-            heartbeats.check(turn, body, call.version)
+            heartbeats.check(ctx, body, call.version)
             shard.check_writable(body.group_id)
-            heartbeats.heartbeat(turn, beat)
+            heartbeats.heartbeat(ctx, incoming)
         except Refused as refused:
             refuse(step, ticket, _refusal(refused.code, refused.message), refused.code)
 
-    ask_shard(broker, body.group_id, ticket, _refusal, ask, now, out)
+    run_in_shard(broker, body.group_id, ticket, _refusal, ask, now, out)
 
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:

@@ -20,7 +20,7 @@ from odradek.core.features.groups.consumer.members import MEMBERSHIP
 from odradek.core.features.groups.consumer.reconciling import reconcile
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.epochs import LEAVING, PAUSED
-from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.shard_context import ShardContext
 from odradek.core.features.groups.subscription import CONSUMER
 from odradek.core.wire.consumer_groups import (
     ConsumerGroupHeartbeatRequest,
@@ -33,10 +33,10 @@ from odradek.core.wire.schema import maker
 OWN_ID_SINCE: Final = 1
 """From this version of the request on, the client generates its member id (KIP-1082)."""
 
-_answer = maker(ConsumerGroupHeartbeatResponse)
+_new_response = maker(ConsumerGroupHeartbeatResponse)
 
 
-class MemberBeat(NamedTuple):
+class ConsumerHeartbeat(NamedTuple):
     """A heartbeat request, with its client, the client's identity for ACL checks, and the ticket for its response."""
 
     request: ConsumerGroupHeartbeatRequest
@@ -45,29 +45,29 @@ class MemberBeat(NamedTuple):
     ticket: Ticket
 
 
-def check(t: Turn, request: ConsumerGroupHeartbeatRequest, version: int) -> None:
+def check(ctx: ShardContext, request: ConsumerGroupHeartbeatRequest, version: int) -> None:
     """Raise `Refused` for a request that is invalid whatever the state of its group."""
-    why = _malformed(t, request, version)
+    why = _malformed(ctx, request, version)
     if why is not None:
         raise Refused(ErrorCode.INVALID_REQUEST, why)
     if request.server_assignor is not None:
-        known = assignors_named(t.cluster.config().group_consumer_assignors)
+        known = assignors_named(ctx.cluster.config().group_consumer_assignors)
         if request.server_assignor not in known:
             why = f"ServerAssignor {request.server_assignor[:200]} is not supported."
             raise Refused(ErrorCode.UNSUPPORTED_ASSIGNOR, f"{why} Supported assignors: {', '.join(known)}.")
 
 
-def _malformed(t: Turn, request: ConsumerGroupHeartbeatRequest, version: int) -> str | None:
+def _malformed(ctx: ShardContext, request: ConsumerGroupHeartbeatRequest, version: int) -> str | None:
     epoch, names = request.member_epoch, request.subscribed_topic_names
     member_id = None if epoch == 0 and version < OWN_ID_SINCE and not request.member_id else request.member_id
     if why := epochs.bad_ids(member_id, request):
         return why
-    if names and (len(names) > members.NAMES_MAX or sum(map(len, names)) > t.limits.group_metadata_bytes_max):
-        size = t.limits.group_metadata_bytes_max
+    if names and (len(names) > members.NAMES_MAX or sum(map(len, names)) > ctx.limits.group_metadata_bytes_max):
+        size = ctx.limits.group_metadata_bytes_max
         return f"SubscribedTopicNames has more than {members.NAMES_MAX} names or {size} bytes."
     owned = request.topic_partitions
-    if owned and sum([len(topic.partitions) for topic in owned]) > t.limits.partitions_max:
-        return f"TopicPartitions has more than {t.limits.partitions_max} partitions."
+    if owned and sum([len(topic.partitions) for topic in owned]) > ctx.limits.partitions_max:
+        return f"TopicPartitions has more than {ctx.limits.partitions_max} partitions."
     if epoch == 0 and request.rebalance_timeout_ms == -1:
         return "RebalanceTimeoutMs must be provided in first request."
     if epoch == 0 and request.topic_partitions != ():
@@ -79,48 +79,53 @@ def _malformed(t: Turn, request: ConsumerGroupHeartbeatRequest, version: int) ->
     return "MemberEpoch is invalid." if epoch < PAUSED else None
 
 
-def heartbeat(t: Turn, beat: MemberBeat) -> None:
+def heartbeat(ctx: ShardContext, incoming: ConsumerHeartbeat) -> None:
     """Handle a heartbeat that `check` has accepted. Raises `Refused`."""
-    request = beat.request
-    group = t.table.groups.get(request.group_id)
+    request = incoming.request
+    group = ctx.table.groups.get(request.group_id)
     if request.member_epoch == 0:
-        _join(t, beat)
+        _join(ctx, incoming)
     elif not isinstance(group, ConsumerGroup):
         raise epochs.no_group(CONSUMER, request.group_id, group is not None, request.member_epoch)
     elif request.member_epoch in (LEAVING, PAUSED):
-        _leave(t, group, epochs.find(group, request.member_id, request.instance_id), beat)
+        _leave(ctx, group, epochs.find(group, request.member_id, request.instance_id), incoming)
     else:
         member = epochs.find(group, request.member_id, request.instance_id)
-        _check_epoch(t, group, member, request)
-        metadata = _said(member.metadata, beat)
+        _check_epoch(ctx, group, member, request)
+        metadata = _updated_metadata(member.metadata, incoming)
         _check_regex(group, metadata)
-        if metadata is member.metadata and group.is_reconciled(member) and targets.is_current(t, group):
-            epochs.rearm(t, group, member)
+        if metadata is member.metadata and group.is_reconciled(member) and targets.is_current(ctx, group):
+            epochs.rearm(ctx, group, member)
             if member.regex:
-                regexes.watch(t, group, member, beat.viewer)
-            body = _response(t, group, member, beat, changed=False)
-            t.out.reply(beat.ticket, body, after_commit=body.assignment is not None)
+                regexes.watch(ctx, group, member, incoming.viewer)
+            body = _response(ctx, group, member, incoming, changed=False)
+            ctx.out.reply(incoming.ticket, body, after_commit=body.assignment is not None)
         else:
-            _advance(Draft(t, group), group, member.id, metadata, beat)
+            _advance(Draft(ctx, group), group, member.id, metadata, incoming)
 
 
-def _check_epoch(t: Turn, group: ConsumerGroup, member: ConsumerMember, request: ConsumerGroupHeartbeatRequest) -> None:
+def _check_epoch(
+    ctx: ShardContext, group: ConsumerGroup, member: ConsumerMember, request: ConsumerGroupHeartbeatRequest
+) -> None:
     if member.is_classic:
         raise Refused(ErrorCode.UNKNOWN_MEMBER_ID, "The member with this id uses the classic protocol.")
     sent, owned = request.member_epoch, request.topic_partitions
     if sent != member.epoch:
-        harmless = owned is not None and all(partition in member.assigned for partition in schema.places_in(owned))
-        epochs.check_other_epoch(t, group, member, sent, harmless)
+        harmless = owned is not None and all(partition in member.assigned for partition in schema.partitions_in(owned))
+        epochs.check_other_epoch(ctx, group, member, sent, harmless)
 
 
-def _said(old: schema.ConsumerGroupMemberMetadataValue, beat: MemberBeat) -> schema.ConsumerGroupMemberMetadataValue:
-    """The member's metadata after a heartbeat, in which null means "unchanged"; `old` itself if nothing has changed."""
-    request, names = beat.request, beat.request.subscribed_topic_names
+def _updated_metadata(
+    old: schema.ConsumerGroupMemberMetadataValue, incoming: ConsumerHeartbeat
+) -> schema.ConsumerGroupMemberMetadataValue:
+    """Return the member's metadata, updated from a heartbeat in which null means "unchanged". Returns `old` itself if
+    nothing has changed."""
+    request, names = incoming.request, incoming.request.subscribed_topic_names
     sent = {
         "instance_id": request.instance_id,
         "rack_id": request.rack_id,
-        "client_id": beat.client.id,
-        "client_host": beat.client.host,
+        "client_id": incoming.client.id,
+        "client_host": incoming.client.host,
         "subscribed_topic_names": None if names is None else tuple(sorted(set(names))),
         "subscribed_topic_regex": request.subscribed_topic_regex,
         "rebalance_timeout_ms": None if request.rebalance_timeout_ms == -1 else request.rebalance_timeout_ms,
@@ -135,22 +140,22 @@ def _check_regex(group: ConsumerGroup | None, metadata: schema.ConsumerGroupMemb
         regexes.check(regex)
 
 
-def _join(t: Turn, beat: MemberBeat) -> None:
+def _join(ctx: ShardContext, incoming: ConsumerHeartbeat) -> None:
     """Handle a heartbeat with epoch 0, which replaces all metadata of its member.
 
     A member that the group still has may join again with its id (KAFKA-19233).
     """
-    request = beat.request
-    member_id = request.member_id or str(UUID(int=t.rng.getrandbits(128), version=4))
-    group, metadata = t.table.groups.get(request.group_id), _said(NO_METADATA, beat)
+    request = incoming.request
+    member_id = request.member_id or str(UUID(int=ctx.rng.getrandbits(128), version=4))
+    group, metadata = ctx.table.groups.get(request.group_id), _updated_metadata(NO_METADATA, incoming)
     if isinstance(group, ConsumerGroup):
         _check_regex(group, metadata)
-        draft = Draft(t, group)
+        draft = Draft(ctx, group)
     else:
         _check_regex(None, metadata)
-        draft, group = migration.upgraded(t, request.group_id, group)
+        draft, group = migration.upgraded(ctx, request.group_id, group)
     epochs.check_join(draft, group, member_id, request.instance_id)
-    _advance(draft, group, member_id, metadata, beat)
+    _advance(draft, group, member_id, metadata, incoming)
 
 
 def _advance(
@@ -158,33 +163,33 @@ def _advance(
     group: ConsumerGroup,
     member_id: str,
     metadata: schema.ConsumerGroupMemberMetadataValue,
-    beat: MemberBeat,
+    incoming: ConsumerHeartbeat,
 ) -> None:
     """Handle a heartbeat that may change the group."""
-    member = MEMBERSHIP.advance(draft, group, member_id, metadata, partial(_respond, draft, group, beat))
+    member = MEMBERSHIP.advance(draft, group, member_id, metadata, partial(_respond, draft, group, incoming))
     if member.regex:
-        regexes.watch(draft.t, group, member, beat.viewer)
+        regexes.watch(draft.ctx, group, member, incoming.viewer)
 
 
-def _respond(draft: Draft, group: ConsumerGroup, beat: MemberBeat, member: ConsumerMember) -> None:
+def _respond(draft: Draft, group: ConsumerGroup, incoming: ConsumerHeartbeat, member: ConsumerMember) -> None:
     """Bring the epoch and the target up to date, let the member take its next step, and write the draft."""
-    t = draft.t
-    member.viewer = beat.viewer
-    if beat.request.member_epoch == 0 and targets.hidden_topics(t.cluster, member):
+    ctx = draft.ctx
+    member.viewer = incoming.viewer
+    if incoming.request.member_epoch == 0 and targets.hidden_topics(ctx.cluster, member):
         MEMBERSHIP.begin_epoch(draft, group, "member has other rights than its predecessor", member=member.id)
     assigned = member.assigned
-    owned = beat.request.topic_partitions
+    owned = incoming.request.topic_partitions
     MEMBERSHIP.refresh(draft, group)
-    reconcile(draft, group, member, None if owned is None else schema.places_in(owned))
-    body = _response(t, group, member, beat, member.assigned.keys() != assigned.keys())
-    migration.write(draft, group, [(beat.ticket, body)])
+    reconcile(draft, group, member, None if owned is None else schema.partitions_in(owned))
+    body = _response(ctx, group, member, incoming, member.assigned.keys() != assigned.keys())
+    migration.write(draft, group, [(incoming.ticket, body)])
 
 
 def _response(
-    t: Turn, group: ConsumerGroup, member: ConsumerMember, beat: MemberBeat, changed: bool
+    ctx: ShardContext, group: ConsumerGroup, member: ConsumerMember, incoming: ConsumerHeartbeat, changed: bool
 ) -> ConsumerGroupHeartbeatResponse:
     """Build the response. It has the assignment if that has changed, or if the member may not know it."""
-    request = beat.request
+    request = incoming.request
     full = request.rebalance_timeout_ms != -1 and request.topic_partitions is not None
     full = full and (request.subscribed_topic_names is not None or request.subscribed_topic_regex is not None)
     assignment = None
@@ -194,21 +199,21 @@ def _response(
             for topic_id, partitions in schema.by_topic(member.assigned).items()
         ]
         assignment = ConsumerGroupHeartbeatResponseAssignment(topic_partitions=tuple(topics))
-    interval_ms = epochs.interval_ms(t, group, _waits(t, group, member))
-    return _answer(
+    interval_ms = epochs.interval_ms(ctx, group, _waits(ctx, group, member))
+    return _new_response(
         member_id=member.id, member_epoch=member.epoch, heartbeat_interval_ms=interval_ms, assignment=assignment
     )
 
 
-def _waits(t: Turn, group: ConsumerGroup, member: ConsumerMember) -> bool:
+def _waits(ctx: ShardContext, group: ConsumerGroup, member: ConsumerMember) -> bool:
     if member.state == schema.UNRELEASED or group.epoch > group.target_epoch:
         return True
-    return bool(member.regex) and not regexes.is_resolved(t.cluster, group, member)
+    return bool(member.regex) and not regexes.is_resolved(ctx.cluster, group, member)
 
 
-def _leave(t: Turn, group: ConsumerGroup, member: ConsumerMember, beat: MemberBeat) -> None:
-    epoch = beat.request.member_epoch
-    reply = (beat.ticket, _answer(member_id=member.id, member_epoch=epoch))
+def _leave(ctx: ShardContext, group: ConsumerGroup, member: ConsumerMember, incoming: ConsumerHeartbeat) -> None:
+    epoch = incoming.request.member_epoch
+    reply = (incoming.ticket, _new_response(member_id=member.id, member_epoch=epoch))
     leave = MEMBERSHIP.pause if epoch == PAUSED else MEMBERSHIP.leave
-    leave(Draft(t, group), group, member, reply)
-    migration.downgrade_if_due(t, group)
+    leave(Draft(ctx, group), group, member, reply)
+    migration.downgrade_if_due(ctx, group)

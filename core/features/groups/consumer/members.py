@@ -10,11 +10,11 @@ from odradek.core.features.groups import epochs, events
 from odradek.core.features.groups.cluster_view import ClusterView
 from odradek.core.features.groups.consumer import schema, targets
 from odradek.core.features.groups.consumer.group import NO_METADATA, ConsumerGroup, ConsumerMember
-from odradek.core.features.groups.consumer.reconciling import hold, tell_moved
+from odradek.core.features.groups.consumer.reconciling import report_moved, set_assignment
 from odradek.core.features.groups.consumer.schema import ConsumerGroupMemberMetadataValue
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.membership import ExclusiveMembership, Inheritance
-from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.shard_context import ShardContext
 
 RESOLVE: Final = "resolve"
 """The timer of a group whose expressions must be resolved."""
@@ -36,7 +36,7 @@ class ConsumerMembership(ExclusiveMembership[ConsumerGroup, ConsumerMember, Cons
         member: ConsumerMember,
         old_metadata: ConsumerGroupMemberMetadataValue | None,
     ) -> None:
-        cluster = draft.t.cluster
+        cluster = draft.ctx.cluster
         is_new = old_metadata is None
         old_metadata = old_metadata or NO_METADATA
         self._metadata_dropped(draft, group, old_metadata)
@@ -48,12 +48,12 @@ class ConsumerMembership(ExclusiveMembership[ConsumerGroup, ConsumerMember, Cons
         elif not is_new and old_metadata.rack_id != member.metadata.rack_id and cluster.has_racks:
             self.begin_epoch(draft, group, "member changed its rack", member=member.id)
 
-    def _epoch_record(self, t: Turn, group: ConsumerGroup, epoch: int) -> schema.ConsumerGroupMetadataValue:
-        group.checked = t.cluster.version
-        return schema.ConsumerGroupMetadataValue(epoch=epoch, metadata_hash=t.cluster.digest(group.known_topics()))
+    def _epoch_record(self, ctx: ShardContext, group: ConsumerGroup, epoch: int) -> schema.ConsumerGroupMetadataValue:
+        group.checked = ctx.cluster.version
+        return schema.ConsumerGroupMetadataValue(epoch=epoch, metadata_hash=ctx.cluster.digest(group.known_topics()))
 
     def _outside_change(self, draft: Draft, group: ConsumerGroup) -> str | None:
-        cluster = draft.t.cluster
+        cluster = draft.ctx.cluster
         if group.checked != cluster.version:
             group.checked = cluster.version
             if cluster.digest(group.known_topics()) != group.digest:
@@ -79,7 +79,7 @@ class ConsumerMembership(ExclusiveMembership[ConsumerGroup, ConsumerMember, Cons
             group.visible = {key: topics for key, topics in group.visible.items() if key[0] != regex}
 
     def _report_released(self, draft: Draft, group: ConsumerGroup, member: ConsumerMember) -> None:
-        tell_moved(draft, member, events.REVOKED, member.assigned, member.revoking)
+        report_moved(draft, member, events.REVOKED, member.assigned, member.revoking)
 
     def _drop_caches(self, group: ConsumerGroup) -> None:
         group.checked = -1
@@ -96,7 +96,7 @@ class ConsumerMembership(ExclusiveMembership[ConsumerGroup, ConsumerMember, Cons
         return Inheritance(schema.target_value(predecessor.target), assignment, keeps_assignment=True)
 
     def _put_paused(self, draft: Draft, group: ConsumerGroup, member: ConsumerMember) -> None:
-        hold(draft, member, epochs.PAUSED, schema.STABLE, member.assigned, {})
+        set_assignment(draft, member, epochs.PAUSED, schema.STABLE, member.assigned, {})
 
 
 MEMBERSHIP: Final = ConsumerMembership()

@@ -22,7 +22,7 @@ from odradek.core.features.groups.epoch_group import FIRST_EPOCH
 from odradek.core.features.groups.kinds import AnyGroup
 from odradek.core.features.groups.schema import GroupKey, MemberMetadata, group_change
 from odradek.core.features.groups.settings import CONSUMER_SETTINGS
-from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.shard_context import ShardContext
 from odradek.core.features.groups.subscription import CONSUMER
 from odradek.core.types import TopicPartition
 from odradek.core.wire.embedded import (
@@ -35,9 +35,9 @@ from odradek.core.wire.schema import shape
 from odradek.core.wire.structs import decode_versioned, encode_versioned, peek_version
 
 
-def allows(t: Turn, direction: str) -> bool:
+def allows(ctx: ShardContext, direction: str) -> bool:
     """Return whether the policy allows a group with members to migrate in this direction: "upgrade" or "downgrade"."""
-    return t.cluster.config().group_consumer_migration_policy.lower() in (direction, "bidirectional")
+    return ctx.cluster.config().group_consumer_migration_policy.lower() in (direction, "bidirectional")
 
 
 # The bytes of classic members ----------------------------------------------------------------------------------------
@@ -67,9 +67,11 @@ def classic_metadata(
     return metadata, subscription
 
 
-def places_of(t: Turn, topics: Iterable[ConsumerProtocolTopicPartition]) -> dict[TopicPartition, None]:
+def resolve_partitions(
+    ctx: ShardContext, topics: Iterable[ConsumerProtocolTopicPartition]
+) -> dict[TopicPartition, None]:
     """Convert partitions from topic names to topic ids, and leave out those that do not exist."""
-    shapes = [(t.cluster.topic(topic.topic), topic.partitions) for topic in topics]
+    shapes = [(ctx.cluster.topic(topic.topic), topic.partitions) for topic in topics]
     return {
         TopicPartition(shape.id, index): None
         for shape, indexes in shapes
@@ -79,9 +81,9 @@ def places_of(t: Turn, topics: Iterable[ConsumerProtocolTopicPartition]) -> dict
     }
 
 
-def assignment_bytes(t: Turn, partitions: Iterable[TopicPartition], subscription: bytes) -> bytes:
+def assignment_bytes(ctx: ShardContext, partitions: Iterable[TopicPartition], subscription: bytes) -> bytes:
     """Encode an assignment for a classic member, in the version of its subscription."""
-    named = [(t.cluster.name_of(topic_id), indexes) for topic_id, indexes in schema.by_topic(partitions).items()]
+    named = [(ctx.cluster.name_of(topic_id), indexes) for topic_id, indexes in schema.by_topic(partitions).items()]
     topics = [
         ConsumerProtocolTopicPartition(topic=name, partitions=indexes) for name, indexes in named if name is not None
     ]
@@ -92,17 +94,17 @@ def assignment_bytes(t: Turn, partitions: Iterable[TopicPartition], subscription
 # Up ------------------------------------------------------------------------------------------------------------------
 
 
-def upgraded(t: Turn, group_id: str, old: AnyGroup | None) -> tuple[Draft, ConsumerGroup]:
+def upgraded(ctx: ShardContext, group_id: str, old: AnyGroup | None) -> tuple[Draft, ConsumerGroup]:
     """Return the draft of the records of a consumer group that replaces `old`, and that group. Raises `Refused`.
 
     Nothing changes before `write`. The group has no hash of its topics, so `Membership.refresh` begins an epoch unless
     the new member does.
     """
     if old is None:
-        t.table.check_room(group_id)
-    group = ConsumerGroup(group_id, t.limits.group_history)
-    draft = Draft(t, group)
-    draft.first = t.ledger.membership_tombstones(group_id)
+        ctx.table.check_capacity(group_id)
+    group = ConsumerGroup(group_id, ctx.limits.group_history)
+    draft = Draft(ctx, group)
+    draft.first = ctx.ledger.membership_tombstones(group_id)
     epoch = FIRST_EPOCH
     if old is not None:
         group.history = old.history
@@ -117,8 +119,8 @@ def upgraded(t: Turn, group_id: str, old: AnyGroup | None) -> tuple[Draft, Consu
     return draft, group
 
 
-def _cannot_upgrade(t: Turn, old: AnyGroup, why: str) -> Refused:
-    t.tell(old, "group cannot be upgraded", why=why)
+def _cannot_upgrade(ctx: ShardContext, old: AnyGroup, why: str) -> Refused:
+    ctx.report(old, "group cannot be upgraded", why=why)
     what = f"Cannot upgrade classic group {old.id[:255]} to consumer group"
     return Refused(ErrorCode.GROUP_ID_NOT_FOUND, f"{what} because {why}.")
 
@@ -129,19 +131,19 @@ def _take_over(draft: Draft, old: Group, epoch: int) -> None:
     A cooperative member may also still own partitions that it reported when it joined. It must revoke those first;
     Kafka does not wait for that.
     """
-    t = draft.t
-    if not allows(t, "upgrade"):
-        raise _cannot_upgrade(t, old, "online upgrade is disabled (group.consumer.migration.policy)")
-    if len(old.members) >= epochs.size_max(t, CONSUMER_SETTINGS):
-        raise _cannot_upgrade(t, old, "the group size exceeds the consumer group maximum size")
-    stored = t.ledger.metadata.get(old.id)
+    ctx = draft.ctx
+    if not allows(ctx, "upgrade"):
+        raise _cannot_upgrade(ctx, old, "online upgrade is disabled (group.consumer.migration.policy)")
+    if len(old.members) >= epochs.size_max(ctx, CONSUMER_SETTINGS):
+        raise _cannot_upgrade(ctx, old, "the group size exceeds the consumer group maximum size")
+    stored = ctx.ledger.metadata.get(old.id)
     last = (
         {stored_member.group_instance_id or stored_member.member_id: stored_member for stored_member in stored.members}
         if stored
         else {}
     )
     converted = [
-        _read(t, old, member, last.get(member.instance_id or member.id) or MemberMetadata())
+        _read(ctx, old, member, last.get(member.instance_id or member.id) or MemberMetadata())
         for member in old.members.values()
     ]
     owners: dict[TopicPartition, str] = {}
@@ -162,7 +164,7 @@ def _take_over(draft: Draft, old: Group, epoch: int) -> None:
 
 
 def _read(
-    t: Turn, old: Group, member: GroupMember, stored: MemberMetadata
+    ctx: ShardContext, old: Group, member: GroupMember, stored: MemberMetadata
 ) -> tuple[str, schema.ConsumerGroupMemberMetadataValue, dict[TopicPartition, None], dict[TopicPartition, None]]:
     """Return a member's id, its metadata record, its assigned partitions, and those that it reported as owned."""
     chosen = old.protocol if old.protocol in member.protocols else next(iter(member.protocols), None)
@@ -175,56 +177,56 @@ def _read(
         )
         given = decode_versioned(ConsumerProtocolAssignment, stored.assignment)[0] if stored.assignment else None
     except WireError:
-        raise _cannot_upgrade(t, old, "the embedded consumer protocol is malformed") from None
+        raise _cannot_upgrade(ctx, old, "the embedded consumer protocol is malformed") from None
     # librdkafka returns the data of a subscription in the assignment; any other data would be lost (KAFKA-18134).
     data = b"" if given is None else bytes(given.user_data or b"")
     if data and data not in bytes(stored.subscription):
-        raise _cannot_upgrade(t, old, "an unsupported custom assignor is in use")
-    held = places_of(t, given.assigned_partitions if given is not None else ())
-    return member.id, metadata, held, places_of(t, subscription.owned_partitions)
+        raise _cannot_upgrade(ctx, old, "an unsupported custom assignor is in use")
+    held = resolve_partitions(ctx, given.assigned_partitions if given is not None else ())
+    return member.id, metadata, held, resolve_partitions(ctx, subscription.owned_partitions)
 
 
 def write(draft: Draft, group: ConsumerGroup, replies: list[tuple[Ticket, Any]]) -> None:
-    """Write a draft.  If its group comes from `upgraded`, it enters the table.  Raises `Refused`."""
-    t = draft.t
-    old = t.table.groups.get(group.id)
+    """Write a draft, and add its group to the table if the group is a new one from `upgraded`. Raises `Refused`."""
+    ctx = draft.ctx
+    old = ctx.table.groups.get(group.id)
     if old is not None and old is not group and not draft.is_one_batch:
-        raise _cannot_upgrade(t, old, "its records are larger than message.max.bytes")
+        raise _cannot_upgrade(ctx, old, "its records are larger than message.max.bytes")
     draft.write(replies)
     if old is not group:
-        t.table.enter(t, group)
+        ctx.table.enter(ctx, group)
         for member in group.members.values():
-            epochs.settle_timers(t, group, member)
+            epochs.settle_timers(ctx, group, member)
 
 
 # Down ----------------------------------------------------------------------------------------------------------------
 
 
-def downgrade_if_due(t: Turn, group: ConsumerGroup) -> None:
+def downgrade_if_due(ctx: ShardContext, group: ConsumerGroup) -> None:
     """Convert a group that has only classic members left to a classic group, and begin a rebalance.
 
     Its record names no leader, so that it also rebalances after a fail-over.
     """
-    if not 0 < len(group.members) == group.classic_members or not allows(t, "downgrade"):
+    if not 0 < len(group.members) == group.classic_members or not allows(ctx, "downgrade"):
         return
-    new = _as_classic(t, group)
+    new = _as_classic(ctx, group)
     stored = new.stored()
     stored.leader = None
-    changes = [*t.ledger.membership_tombstones(group.id), group_change(GroupKey(group.id), stored)]
-    if new.protocol is None or len(new.members) > t.config.group_max_size or not t.fits(changes):
-        t.ledger.room.take(-new.weight)
-        t.tell(group, "group cannot be downgraded", members=len(group.members))
+    changes = [*ctx.ledger.membership_tombstones(group.id), group_change(GroupKey(group.id), stored)]
+    if new.protocol is None or len(new.members) > ctx.config.group_max_size or not ctx.fits(changes):
+        ctx.ledger.memory_budget.take(-new.weight)
+        ctx.report(group, "group cannot be downgraded", members=len(group.members))
         return
-    t.write_split(changes)
-    t.table.enter(t, new)
+    ctx.write_split(changes)
+    ctx.table.enter(ctx, new)
     for member in new.members.values():
-        rebalance.rearm(t, new, member)
-    rebalance.prepare(t, new, "group became classic")
+        rebalance.rearm(ctx, new, member)
+    rebalance.prepare(ctx, new, "group became classic")
 
 
-def _as_classic(t: Turn, group: ConsumerGroup) -> Group:
+def _as_classic(ctx: ShardContext, group: ConsumerGroup) -> Group:
     """Build the classic group. Its generation is the newest member epoch, so members with that epoch can commit."""
-    new = classic.blank(t, group.id)
+    new = classic.blank(ctx, group.id)
     for member in group.members.values():
         metadata, own = member.metadata, member.metadata.classic_member_metadata
         assert own is not None
@@ -233,7 +235,9 @@ def _as_classic(t: Turn, group: ConsumerGroup) -> Group:
         protocol = GroupMember(
             member.id, metadata.instance_id, client, own.session_timeout_ms, metadata.rebalance_timeout_ms, protocols
         )
-        protocol.assignment = assignment_bytes(t, (*member.assigned, *member.revoking), next(iter(protocols.values())))
+        protocol.assignment = assignment_bytes(
+            ctx, (*member.assigned, *member.revoking), next(iter(protocols.values()))
+        )
         new.add(protocol, CONSUMER)
         new.generation = max(new.generation, member.epoch)
     new.state = GroupState.STABLE

@@ -14,7 +14,7 @@ from odradek.core.features.groups.consumer import schema, targets
 from odradek.core.features.groups.consumer.group import ConsumerGroup, ConsumerMember
 from odradek.core.features.groups.consumer.schema import STABLE, UNRELEASED, UNREVOKED, Held
 from odradek.core.features.groups.drafts import Draft
-from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.shard_context import ShardContext
 from odradek.core.types import TopicPartition
 
 
@@ -24,45 +24,47 @@ def reconcile(
     """Take the member's next step. `owned` are the partitions that its request reports; None if it has no such list."""
     if _still_owns(owned, member.revoking):
         return
-    wanted = wanted_by(draft.t, group, member)
-    draft.t.label(group.id, "Consumer", "Reconcile", member.id, member.assigned if owned is None else owned, wanted)
+    wanted = wanted_by(draft.ctx, group, member)
+    draft.ctx.label(group.id, "Consumer", "Reconcile", member.id, member.assigned if owned is None else owned, wanted)
     kept = {partition: epoch for partition, epoch in member.assigned.items() if partition in wanted}
     revoking = {partition: epoch for partition, epoch in member.assigned.items() if partition not in wanted}
     if _still_owns(owned, revoking):
-        hold(draft, member, member.epoch, UNREVOKED, kept, revoking)
+        set_assignment(draft, member, member.epoch, UNREVOKED, kept, revoking)
         return
     # A partition that this member was revoking is free for it (KAFKA-19449).
     free = [partition for partition in wanted if group.owners.get(partition, member.id) == member.id]
     assigned = {partition: kept.get(partition, group.target_epoch) for partition in free}
-    hold(draft, member, group.target_epoch, STABLE if len(free) == len(wanted) else UNRELEASED, assigned, {})
+    set_assignment(draft, member, group.target_epoch, STABLE if len(free) == len(wanted) else UNRELEASED, assigned, {})
 
 
 def _still_owns(owned: Collection[TopicPartition] | None, partitions: Held) -> bool:
     return bool(partitions) and (owned is None or any(partition in owned for partition in partitions))
 
 
-def wanted_by(t: Turn, group: ConsumerGroup, member: ConsumerMember) -> dict[TopicPartition, None]:
+def wanted_by(ctx: ShardContext, group: ConsumerGroup, member: ConsumerMember) -> dict[TopicPartition, None]:
     """Return the member's target. If that is out of date, leave out topics it has unsubscribed from (KAFKA-19431)."""
     if group.epoch == group.target_epoch:
         return member.target
-    topics = member.by_name.union(targets.matched(t.cluster, group, member))
-    return {partition: None for partition in member.target if t.cluster.name_of(partition.topic_id) in topics}
+    topics = member.by_name.union(targets.matched(ctx.cluster, group, member))
+    return {partition: None for partition in member.target if ctx.cluster.name_of(partition.topic_id) in topics}
 
 
-def hold(draft: Draft, member: ConsumerMember, epoch: int, state: int, assigned: Held, revoking: Held) -> None:
+def set_assignment(
+    draft: Draft, member: ConsumerMember, epoch: int, state: int, assigned: Held, revoking: Held
+) -> None:
     """Give a member this epoch and these partitions, and report those that move."""
     if (epoch, state, assigned, revoking) == (member.epoch, member.state, member.assigned, member.revoking):
         return
     released = [partition for partition in (*member.assigned, *member.revoking) if partition not in assigned]
-    tell_moved(
+    report_moved(
         draft,
         member,
         events.REVOKED,
         [partition for partition in released if partition not in revoking],
         member.revoking,
     )
-    tell_moved(draft, member, events.REVOKING, revoking)
-    tell_moved(
+    report_moved(draft, member, events.REVOKING, revoking)
+    report_moved(
         draft,
         member,
         events.ASSIGNED,
@@ -72,11 +74,11 @@ def hold(draft: Draft, member: ConsumerMember, epoch: int, state: int, assigned:
     draft.put(schema.CURRENT, member.id, schema.current_value(epoch, previous, state, assigned, revoking))
 
 
-def tell_moved(draft: Draft, member: ConsumerMember, text: str, *collections: Iterable[TopicPartition]) -> None:
+def report_moved(draft: Draft, member: ConsumerMember, text: str, *collections: Iterable[TopicPartition]) -> None:
     """Log the event `text` with these partitions, by topic name. A deleted topic is shown by its id."""
     partitions = dict.fromkeys([key for collection in collections for key in collection])
     if partitions:
         named = tuple(
-            [(draft.t.cluster.name_of(topic_id) or topic_id.hex(), partition) for topic_id, partition in partitions]
+            [(draft.ctx.cluster.name_of(topic_id) or topic_id.hex(), partition) for topic_id, partition in partitions]
         )
         draft.report(text, member=member.id, partitions=named)

@@ -19,7 +19,7 @@ from odradek.core.features.groups.consumer import members, schema
 from odradek.core.features.groups.consumer.group import ConsumerGroup, ConsumerMember
 from odradek.core.features.groups.consumer.members import MEMBERSHIP
 from odradek.core.features.groups.drafts import Draft
-from odradek.core.features.groups.shard_context import Timer, Turn
+from odradek.core.features.groups.shard_context import ShardContext, Timer
 
 STEPS_PER_WORK: Final = 10
 COMPILE_WORK: Final = 100
@@ -35,19 +35,20 @@ def check(regex: str) -> None:
 
 
 def is_resolved(cluster: ClusterView, group: ConsumerGroup, member: ConsumerMember) -> bool:
-    """Whether the member's expression has a result, current or not."""
+    """Return whether the member's regular expression has been matched against the topics, even if that result is out of
+    date."""
     if cluster.has_rights:
         return member.viewer is not None and (member.regex, member.viewer.principal) in group.visible
     return member.regex in group.resolved
 
 
-def watch(t: Turn, group: ConsumerGroup, member: ConsumerMember, viewer: Viewer) -> None:
+def watch(ctx: ShardContext, group: ConsumerGroup, member: ConsumerMember, viewer: Viewer) -> None:
     """On a member's heartbeat, schedule a resolution if its expression is new, or if topics or ACLs have changed."""
     member.viewer = viewer
-    if group.resolved_at != _versions(t.cluster) or not is_resolved(t.cluster, group, member):
+    if group.resolved_at != _versions(ctx.cluster) or not is_resolved(ctx.cluster, group, member):
         timer = Timer(members.RESOLVE, group.id)
-        if timer not in t.timers:
-            t.arm(timer, 1)
+        if timer not in ctx.timers:
+            ctx.arm(timer, 1)
 
 
 def _versions(cluster: ClusterView) -> tuple[int, int]:
@@ -81,7 +82,7 @@ class RegexResolution:
         """The index in `_names` of the next topic to match."""
 
     def work(self, cluster: ClusterView, budget: Budget) -> bool:
-        """Do a slice.  Returns whether the resolution is complete."""
+        """Match topics until the budget is spent. Returns whether the resolution is complete."""
         while self._left and budget.left > 0:
             regex = self._left[-1]
             if self._pattern is None:
@@ -111,18 +112,18 @@ def _compiled(regex: str) -> Pattern | None:
         return None
 
 
-def resolve(t: Turn, group: ConsumerGroup, budget: Budget) -> None:
+def resolve(ctx: ShardContext, group: ConsumerGroup, budget: Budget) -> None:
     """Handle the timer RESOLVE: do one slice of the resolution, and store the result when it is complete."""
     if group.resolution is None:
-        budget.spend((len(group.members) + len(t.cluster.image.topics)) // STEPS_PER_WORK)
-        group.resolution = RegexResolution(t.cluster, group)
+        budget.spend((len(group.members) + len(ctx.cluster.image.topics)) // STEPS_PER_WORK)
+        group.resolution = RegexResolution(ctx.cluster, group)
     resolution: RegexResolution = group.resolution
     budget.left = max(budget.left, 1)  # The timer alone may take all of a small budget.
-    if not resolution.work(t.cluster, budget):
-        t.arm(Timer(members.RESOLVE, group.id), 1)
+    if not resolution.work(ctx.cluster, budget):
+        ctx.arm(Timer(members.RESOLVE, group.id), 1)
         return
     group.resolution, group.resolved_at = None, resolution.versions
-    draft = Draft(t, group)
+    draft = Draft(ctx, group)
     with suppress(Refused), MEMBERSHIP.discarding_if_refused(draft, group):
         _store(draft, group, resolution)
         draft.write()
@@ -130,7 +131,7 @@ def resolve(t: Turn, group: ConsumerGroup, budget: Budget) -> None:
 
 
 def _store(draft: Draft, group: ConsumerGroup, resolution: RegexResolution) -> None:
-    t = draft.t
+    ctx = draft.ctx
     visible = {key: tuple(names) for key, names in resolution.visible.items() if key[0] in group.regexes}
     changed = any(group.visible.get(key) != names for key, names in visible.items())
     group.visible = visible
@@ -138,17 +139,17 @@ def _store(draft: Draft, group: ConsumerGroup, resolution: RegexResolution) -> N
     for regex, names in resolution.found.items():
         if regex not in group.regexes:
             continue
-        if t.cluster.has_rights:
+        if ctx.cluster.has_rights:
             # After a fail-over, a topic may be stored for a member whose principal is not known yet.
             earlier = group.resolved.get(regex, ()) if regex in unheard else ()
             allowed = frozenset(earlier).union(*[visible[regex, principal] for principal in resolution.viewers[regex]])
             names = list(filter(allowed.__contains__, names))
         if group.resolved.get(regex) != tuple(names):
             changed = True
-            value = schema.ConsumerGroupRegularExpressionValue(topics=tuple(names), timestamp=t.now.wall)
+            value = schema.ConsumerGroupRegularExpressionValue(topics=tuple(names), timestamp=ctx.now.wall)
             draft.put(schema.REGEX, regex, value)
-    if not draft.has_room():
-        t.tell(group, "topics of regular expressions would make groups too large")
+    if not draft.fits_budget():
+        ctx.report(group, "topics of regular expressions would make groups too large")
         raise Refused(ErrorCode.GROUP_MAX_SIZE_REACHED)
     if changed:
         MEMBERSHIP.begin_epoch(draft, group, "regular expression resolved")

@@ -12,7 +12,7 @@ from odradek.core.features.groups.consumer import classic_members, members, migr
 from odradek.core.features.groups.consumer.group import ConsumerGroup, ConsumerMember
 from odradek.core.features.groups.consumer.members import MEMBERSHIP
 from odradek.core.features.groups.epoch_rules import EpochRules
-from odradek.core.features.groups.shard_context import Timer, Turn
+from odradek.core.features.groups.shard_context import ShardContext, Timer
 from odradek.core.types import TopicPartition
 from odradek.core.wire.commits import OffsetCommitRequest
 from odradek.core.wire.membership import HeartbeatRequest, SyncGroupRequest
@@ -28,48 +28,50 @@ class ConsumerRules(EpochRules[ConsumerGroup]):
     def __init__(self) -> None:
         super().__init__(MEMBERSHIP)
 
-    def blank(self, t: Turn, group_id: str) -> ConsumerGroup:
+    def blank(self, ctx: ShardContext, group_id: str) -> ConsumerGroup:
         """Return a new group without members."""
-        return ConsumerGroup(group_id, t.limits.group_history)
+        return ConsumerGroup(group_id, ctx.limits.group_history)
 
-    def wake(self, t: Turn, group: ConsumerGroup, due: Timer, budget: Budget) -> None:
+    def wake(self, ctx: ShardContext, group: ConsumerGroup, due: Timer, budget: Budget) -> None:
         """Resolve regular expressions, or remove a member whose session or rebalance timeout has expired."""
         if due.kind == members.RESOLVE:
-            regexes.resolve(t, group, budget)
+            regexes.resolve(ctx, group, budget)
             return
         budget.spend(REMOVAL_WORK + len(group.members[due.member].assigned) // 4 + len(group.names) // 10)
-        if self.remove_expired(t, group, due):
-            migration.downgrade_if_due(t, group)
+        if self.remove_expired(ctx, group, due):
+            migration.downgrade_if_due(ctx, group)
 
-    def ask_classic(self, t: Turn, group: ConsumerGroup, request: ClassicRequest, version: int, ticket: Ticket) -> None:
+    def handle_classic(
+        self, ctx: ShardContext, group: ConsumerGroup, request: ClassicRequest, version: int, ticket: Ticket
+    ) -> None:
         """Handle a request of a classic member. Raises `Refused`."""
         if isinstance(request, HeartbeatRequest):
-            classic_members.heartbeat(t, group, request, ticket)
+            classic_members.heartbeat(ctx, group, request, ticket)
         elif isinstance(request, Join):
-            classic_members.join(t, group, request)
+            classic_members.join(ctx, group, request)
         elif isinstance(request, SyncGroupRequest):
-            classic_members.sync(t, group, request, ticket)
+            classic_members.sync(ctx, group, request, ticket)
         else:
-            classic_members.leave(t, group, request, version, ticket)
+            classic_members.leave(ctx, group, request, version, ticket)
 
     def check_commit(
-        self, t: Turn, group: ConsumerGroup, request: OffsetCommitRequest, version: int, transactional: bool
+        self, ctx: ShardContext, group: ConsumerGroup, request: OffsetCommitRequest, version: int, transactional: bool
     ) -> None:
         """Validate an offset commit against the partitions that its member holds (see `epochs.check_commit`)."""
 
         def place_of(topic: str, partition: int) -> TopicPartition:
-            shape = t.cluster.topic(topic)
+            shape = ctx.cluster.topic(topic)
             return TopicPartition(b"" if shape is None else shape.id, partition)
 
         def held_since(member: ConsumerMember, topic: str, partition: int) -> int | None:
             key = place_of(topic, partition)
             return member.assigned.get(key, member.revoking.get(key))
 
-        epochs.check_commit(t, group, request, version, transactional, held_since)
-        if t.labels is not None and request.member_id in group.members:
+        epochs.check_commit(ctx, group, request, version, transactional, held_since)
+        if ctx.labels is not None and request.member_id in group.members:
             partitions = [
                 place_of(topic.name, entry.partition_index) for topic in request.topics for entry in topic.partitions
             ]
-            t.label(
+            ctx.label(
                 group.id, "Consumer", "Commit", request.member_id, request.generation_id_or_member_epoch, partitions
             )

@@ -18,10 +18,10 @@ STABLE, UNREVOKED, UNRELEASED = 0, 1, 2
 Held = dict[TopicPartition, int]
 """Partitions of a member, each with the member epoch in which it was assigned (KIP-1251)."""
 
-_ROW: Final[dict[str, Any]] = {"versions": (0, 0), "flexible": 0}
+_RECORD_FORMAT: Final[dict[str, Any]] = {"versions": (0, 0), "flexible": 0}
 
 
-@record(**_ROW)
+@record(**_RECORD_FORMAT)
 class ConsumerGroupMetadataValue:
     """The group epoch. `metadata_hash` covers the subscribed topics as they were when the epoch began."""
 
@@ -45,7 +45,7 @@ class ClassicMemberMetadata:
     supported_protocols: tuple[ClassicProtocol, ...] = array(ClassicProtocol)
 
 
-@record(**_ROW)
+@record(**_RECORD_FORMAT)
 class ConsumerGroupMemberMetadataValue:
     """The metadata that a member has sent in its requests."""
 
@@ -62,7 +62,7 @@ class ConsumerGroupMemberMetadataValue:
     )
 
 
-@record(**_ROW)
+@record(**_RECORD_FORMAT)
 class ConsumerGroupTargetAssignmentMetadataValue:
     """The group epoch for which the target was computed, and when."""
 
@@ -78,7 +78,7 @@ class TargetPartitions:
     partitions: tuple[int, ...] = array(int32)
 
 
-@record(**_ROW)
+@record(**_RECORD_FORMAT)
 class ConsumerGroupTargetAssignmentMemberValue:
     """The target assignment of one member: the partitions that it is to get."""
 
@@ -94,7 +94,7 @@ class HeldPartitions:
     assignment_epochs: tuple[int, ...] | None = array(int32, default=None, nullable=True, tag=0, tagged=0)
 
 
-@record(**_ROW)
+@record(**_RECORD_FORMAT)
 class ConsumerGroupCurrentMemberAssignmentValue:
     """The current assignment of one member: its epochs, its state and its partitions."""
 
@@ -105,9 +105,10 @@ class ConsumerGroupCurrentMemberAssignmentValue:
     partitions_pending_revocation: tuple[HeldPartitions, ...] = array(HeldPartitions)
 
 
-@record(**_ROW)
+@record(**_RECORD_FORMAT)
 class ConsumerGroupRegularExpressionValue:
-    """The topics that an expression matched.  `version` is 0: every coordinator resolves it again."""
+    """The topics that a regular expression matched. `version` is always 0, because every coordinator resolves the
+    expression again."""
 
     topics: tuple[str, ...] = array(string)
     version: int = int64()
@@ -122,7 +123,7 @@ def by_topic(topic_partitions: Iterable[TopicPartition]) -> dict[TopicId, tuple[
     return {topic_id: tuple(partitions) for topic_id, partitions in indexes.items()}
 
 
-def places_in(topics: Iterable[Any]) -> dict[TopicPartition, None]:
+def partitions_in(topics: Iterable[Any]) -> dict[TopicPartition, None]:
     """The partitions in a list of structs with `topic_id` and `partitions`."""
     return {
         made(TopicPartition, (topic.topic_id, partition)): None for topic in topics for partition in topic.partitions

@@ -16,32 +16,32 @@ from odradek.core.features.groups.consumer import schema
 from odradek.core.features.groups.consumer.assignors import ASSIGNORS, Subscriber
 from odradek.core.features.groups.consumer.group import ConsumerGroup, ConsumerMember
 from odradek.core.features.groups.drafts import Draft
-from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.shard_context import ShardContext
 
 PARTITION_BYTES: Final = 400
 """The memory of one partition in a target and in an assignment."""
 
 
-def is_current(t: Turn, group: ConsumerGroup) -> bool:
+def is_current(ctx: ShardContext, group: ConsumerGroup) -> bool:
     """Whether `Membership.refresh` has nothing to do."""
-    return group.checked == t.cluster.version and group.epoch == group.target_epoch
+    return group.checked == ctx.cluster.version and group.epoch == group.target_epoch
 
 
 def assign_if_due(draft: Draft, group: ConsumerGroup) -> None:
     """Compute the target if it is out of date, but only once in the group's assignment interval (KIP-1263)."""
-    if group.epoch > group.target_epoch and not epochs.delay_ms(draft.t, group) and _has_room(draft, group):
+    if group.epoch > group.target_epoch and not epochs.delay_ms(draft.ctx, group) and _fits_budget(draft, group):
         _assign(draft, group)
 
 
-def _has_room(draft: Draft, group: ConsumerGroup) -> bool:
+def _fits_budget(draft: Draft, group: ConsumerGroup) -> bool:
     """Return whether the memory budget allows the group's new partitions. Until it does, members keep theirs."""
-    t = draft.t
-    budget = t.ledger.room
-    if budget.has(PARTITION_BYTES * t.cluster.image.partition_count):
+    ctx = draft.ctx
+    budget = ctx.ledger.memory_budget
+    if budget.has(PARTITION_BYTES * ctx.cluster.image.partition_count):
         return True
-    partitions = sum([shape.partitions for shape in filter(None, map(t.cluster.topic, group.known_topics()))])
+    partitions = sum([shape.partitions for shape in filter(None, map(ctx.cluster.topic, group.known_topics()))])
     added = partitions - sum([len(member.target) for member in group.members.values()])
-    return epochs.has_room_for_target(draft, group, PARTITION_BYTES * added, partitions)
+    return epochs.target_fits_budget(draft, group, PARTITION_BYTES * added, partitions)
 
 
 def assignor_of(cluster: ClusterView, votes: Counter[str]) -> str:
@@ -79,22 +79,22 @@ def hidden_topics(cluster: ClusterView, member: ConsumerMember) -> set[str]:
 
 
 def _assign(draft: Draft, group: ConsumerGroup) -> None:
-    t = draft.t
+    ctx = draft.ctx
     members = sorted(group.members.values(), key=_rank)
     unions: dict[tuple[frozenset[str], tuple[str, ...]], frozenset[str]] = {}
     subscribers = []
     for member in members:
-        key = (member.by_name, matched(t.cluster, group, member))
+        key = (member.by_name, matched(ctx.cluster, group, member))
         topics = unions.get(key) or unions.setdefault(key, member.by_name.union(key[1]) if key[1] else member.by_name)
         subscribers.append(Subscriber(topics, member.metadata.rack_id, member.target))
     names = [*group.names, *[name for _, matches in unions for name in matches]]
-    shapes = {name: shape for name in dict.fromkeys(names) if (shape := t.cluster.topic(name)) is not None}
-    name = assignor_of(t.cluster, group.votes)
+    shapes = {name: shape for name in dict.fromkeys(names) if (shape := ctx.cluster.topic(name)) is not None}
+    name = assignor_of(ctx.cluster, group.votes)
     for member, partitions in zip(members, ASSIGNORS[name](subscribers, shapes), strict=True):
         if schema.TARGET not in member.rows or dict.fromkeys(partitions) != member.target:
             draft.put(schema.TARGET, member.id, schema.target_value(partitions))
     epochs.put_target_epoch(draft, group)
-    t.label(group.id, "Consumer", "Assign", {member.id: member.target for member in members})
+    ctx.label(group.id, "Consumer", "Assign", {member.id: member.target for member in members})
     draft.report(events.GENERATION, generation=group.epoch, members=len(members), protocol=name)
 
 

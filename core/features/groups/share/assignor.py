@@ -17,7 +17,7 @@ class ShareCandidate(NamedTuple):
 
     topics: tuple[str, ...]
     """The topics that the member subscribes to."""
-    had: Collection[TopicPartition]
+    previous_target: Collection[TopicPartition]
     """The member's previous target assignment."""
 
 
@@ -31,7 +31,7 @@ def assign(
     """
     if all(member.topics == members[0].topics for member in members):
         return _share_out(
-            [member.had for member in members],
+            [member.previous_target for member in members],
             [partition for of_topic in partitions.values() for partition in of_topic],
         )
     subscribers: dict[str, list[int]] = {}
@@ -42,7 +42,7 @@ def assign(
     names = {of_topic[0].topic_id: name for name, of_topic in partitions.items() if of_topic}
     held: dict[tuple[int, str | None], list[TopicPartition]] = {}
     for number, member in enumerate(members):
-        for partition in sorted(member.had):
+        for partition in sorted(member.previous_target):
             held.setdefault((number, names.get(partition.topic_id)), []).append(partition)
     for name, of_topic in partitions.items():
         numbers = subscribers.get(name, [])

@@ -8,11 +8,11 @@ from collections import Counter
 from enum import Enum
 from typing import Any, Final
 
-from odradek.core.features.groups.consumer.schema import places_in
+from odradek.core.features.groups.consumer.schema import partitions_in
 from odradek.core.features.groups.epoch_group import EpochGroup, EpochMember, RecordKinds
 from odradek.core.features.groups.settings import SHARE_SETTINGS
 from odradek.core.features.groups.share import schema
-from odradek.core.features.groups.state_records import RowKey
+from odradek.core.features.groups.state_records import RecordKey
 from odradek.core.types import TopicId, TopicPartition
 
 SHARE: Final = "share"
@@ -74,11 +74,11 @@ class ShareGroup(EpochGroup[ShareMember]):
     def _new_member(self, member_id: str) -> ShareMember:
         return ShareMember(member_id)
 
-    def _apply_other(self, key: RowKey, value: schema.ShareGroupStatePartitionMetadataValue | None) -> None:
+    def _apply_other(self, key: RecordKey, value: schema.ShareGroupStatePartitionMetadataValue | None) -> None:
         assert key.kind == schema.STATES
         value = value or schema.ShareGroupStatePartitionMetadataValue()
-        self.initializing = places_in(value.initializing_topics)
-        self.initialized = places_in(value.initialized_topics)
+        self.initializing = partitions_in(value.initializing_topics)
+        self.initialized = partitions_in(value.initialized_topics)
         self.deleting = {topic.topic_id: None for topic in value.deleting_topics}
         topics = (*value.initializing_topics, *value.initialized_topics)
         self.topic_names = {topic.topic_id: topic.topic_name for topic in topics if topic.partitions}
@@ -92,14 +92,14 @@ class ShareGroup(EpochGroup[ShareMember]):
         self.checked = -1
 
     def _apply_target(self, member: ShareMember, value: Any) -> None:
-        member.target = {} if value is None else places_in(value.topic_partitions)
+        member.target = {} if value is None else partitions_in(value.topic_partitions)
 
     def _apply_assignment(
         self, member: ShareMember, value: schema.ShareGroupCurrentMemberAssignmentValue | None
     ) -> None:
         value = value or schema.ShareGroupCurrentMemberAssignmentValue(previous_member_epoch=-1)
         member.epoch, member.previous_epoch = value.member_epoch, value.previous_member_epoch
-        member.assigned = places_in(value.assigned_partitions)
+        member.assigned = partitions_in(value.assigned_partitions)
 
     @property
     def state(self) -> ShareGroupState:

@@ -9,10 +9,10 @@ from functools import partial
 
 from odradek.core.base.machine import Out
 from odradek.core.connections.session import Call
-from odradek.core.coordinator.host import ShardAsker
+from odradek.core.coordinator.host import ShardRequester
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.handlers import ShardCall, ask_shard, client_of
+from odradek.core.features.groups.handlers import ShardCall, client_of, run_in_shard
 from odradek.core.features.groups.output import refuse
 from odradek.core.features.groups.protocol_handlers import (
     DescribeApi,
@@ -54,17 +54,17 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
     except Refused as refused:
         broker.reply(call, _refusal(refused.code, refused.message), out)
         return
-    beat = heartbeats.ShareBeat(body, client_of(call), ticket := ShardCall(broker, call))
+    incoming = heartbeats.ShareHeartbeat(body, client_of(call), ticket := ShardCall(broker, call))
     accepted: list[ShareGroup] = []
 
     def ask(shard: Shard, step: ShardOut) -> None:
         try:
             shard.check_writable(body.group_id)
-            accepted.append(heartbeats.heartbeat(shard.turn(now, step), beat))
+            accepted.append(heartbeats.heartbeat(shard.context(now, step), incoming))
         except Refused as refused:
             refuse(step, ticket, _refusal(refused.code, refused.message), refused.code)
 
-    ask_shard(broker, body.group_id, ticket, _refusal, ask, now, out)
+    run_in_shard(broker, body.group_id, ticket, _refusal, ask, now, out)
     for group in accepted:
         if group.members and not group.working and (group.initializing or group.deleting or group.needs_state_check):
             Provision(broker, group.id, None).complete(now, out)
@@ -82,12 +82,12 @@ def _topics_in(group: DescribedGroup) -> dict[str, None]:
 _DESCRIBE = DescribeApi(check_shares, ShareGroupDescribeResponse, DescribedGroup, viewing.described, _topics_in)
 
 
-def delete(broker: Broker, group_id: str, ticket: ShardAsker, now: Now, out: Out) -> None:
+def delete(broker: Broker, group_id: str, ticket: ShardRequester, now: Now, out: Out) -> None:
     """Delete one share group of a DeleteGroups request. Its share state is deleted first."""
     Provision(broker, group_id, partial(_state_deleted, broker, ticket)).delete(None, now, out)
 
 
-def _state_deleted(broker: Broker, ticket: ShardAsker, change: Provision, now: Now, out: Out) -> None:
+def _state_deleted(broker: Broker, ticket: ShardRequester, change: Provision, now: Now, out: Out) -> None:
     def refusal(code: ErrorCode) -> DeletableGroupResult:
         return DeletableGroupResult(group_id=change.group_id, error_code=code)
 
@@ -95,6 +95,8 @@ def _state_deleted(broker: Broker, ticket: ShardAsker, change: Provision, now: N
         shard.delete_group(change.group_id, ticket, now, step)
 
     if change.refusal is not None or change.failures:
-        ticket.told(refusal(change.refusal.code if change.refusal else ErrorCode.COORDINATOR_NOT_AVAILABLE), out)
+        ticket.on_shard_response(
+            refusal(change.refusal.code if change.refusal else ErrorCode.COORDINATOR_NOT_AVAILABLE), out
+        )
     else:
-        ask_shard(broker, change.group_id, ticket, refusal, ask, now, out)
+        run_in_shard(broker, change.group_id, ticket, refusal, ask, now, out)

@@ -13,7 +13,7 @@ from odradek.core.features.groups import epochs
 from odradek.core.features.groups.classic.member import Client
 from odradek.core.features.groups.consumer.schema import by_topic, target_value
 from odradek.core.features.groups.drafts import Draft
-from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.shard_context import ShardContext
 from odradek.core.features.groups.share import schema
 from odradek.core.features.groups.share.group import NO_METADATA, SHARE, ShareGroup, ShareMember
 from odradek.core.features.groups.share.members import MEMBERSHIP, NAMES_MAX
@@ -23,7 +23,7 @@ from odradek.core.wire import share as wire
 MEMBER_ID_CHARS_MAX: Final = 36
 
 
-class ShareBeat(NamedTuple):
+class ShareHeartbeat(NamedTuple):
     """A heartbeat request, with its client and the ticket for its response."""
 
     request: wire.ShareGroupHeartbeatRequest
@@ -49,86 +49,88 @@ def _malformed(request: wire.ShareGroupHeartbeatRequest, bytes_max: int) -> str 
     return "MemberEpoch is invalid." if request.member_epoch < epochs.LEAVING else None
 
 
-def group_to_change(t: Turn, group_id: str) -> ShareGroup:
+def group_to_change(ctx: ShardContext, group_id: str) -> ShareGroup:
     """Return the share group with this id, or a new one that is not in the table yet.
 
     A group of another type is never converted: that raises `Refused`.
     """
-    group = t.table.groups.get(group_id)
+    group = ctx.table.groups.get(group_id)
     if group is None:
-        t.table.check_room(group_id)
-        return ShareGroup(group_id, t.limits.group_history)
+        ctx.table.check_capacity(group_id)
+        return ShareGroup(group_id, ctx.limits.group_history)
     if not isinstance(group, ShareGroup):
         raise epochs.no_group(SHARE, group_id, exists=True)
     return group
 
 
-def heartbeat(t: Turn, beat: ShareBeat) -> ShareGroup:
+def heartbeat(ctx: ShardContext, incoming: ShareHeartbeat) -> ShareGroup:
     """Handle a heartbeat that `check` has accepted. Raises `Refused`."""
-    request = beat.request
+    request = incoming.request
     if request.member_epoch == 0:
-        group = group_to_change(t, request.group_id)
-        epochs.check_size(t, group, request.member_id, None)
+        group = group_to_change(ctx, request.group_id)
+        epochs.check_size(ctx, group, request.member_id, None)
         group.needs_state_check |= not group.members
-        _advance(Draft(t, group), group, NO_METADATA, beat)
+        _advance(Draft(ctx, group), group, NO_METADATA, incoming)
         return group
-    found = t.table.groups.get(request.group_id)
+    found = ctx.table.groups.get(request.group_id)
     if not isinstance(found, ShareGroup):
         raise epochs.no_group(SHARE, request.group_id, found is not None, request.member_epoch)
     member = epochs.find(found, request.member_id, None)
     if request.member_epoch == epochs.LEAVING:
         response = wire.ShareGroupHeartbeatResponse(member_id=member.id, member_epoch=epochs.LEAVING)
-        MEMBERSHIP.leave(Draft(t, found), found, member, (beat.ticket, response))
+        MEMBERSHIP.leave(Draft(ctx, found), found, member, (incoming.ticket, response))
         return found
     if request.member_epoch != member.epoch:
-        epochs.check_other_epoch(t, found, member, request.member_epoch, True)
-    _advance(Draft(t, found), found, member.metadata, beat)
+        epochs.check_other_epoch(ctx, found, member, request.member_epoch, True)
+    _advance(Draft(ctx, found), found, member.metadata, incoming)
     return found
 
 
-def _advance(draft: Draft, group: ShareGroup, old: schema.ShareGroupMemberMetadataValue, beat: ShareBeat) -> None:
+def _advance(
+    draft: Draft, group: ShareGroup, old: schema.ShareGroupMemberMetadataValue, incoming: ShareHeartbeat
+) -> None:
     """Handle a heartbeat of a member whose metadata was `old`.  In a heartbeat, null means "unchanged"."""
-    request = beat.request
+    request = incoming.request
     names = request.subscribed_topic_names
     sent = {
         "rack_id": request.rack_id,
-        "client_id": beat.client.id,
-        "client_host": beat.client.host,
+        "client_id": incoming.client.id,
+        "client_host": incoming.client.host,
         "subscribed_topic_names": None if names is None else tuple(sorted(set(names))),
     }
     metadata = epochs.updated(old, sent)
-    MEMBERSHIP.advance(draft, group, request.member_id, metadata, partial(_respond, draft, group, beat))
+    MEMBERSHIP.advance(draft, group, request.member_id, metadata, partial(_respond, draft, group, incoming))
 
 
-def _respond(draft: Draft, group: ShareGroup, beat: ShareBeat, member: ShareMember) -> None:
+def _respond(draft: Draft, group: ShareGroup, incoming: ShareHeartbeat, member: ShareMember) -> None:
     """Bring the epoch and the target up to date, give the member its target at once, and write the draft.
 
     The response has the assignment if that has changed, if the request is a full one, or if the member has missed a
     response.
     """
-    t = draft.t
+    ctx = draft.ctx
     assigned = member.assigned
-    missed = beat.request.member_epoch != member.epoch
+    missed = incoming.request.member_epoch != member.epoch
     MEMBERSHIP.refresh(draft, group)
     if draft.changes or member.epoch != group.target_epoch:
         _take_target(draft, group, member)
 
     waits = group.epoch > group.target_epoch or bool(group.initializing or group.deleting)
     body = wire.ShareGroupHeartbeatResponse(
-        member_id=member.id, member_epoch=member.epoch, heartbeat_interval_ms=epochs.interval_ms(t, group, waits)
+        member_id=member.id, member_epoch=member.epoch, heartbeat_interval_ms=epochs.interval_ms(ctx, group, waits)
     )
-    if beat.request.subscribed_topic_names is not None or missed or assigned != member.assigned:
+    if incoming.request.subscribed_topic_names is not None or missed or assigned != member.assigned:
         entry = wire.ShareGroupHeartbeatResponseTopicPartitions
         topics = [
             entry(topic_id=topic_id, partitions=indexes) for topic_id, indexes in by_topic(member.assigned).items()
         ]
         body.assignment = wire.ShareGroupHeartbeatResponseAssignment(topic_partitions=tuple(topics))
-    draft.respond(beat.ticket, body, after_commit=body.assignment is not None)
+    draft.respond(incoming.ticket, body, after_commit=body.assignment is not None)
 
 
 def _take_target(draft: Draft, group: ShareGroup, member: ShareMember) -> None:
     """Assign the member its target, without the topics that it no longer subscribes to (KAFKA-19431)."""
-    topics = map(draft.t.cluster.topic, member.metadata.subscribed_topic_names)
+    topics = map(draft.ctx.cluster.topic, member.metadata.subscribed_topic_names)
     subscribed = {topic.id for topic in topics if topic is not None}
     partitions = {partition: None for partition in member.target if partition.topic_id in subscribed}
     if member.epoch == group.target_epoch and partitions == member.assigned:

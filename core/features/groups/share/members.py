@@ -9,7 +9,7 @@ from typing import Final
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.membership import Membership
-from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.shard_context import ShardContext
 from odradek.core.features.groups.share import schema, targets
 from odradek.core.features.groups.share.group import ShareGroup, ShareMember
 
@@ -32,12 +32,12 @@ class ShareMembership(Membership[ShareGroup, ShareMember, schema.ShareGroupMembe
         elif old_metadata.subscribed_topic_names != member.metadata.subscribed_topic_names:
             self.begin_epoch(draft, group, "member changed its subscription", member=member.id)
 
-    def _epoch_record(self, t: Turn, group: ShareGroup, epoch: int) -> schema.ShareGroupMetadataValue:
+    def _epoch_record(self, t: ShardContext, group: ShareGroup, epoch: int) -> schema.ShareGroupMetadataValue:
         return schema.ShareGroupMetadataValue(epoch=epoch, metadata_hash=t.cluster.digest(group.names))
 
     def _outside_change(self, draft: Draft, group: ShareGroup) -> str | None:
         """Also list the subscribed partitions that need state."""
-        cluster = draft.t.cluster
+        cluster = draft.ctx.cluster
         if group.checked == cluster.version:
             return None
         targets.add_new_partitions(draft, group)

@@ -23,7 +23,7 @@ from odradek.core.features.groups import epochs
 from odradek.core.features.groups.consumer.schema import by_topic
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.feature import GROUPS
-from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.shard_context import ShardContext
 from odradek.core.features.groups.share import heartbeats, targets
 from odradek.core.features.groups.share.group import SHARE, ShareGroup
 from odradek.core.features.groups.share.members import MEMBERSHIP
@@ -47,7 +47,17 @@ class Provision:
     """One change of a group's state at the share coordinators. Begin it with `complete`, `reset` or `delete`."""
 
     __slots__ = (
-        "asked", "broker", "doomed", "failures", "group", "group_id", "lost", "refusal", "starts", "then", "to_check",
+        "broker",
+        "failures",
+        "group",
+        "group_id",
+        "lost",
+        "refusal",
+        "requests_sent",
+        "starts",
+        "then",
+        "to_check",
+        "to_delete",
     )  # fmt: skip
 
     def __init__(
@@ -60,7 +70,7 @@ class Provision:
         self.group: ShareGroup | None = None
         self.starts: dict[TopicPartition, Offset] = {}
         """The partitions to initialize, each with its start offset."""
-        self.doomed: list[TopicPartition] = []
+        self.to_delete: list[TopicPartition] = []
         """The partitions whose state is to be deleted."""
         self.to_check: list[TopicPartition] = []
         """The initialized partitions for which to verify that their share coordinators still have the state."""
@@ -70,7 +80,7 @@ class Provision:
         """The results of the partitions that failed."""
         self.refusal: Refused | None = None
         """Why the change failed as a whole, if it did."""
-        self.asked = False
+        self.requests_sent = False
         """Whether the requests to the share coordinators were sent."""
 
     def complete(self, now: Now, out: Out) -> None:
@@ -86,35 +96,35 @@ class Provision:
         """Delete the state of these topics, or of all topics with None. The group must have no members."""
         self._in_shard(partial(self._deleting, topics), now, out)
 
-    def _in_shard(self, decide: Callable[[Turn], Draft], now: Now, out: Out) -> None:
+    def _in_shard(self, decide: Callable[[ShardContext], Draft], now: Now, out: Out) -> None:
         step = ShardOut()
         try:
             host = GROUPS.of(self.broker).host_of(self.group_id)
             host.shard.check_writable(self.group_id)
-            t = host.shard.turn(now, step)
-            draft = decide(t)
+            ctx = host.shard.context(now, step)
+            draft = decide(ctx)
             assert isinstance(draft.group, ShareGroup)
             MEMBERSHIP.write(draft, draft.group, [(self, _COMMITTED)])
-            t.table.enter(t, draft.group)
+            ctx.table.enter(ctx, draft.group)
         except Refused as refused:
             self._end(refused, now, out)
             return
         self.group, draft.group.working = draft.group, True
         host.perform(step, now, out)
 
-    def _unused(self, t: Turn, may_create: bool) -> ShareGroup:
-        if not may_create and self.group_id not in t.table.groups:
+    def _unused(self, ctx: ShardContext, may_create: bool) -> ShareGroup:
+        if not may_create and self.group_id not in ctx.table.groups:
             raise epochs.no_group(SHARE, self.group_id, exists=False)
-        group = heartbeats.group_to_change(t, self.group_id)
+        group = heartbeats.group_to_change(ctx, self.group_id)
         if group.members:
             raise Refused(ErrorCode.NON_EMPTY_GROUP, "The group is not empty.")
         if group.working:
             raise Refused(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "The state of the group is being changed.")
         return group
 
-    def _completing(self, t: Turn) -> Draft:
-        group = heartbeats.group_to_change(t, self.group_id)
-        draft = Draft(t, group)
+    def _completing(self, ctx: ShardContext) -> Draft:
+        group = heartbeats.group_to_change(ctx, self.group_id)
+        draft = Draft(ctx, group)
         for partition in group.initializing:
             from_start = group.topic_names[partition.topic_id] in group.read_from_start
             self.starts[partition] = 0 if from_start else NO_OFFSET
@@ -123,16 +133,16 @@ class Provision:
             # earlier attempt is fenced, and cannot undo acknowledgements.
             MEMBERSHIP.begin_epoch(draft, group, "partitions are initialized again")
         if group.needs_state_check:
-            self.to_check = [partition for partition in group.initialized if t.cluster.name_of(partition.topic_id)]
+            self.to_check = [partition for partition in group.initialized if ctx.cluster.name_of(partition.topic_id)]
         group.needs_state_check = False
-        self._doom(t, group.deleting)
+        self._plan_deletion(ctx, group.deleting)
         return draft
 
-    def _resetting(self, t: Turn) -> Draft:
-        group = self._unused(t, may_create=True)
-        draft, named = Draft(t, group), {topic_id for topic_id, _ in self.starts}
+    def _resetting(self, ctx: ShardContext) -> Draft:
+        group = self._unused(ctx, may_create=True)
+        draft, named = Draft(ctx, group), {topic_id for topic_id, _ in self.starts}
         if unfinished := [topic_id for topic_id in group.deleting if topic_id in named]:
-            why = f"The offsets of {t.cluster.name_of(unfinished[0])} were deleted only in part: delete them again."
+            why = f"The offsets of {ctx.cluster.name_of(unfinished[0])} were deleted only in part: delete them again."
             raise Refused(ErrorCode.INVALID_REQUEST, why)
         new = {partition: None for partition in self.starts if partition not in group.initialized}
         MEMBERSHIP.begin_epoch(draft, group, "offsets reset", count=len(self.starts))
@@ -140,11 +150,11 @@ class Provision:
         targets.put_states(draft, group, initializing, group.initialized, group.deleting, group.read_from_start)
         return draft
 
-    def _deleting(self, topics: Iterable[TopicId] | None, t: Turn) -> Draft:
-        group = self._unused(t, may_create=False)
-        draft, stored = Draft(t, group), group.stored_topics
+    def _deleting(self, topics: Iterable[TopicId] | None, ctx: ShardContext) -> Draft:
+        group = self._unused(ctx, may_create=False)
+        draft, stored = Draft(ctx, group), group.stored_topics
         gone = stored if topics is None else {topic_id: None for topic_id in topics if topic_id in stored}
-        self._doom(t, gone)
+        self._plan_deletion(ctx, gone)
         if gone:
             kept = [
                 [partition for partition in partitions if partition.topic_id not in gone]
@@ -152,27 +162,27 @@ class Provision:
             ]
             gone_names = {group.topic_names.get(topic_id) for topic_id in gone}
             read_from_start = [name for name in group.read_from_start if name not in gone_names]
-            MEMBERSHIP.begin_epoch(draft, group, "offsets deleted", count=len(self.doomed))
+            MEMBERSHIP.begin_epoch(draft, group, "offsets deleted", count=len(self.to_delete))
             targets.put_states(draft, group, kept[0], kept[1], group.deleting | gone, read_from_start)
         return draft
 
-    def _doom(self, t: Turn, topics: Iterable[TopicId]) -> None:
-        known = [topic for topic in map(t.cluster.image.topics_by_id.get, topics) if topic is not None]
-        self.doomed = [
+    def _plan_deletion(self, ctx: ShardContext, topics: Iterable[TopicId]) -> None:
+        known = [topic for topic in map(ctx.cluster.image.topics_by_id.get, topics) if topic is not None]
+        self.to_delete = [
             TopicPartition(topic.topic_id, index) for topic in known for index in range(len(topic.partitions))
         ]
 
-    def told(self, body: HeartbeatResponse, out: Out) -> None:
-        """Take the shard's notice that the records are committed, or have failed (see `ShardAsker`)."""
+    def on_shard_response(self, body: HeartbeatResponse, out: Out) -> None:
+        """Take the shard's notice that the records are committed, or have failed (see `ShardRequester`)."""
         self.broker.hand_back(self, body, out)
 
-    def answered(self, body: HeartbeatResponse, now: Now, out: Out) -> None:
-        """Continue after `told`: send the requests after the first commit, and end after the second."""
-        if body.error_code or self.asked:
+    def on_response(self, body: HeartbeatResponse, now: Now, out: Out) -> None:
+        """Continue after the shard's response: send the requests after the first commit, and end after the second."""
+        if body.error_code or self.requests_sent:
             self._end(Refused(ErrorCode(body.error_code)) if body.error_code else None, now, out)
             return
         assert self.group is not None
-        self.asked, epoch = True, self.group.epoch
+        self.requests_sent, epoch = True, self.group.epoch
         self.group.used_state_epoch = epoch
         entries: dict[TopicPartition, Any] = {
             partition: wire.InitializeShareGroupStateRequestPartitionData(
@@ -182,13 +192,13 @@ class Provision:
         }
         entries |= {
             partition: wire.DeleteShareGroupStateRequestPartitionData(partition=partition.partition)
-            for partition in self.doomed
+            for partition in self.to_delete
         }
         entries |= {
             partition: wire.ReadShareGroupStateSummaryRequestPartitionData(partition=partition.partition)
             for partition in self.to_check
         }
-        SHARE_PARTITIONS.of(self.broker).persister.ask_all(self.group_id, entries, self._changed, now, out)
+        SHARE_PARTITIONS.of(self.broker).persister.submit_all(self.group_id, entries, self._changed, now, out)
 
     def _changed(self, results: dict[TopicPartition, Any], now: Now, out: Out) -> None:
         self.failures = {partition: result for partition, result in results.items() if result.error_code}
@@ -204,17 +214,17 @@ class Provision:
                 self.lost[partition] = None
         self._in_shard(self._recording, now, out)
 
-    def _recording(self, t: Turn) -> Draft:
+    def _recording(self, ctx: ShardContext) -> Draft:
         group = self.group
-        if group is None or t.table.groups.get(self.group_id) is not group:
+        if group is None or ctx.table.groups.get(self.group_id) is not group:
             raise Refused(ErrorCode.NOT_COORDINATOR)
-        draft = Draft(t, group)
+        draft = Draft(ctx, group)
         ready = {
             partition: None
             for partition in self.starts
             if partition not in self.failures and partition in group.initializing
         }
-        deleted = {topic_id for topic_id, _ in self.doomed} - {topic_id for topic_id, _ in self.failures}
+        deleted = {topic_id for topic_id, _ in self.to_delete} - {topic_id for topic_id, _ in self.failures}
         waiting = [partition for partition in group.initializing if partition not in ready]
         initialized = [partition for partition in group.initialized | ready if partition not in self.lost]
         deleting = [topic_id for topic_id in group.deleting if topic_id not in deleted]
@@ -222,7 +232,7 @@ class Provision:
         # It is unknown how far the group was in a partition without state, and `latest` would skip its backlog.
         read_from_start = list(group.read_from_start)
         for topic_id, indexes in by_topic(self.lost).items():
-            if name := t.cluster.name_of(topic_id):
+            if name := ctx.cluster.name_of(topic_id):
                 draft.report(STATE_LOST, level="warning", topic=name, partitions=",".join(map(str, indexes)))
                 read_from_start.append(name)
         targets.put_states(draft, group, [*waiting, *self.lost], initialized, deleting, read_from_start)

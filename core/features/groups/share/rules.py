@@ -9,7 +9,7 @@ from typing import Final
 from odradek.core.coordinator.out import Budget
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.epoch_rules import EpochRules
-from odradek.core.features.groups.shard_context import Timer, Turn
+from odradek.core.features.groups.shard_context import ShardContext, Timer
 from odradek.core.features.groups.share.group import ShareGroup
 from odradek.core.features.groups.share.members import MEMBERSHIP
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetFetchRequestGroup
@@ -23,23 +23,23 @@ class ShareRules(EpochRules[ShareGroup]):
     def __init__(self) -> None:
         super().__init__(MEMBERSHIP)
 
-    def blank(self, t: Turn, group_id: str) -> ShareGroup:
+    def blank(self, ctx: ShardContext, group_id: str) -> ShareGroup:
         """Return a new group without members."""
-        return ShareGroup(group_id, t.limits.group_history)
+        return ShareGroup(group_id, ctx.limits.group_history)
 
-    def loaded(self, t: Turn, group: ShareGroup) -> None:
+    def loaded(self, ctx: ShardContext, group: ShareGroup) -> None:
         """The previous coordinator may still have requests in flight to share coordinators, so the epoch counts as
         used."""
         group.used_state_epoch = group.epoch
-        super().loaded(t, group)
+        super().loaded(ctx, group)
 
-    def wake(self, t: Turn, group: ShareGroup, due: Timer, budget: Budget) -> None:
+    def wake(self, ctx: ShardContext, group: ShareGroup, due: Timer, budget: Budget) -> None:
         """Remove a member whose session has timed out."""
         budget.spend(REMOVAL_WORK + len(group.names) // 10)
-        self.remove_expired(t, group, due)
+        self.remove_expired(ctx, group, due)
 
     def check_commit(
-        self, t: Turn, group: ShareGroup, request: OffsetCommitRequest, version: int, transactional: bool
+        self, ctx: ShardContext, group: ShareGroup, request: OffsetCommitRequest, version: int, transactional: bool
     ) -> None:
         """Reject an offset commit. As in Kafka, a share group does not exist for a consumer."""
         raise Refused(ErrorCode.GROUP_ID_NOT_FOUND)

@@ -11,10 +11,10 @@ from odradek.core.wire.schema import array, int8, int32, int64, record, string, 
 MEMBER, GROUP, TARGET_EPOCH, TARGET, CURRENT, STATES = 10, 11, 12, 13, 14, 15
 """The kinds of record, by the numbers in their keys."""
 
-_ROW: Final[dict[str, Any]] = {"versions": (0, 0), "flexible": 0}
+_RECORD_FORMAT: Final[dict[str, Any]] = {"versions": (0, 0), "flexible": 0}
 
 
-@record(**_ROW)
+@record(**_RECORD_FORMAT)
 class ShareGroupMemberMetadataValue:
     """The metadata that a member has sent in its heartbeats."""
 
@@ -24,7 +24,7 @@ class ShareGroupMemberMetadataValue:
     subscribed_topic_names: tuple[str, ...] = array(string)
 
 
-@record(**_ROW)
+@record(**_RECORD_FORMAT)
 class ShareGroupMetadataValue:
     """The group epoch. `metadata_hash` covers the subscribed topics as they were when the epoch began."""
 
@@ -32,7 +32,7 @@ class ShareGroupMetadataValue:
     metadata_hash: int = int64()
 
 
-@record(**_ROW)
+@record(**_RECORD_FORMAT)
 class ShareGroupCurrentMemberAssignmentValue:
     """A member's epoch and partitions. A share group has no revocation, so `state` is always 0."""
 
@@ -59,7 +59,7 @@ class SharedTopic:
     topic_name: str = string()
 
 
-@record(**_ROW)
+@record(**_RECORD_FORMAT)
 class ShareGroupStatePartitionMetadataValue:
     """The partitions for which share coordinators have state of the group, or may have.
 

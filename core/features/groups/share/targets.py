@@ -41,7 +41,7 @@ def put_states(
     that the group skips no record of the next topic with such a name. A name leaves that list when its topic exists and
     no partition of it waits for state.
     """
-    cluster = draft.t.cluster
+    cluster = draft.ctx.cluster
     deleted_names: list[str] = []
 
     def entries(partitions: Iterable[TopicPartition]) -> list[schema.SharedPartitions]:
@@ -81,7 +81,7 @@ def add_new_partitions(draft: Draft, group: ShareGroup) -> None:
     initializing = dict(group.initializing)
     read_from_start = dict(group.read_from_start)
     for name in sorted(group.names):
-        topic = draft.t.cluster.topic(name)
+        topic = draft.ctx.cluster.topic(name)
         if topic is None:
             if not why_invalid(name):
                 read_from_start[name] = read_from_start.pop(name, None)  # This moves it to the end.
@@ -100,7 +100,7 @@ def add_new_partitions(draft: Draft, group: ShareGroup) -> None:
 
 def assign_if_due(draft: Draft, group: ShareGroup) -> None:
     """Compute the target if it is out of date, but only once in the group's assignment interval (KIP-1263)."""
-    if group.epoch > group.target_epoch and not (epochs.delay_ms(draft.t, group) and _has_targets(group)):
+    if group.epoch > group.target_epoch and not (epochs.delay_ms(draft.ctx, group) and _has_targets(group)):
         _assign(draft, group)
 
 
@@ -109,17 +109,17 @@ def _has_targets(group: ShareGroup) -> bool:
 
 
 def _assign(draft: Draft, group: ShareGroup) -> None:
-    t = draft.t
+    ctx = draft.ctx
     members = [group.members[member_id] for member_id in sorted(group.members)]
     partitions: dict[str, list[TopicPartition]] = {}
     for topic_id, indexes in by_topic(group.initialized).items():
-        name = t.cluster.name_of(topic_id)
+        name = ctx.cluster.name_of(topic_id)
         if name is not None and name in group.names:
             partitions[name] = [TopicPartition(topic_id, index) for index in indexes]
     candidates = [assignor.ShareCandidate(member.metadata.subscribed_topic_names, member.target) for member in members]
     targets = assignor.assign(candidates, partitions)
     added = sum(map(len, targets)) - sum([len(member.target) for member in members])
-    if not epochs.has_room_for_target(draft, group, PARTITION_BYTES * added, len(group.initialized)):
+    if not epochs.target_fits_budget(draft, group, PARTITION_BYTES * added, len(group.initialized)):
         return
 
     for member, target in zip(members, targets, strict=True):

@@ -17,7 +17,7 @@ from operator import itemgetter
 from typing import Final, NamedTuple, TypeVar
 
 from odradek.core.base.work import Sliced
-from odradek.core.features.groups.streams.schema import ACTIVE, STANDBY, Duty, Task
+from odradek.core.features.groups.streams.schema import ACTIVE, STANDBY, RoleTask, Task
 
 NAME: Final = "sticky"
 
@@ -31,7 +31,7 @@ class TaskCandidate(NamedTuple):
 
     process: str
     """The id of the process in which the member is a thread."""
-    had: Collection[Duty] = ()
+    previous_target: Collection[RoleTask] = ()
     """The member's previous target assignment."""
     stored: Collection[tuple[Task, int]] = ()
     """The tasks whose state the member's process has, each with the offset that the state has reached."""
@@ -39,7 +39,7 @@ class TaskCandidate(NamedTuple):
 
 def assign(
     members: Sequence[TaskCandidate], stateful: Sequence[Task], stateless: Sequence[Task], standbys: int
-) -> Sliced[list[list[Duty]]]:
+) -> Sliced[list[list[RoleTask]]]:
     """Return the target assignment of each member.
 
     A stateful task gets `standbys` copies, as far as there are other processes. The generator yields its work, which is
@@ -48,14 +48,14 @@ def assign(
     if not members:
         return []
     placement = TaskPlacement(members)
-    yield from placement.learn(members)
+    yield from placement.collect_preferences(members)
     yield from placement.place_active(stateful)
     yield from placement.place_active(stateless)
     copies = min(standbys, len(placement.threads) - 1)
     if copies > 0:
         yield from placement.keep_standbys(stateful, copies)
         yield from placement.add_standbys(stateful, copies)
-    return placement.duties
+    return placement.assignments
 
 
 class TaskPlacement:
@@ -63,7 +63,7 @@ class TaskPlacement:
 
     def __init__(self, members: Sequence[TaskCandidate]) -> None:
         self.process = [member.process for member in members]
-        self.duties: list[list[Duty]] = [[] for _ in members]
+        self.assignments: list[list[RoleTask]] = [[] for _ in members]
         """The tasks that each member has got so far, with their roles."""
         self.hosts: dict[Task, list[str]] = {}
         """The processes to which each task was assigned."""
@@ -76,14 +76,14 @@ class TaskPlacement:
         for index, member in enumerate(members):
             self.threads.setdefault(member.process, []).append(index)
 
-    def learn(self, members: Sequence[TaskCandidate]) -> Sliced[None]:
-        """Fill `preferences`."""
+    def collect_preferences(self, members: Sequence[TaskCandidate]) -> Sliced[None]:
+        """Fill `preferences` from the members' previous targets and reported offsets."""
         stored: dict[Task, list[tuple[int, int]]] = {}
         for index, member in enumerate(members):
-            for duties in slices(member.had):
-                for role, task in duties:
+            for role_tasks in slices(member.previous_target):
+                for role, task in role_tasks:
                     self.preferences[role != ACTIVE].setdefault(task, []).append(index)
-                yield len(duties)
+                yield len(role_tasks)
             for offsets in slices(member.stored):
                 for task, offset in offsets:
                     stored.setdefault(task, []).append((-offset, index))
@@ -93,21 +93,21 @@ class TaskPlacement:
             yield sum([len(self.preferences[2][task]) for task in tasks])
 
     def _give(self, index: int, role: int, task: Task) -> None:
-        self.duties[index].append((role, task))
+        self.assignments[index].append((role, task))
         self.hosts.setdefault(task, []).append(self.process[index])
         self.placed += 1
 
     def place_active(self, tasks: Sequence[Task]) -> Sliced[None]:
         """Assign active tasks in equal shares. The remainder is spread over the processes by their sizes."""
-        duties, count = self.duties, len(self.duties)
+        role_tasks, count = self.assignments, len(self.assignments)
         share, remainder = divmod(self.placed + len(tasks), count)
-        above = Counter([self.process[index] for index in range(count) if len(duties[index]) > share])
+        above = Counter([self.process[index] for index in range(count) if len(role_tasks[index]) > share])
         extra = {name: -(-remainder * len(threads) // count) - above[name] for name, threads in self.threads.items()}
         remainder -= above.total()
 
         def take(index: int, task: Task) -> bool:
             nonlocal remainder
-            load, process = len(duties[index]), self.process[index]
+            load, process = len(role_tasks[index]), self.process[index]
             if load > share or (load == share and min(remainder, extra[process]) <= 0):
                 return False
             if load == share:
@@ -126,7 +126,7 @@ class TaskPlacement:
                 ]
                 yield len(chunk)
         by_load = [
-            (len(duties[member]), rank, member)
+            (len(role_tasks[member]), rank, member)
             for threads in self.threads.values()
             for rank, member in enumerate(threads)
         ]
@@ -141,22 +141,22 @@ class TaskPlacement:
 
     def keep_standbys(self, tasks: Sequence[Task], copies: int) -> Sliced[None]:
         """Assign standbys to members that have the task's state, unless they have their share of all tasks."""
-        duties, ordered = self.duties, _by_partition(tasks)
-        share = -(-(self.placed + copies * len(tasks)) // len(duties))
+        role_tasks, ordered = self.assignments, _by_partition(tasks)
+        share = -(-(self.placed + copies * len(tasks)) // len(role_tasks))
         yield len(ordered)
         for preferred in filter(None, (self.preferences[1], self.preferences[0], self.preferences[2])):
             for chunk in slices(ordered):
                 for task in chunk:
                     hosts = self.hosts[task]
                     for index in preferred.get(task, ()):
-                        if len(hosts) <= copies and len(duties[index]) < share and self.process[index] not in hosts:
+                        if len(hosts) <= copies and len(role_tasks[index]) < share and self.process[index] not in hosts:
                             self._give(index, STANDBY, task)
                 yield len(chunk)
 
     def add_standbys(self, tasks: Sequence[Task], copies: int) -> Sliced[None]:
         """Assign the remaining standbys to the least loaded members of the least loaded processes."""
         by_load = {
-            name: sorted([(len(self.duties[member]), member) for member in threads])
+            name: sorted([(len(self.assignments[member]), member) for member in threads])
             for name, threads in self.threads.items()
         }
         loads = {name: sum([load for load, _ in threads]) for name, threads in by_load.items()}

@@ -11,7 +11,7 @@ from odradek.core.features.groups.streams.topology import TopicLayout
 from odradek.core.types import MS, Now
 from odradek.core.wire.topics import CreatableTopic, CreatableTopicConfig, CreateTopicsResponse
 
-PATIENCE_MS: Final = 10_000
+CREATE_TIMEOUT_MS: Final = 10_000
 """How long to wait for the controller's response before another attempt may begin."""
 
 RETRY_MS: Final = 3_000
@@ -23,7 +23,7 @@ NOT_CREATED: Final = "internal topics of a streams group not created"
 
 
 class TopicCreation:
-    """The attempts of one group to create its internal topics. It receives their responses as an `Asker`."""
+    """The attempts of one group to create its internal topics. This object receives the controller's responses."""
 
     __slots__ = ("failure", "group_id", "not_before", "obstacle_logged")
 
@@ -40,7 +40,7 @@ class TopicCreation:
         """Return up to `max_topics` topics to create now. If there are any, a response or `failed` must follow."""
         if not layout.missing or now.mono < self.not_before:
             return ()
-        self.not_before = now.mono + PATIENCE_MS * MS
+        self.not_before = now.mono + CREATE_TIMEOUT_MS * MS
         topics = [
             CreatableTopic(
                 name=topic.name,
@@ -54,7 +54,7 @@ class TopicCreation:
         ]
         return tuple(topics)
 
-    def answered(self, body: CreateTopicsResponse, now: Now, out: Out) -> None:
+    def on_response(self, body: CreateTopicsResponse, now: Now, out: Out) -> None:
         """Handle the controller's response. A topic that exists already is no error."""
         for result in body.topics:
             if result.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
@@ -70,7 +70,7 @@ class TopicCreation:
             out.note(NOT_CREATED, level="warning", group=self.group_id, why=why[:FAILURE_CHARS_MAX])
         self.obstacle_logged = True
 
-    def unanswered(self, why: object, now: Now, out: Out) -> None:
+    def damage_unconfirmed(self, why: object, now: Now, out: Out) -> None:
         """Count the attempt as failed, because there is no active controller."""
         self.failed("Creation failed: no controller has answered.", now, out)
 

@@ -26,7 +26,7 @@ def described(
     if not isinstance(group, StreamsGroup):
         refused = epochs.no_group(STREAMS, group_id, exists=group is not None)
         return wire.DescribedGroup(group_id=group_id, error_code=refused.code, error_message=refused.message)
-    targets.look_at_topics(cluster, group)
+    targets.refresh_layout(cluster, group)
     counts = {} if group.layout.problem else group.layout.partitions
     parts = [
         wire.StreamsGroupDescribeResponseSubtopology(

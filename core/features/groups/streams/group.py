@@ -12,10 +12,10 @@ from typing import Any, Final, NamedTuple
 from odradek.core.base.work import Sliced
 from odradek.core.features.groups.epoch_group import FIRST_EPOCH, EpochGroup, EpochMember, RecordKinds
 from odradek.core.features.groups.settings import STREAMS_SETTINGS
-from odradek.core.features.groups.state_records import RowKey
+from odradek.core.features.groups.state_records import RecordKey
 from odradek.core.features.groups.streams import schema
 from odradek.core.features.groups.streams.creation import TopicCreation
-from odradek.core.features.groups.streams.schema import ACTIVE, STANDBY, WARMUP, Duties, Task
+from odradek.core.features.groups.streams.schema import ACTIVE, STANDBY, WARMUP, RoleTasks, Task
 from odradek.core.features.groups.streams.topology import TopicLayout, inputs_of
 from odradek.core.wire.streams import EndpointToPartitions, StreamsGroupHeartbeatRequestTaskOffset
 
@@ -28,7 +28,7 @@ NO_LAYOUT: Final = TopicLayout(None, {}, {})
 
 TaskOffsets = tuple[StreamsGroupHeartbeatRequestTaskOffset, ...]
 
-TargetRows = list[tuple[str, schema.StreamsGroupTargetAssignmentMemberValue]]
+TargetRecords = list[tuple[str, schema.StreamsGroupTargetAssignmentMemberValue]]
 
 _EPOCH_RANGE: Final = 1 << 31
 
@@ -40,7 +40,7 @@ class TargetJob(NamedTuple):
     """The record of the group epoch for which the target is computed."""
     members: dict[str, None]
     """The ids of the members for which the target is computed."""
-    computation: Sliced[TargetRows]
+    computation: Sliced[TargetRecords]
 
 
 class StreamsGroupState(Enum):
@@ -60,13 +60,13 @@ class StreamsMember(EpochMember[schema.StreamsGroupMemberMetadataValue]):
 
     __slots__ = ("assigned", "state", "target")
 
-    revoking: Duties
+    revoking: RoleTasks
 
     def __init__(self, member_id: str) -> None:
         super().__init__(member_id, NO_METADATA)
-        self.target: Duties = {}
+        self.target: RoleTasks = {}
         self.state = schema.STABLE
-        self.assigned: Duties = {}
+        self.assigned: RoleTasks = {}
 
     @property
     def instance_id(self) -> str | None:
@@ -134,7 +134,7 @@ class StreamsGroup(EpochGroup[StreamsMember]):
         self.epoch_record = value or NO_EPOCH
         self.epoch = self.epoch_record.epoch
 
-    def _apply_other(self, key: RowKey, value: schema.StreamsGroupTopologyValue | None) -> None:
+    def _apply_other(self, key: RecordKey, value: schema.StreamsGroupTopologyValue | None) -> None:
         assert key.kind == schema.TOPOLOGY
         self.topology = value or NO_TOPOLOGY
         self.layout = NO_LAYOUT
@@ -149,7 +149,7 @@ class StreamsGroup(EpochGroup[StreamsMember]):
             self.outdate_endpoints()
 
     def _apply_target(self, member: StreamsMember, value: Any) -> None:
-        member.target = {} if value is None else schema.duties_in(schema.lists_of(value))
+        member.target = {} if value is None else schema.role_tasks_in(schema.lists_of(value))
 
     def _apply_assignment(
         self, member: StreamsMember, value: schema.StreamsGroupCurrentMemberAssignmentValue | None
@@ -157,10 +157,10 @@ class StreamsGroup(EpochGroup[StreamsMember]):
         value = value or schema.current_value(0, -1, schema.STABLE, {}, {})
         before, held_before = member.assigned, member.assigned | member.revoking
         member.epoch, member.previous_epoch, member.state = value.member_epoch, value.previous_member_epoch, value.state
-        member.assigned = schema.duties_in(schema.lists_of(value), member.epoch)
-        member.revoking = schema.duties_in(schema.lists_of(value, "_pending_revocation"), member.epoch)
+        member.assigned = schema.role_tasks_in(schema.lists_of(value), member.epoch)
+        member.revoking = schema.role_tasks_in(schema.lists_of(value, "_pending_revocation"), member.epoch)
         held, owners, holders = member.assigned | member.revoking, self.owners, self.holders
-        for role, task in [duty for duty in held_before if duty not in held]:
+        for role, task in [role_task for role_task in held_before if role_task not in held]:
             if role == ACTIVE and owners.get(task) == member.id:
                 del owners[task]
             if task in holders and not ((ACTIVE, task) in held or (STANDBY, task) in held or (WARMUP, task) in held):

@@ -14,7 +14,7 @@ from odradek.core.cluster.new_topics import CREATE_MS
 from odradek.core.connections.session import Call
 from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.features.groups.handlers import ShardCall, ask_shard, client_of
+from odradek.core.features.groups.handlers import ShardCall, client_of, run_in_shard
 from odradek.core.features.groups.output import refuse
 from odradek.core.features.groups.protocol_handlers import (
     DescribeApi,
@@ -26,9 +26,9 @@ from odradek.core.features.groups.protocol_handlers import (
 from odradek.core.features.groups.shard import Shard
 from odradek.core.features.groups.streams import describe as viewing
 from odradek.core.features.groups.streams import heartbeats, topology
-from odradek.core.features.groups.streams.creation import PATIENCE_MS
+from odradek.core.features.groups.streams.creation import CREATE_TIMEOUT_MS
 from odradek.core.features.groups.streams.group import STREAMS, StreamsGroup
-from odradek.core.features.groups.streams.responses import StreamsBeat
+from odradek.core.features.groups.streams.responses import StreamsHeartbeat
 from odradek.core.kernel.broker import Broker
 from odradek.core.quorum.features import STREAMS_VERSION
 from odradek.core.requests.topics import is_creatable_by
@@ -67,14 +67,14 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
     creation_obstacle = cache(partial(_creation_obstacle, broker, call, now, out))
 
     def ask(shard: Shard, step: ShardOut) -> None:
-        beat = StreamsBeat(body, call.version, client_of(call), ticket, creation_obstacle)
+        incoming = StreamsHeartbeat(body, call.version, client_of(call), ticket, creation_obstacle)
         try:
             shard.check_writable(body.group_id)
-            accepted.append(heartbeats.heartbeat(shard.turn(now, step), beat))
+            accepted.append(heartbeats.heartbeat(shard.context(now, step), incoming))
         except Refused as refused:
             refuse(step, ticket, _refusal(refused.code, refused.message), refused.code)
 
-    ask_shard(broker, body.group_id, ticket, _refusal, ask, now, out)
+    run_in_shard(broker, body.group_id, ticket, _refusal, ask, now, out)
     if not accepted or body.member_epoch < 0 or not accepted[0].layout.missing:
         return
     if obstacle := creation_obstacle(accepted[0]):
@@ -88,8 +88,8 @@ def _creation_obstacle(broker: Broker, call: Call, now: Now, out: Out, group: St
     missing = group.layout.missing[: broker.limits.auto_created_topics_per_request]
     if denied := [topic.name for topic in missing if not is_creatable_by(broker, call, topic.name, out)]:
         return f"Unauthorized to CREATE on topics {topology.summary(denied)}."
-    allowance = broker.throttler.of(MUTATION_RATE, call.session, call.client_id, now.mono)
-    if allowance is not None and allowance.paid > now.mono:
+    allowance = broker.throttler.allowance_of(MUTATION_RATE, call.session, call.client_id, now.mono)
+    if allowance is not None and allowance.paid_until > now.mono:
         return "Creation waits: the client has exceeded its controller_mutation_rate."
     return ""
 
@@ -101,10 +101,12 @@ def _create_internal_topics(broker: Broker, call: Call, group: StreamsGroup, now
     topics = creation.begin(group.layout, broker.limits.auto_created_topics_per_request, now)
     if not topics:
         return
-    allowance = broker.throttler.of(MUTATION_RATE, call.session, call.client_id, now.mono)
+    allowance = broker.throttler.allowance_of(MUTATION_RATE, call.session, call.client_id, now.mono)
     if allowance is not None:
         allowance.charge(sum([topic.num_partitions for topic in topics]), now.mono)
-    broker.controllers.ask(CreateTopicsRequest(topics=topics, timeout_ms=CREATE_MS), PATIENCE_MS, creation, now, out)
+    broker.controllers.send_request(
+        CreateTopicsRequest(topics=topics, timeout_ms=CREATE_MS), CREATE_TIMEOUT_MS, creation, now, out
+    )
     out.note("internal topics of a streams group requested", group=group.id, count=len(topics))
 
 

@@ -13,13 +13,13 @@ from odradek.core.features.groups import epochs
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.epochs import LEAVING, PAUSED
 from odradek.core.features.groups.settings import STREAMS_INITIAL_REBALANCE_DELAY_MS
-from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.shard_context import ShardContext
 from odradek.core.features.groups.streams import members, responses, schema, targets, topology
 from odradek.core.features.groups.streams.group import NO_METADATA, NO_TOPOLOGY, STREAMS, StreamsGroup, StreamsMember
 from odradek.core.features.groups.streams.members import MEMBERSHIP
 from odradek.core.features.groups.streams.reconciling import reconcile
-from odradek.core.features.groups.streams.responses import StreamsBeat
-from odradek.core.features.groups.streams.schema import ACTIVE, Duties, StreamsGroupMemberMetadataValue
+from odradek.core.features.groups.streams.responses import StreamsHeartbeat
+from odradek.core.features.groups.streams.schema import ACTIVE, RoleTasks, StreamsGroupMemberMetadataValue
 from odradek.core.types import MS
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse
 
@@ -59,27 +59,27 @@ def _too_long(request: StreamsGroupHeartbeatRequest) -> str | None:
     return f"A list of a heartbeat has at most {LISTED_MAX} tasks or tags." if max(sizes) > LISTED_MAX else None
 
 
-def heartbeat(t: Turn, beat: StreamsBeat) -> StreamsGroup:
+def heartbeat(ctx: ShardContext, incoming: StreamsHeartbeat) -> StreamsGroup:
     """Handle a heartbeat that `check` has accepted. Raises `Refused`."""
-    request = beat.request
+    request = incoming.request
     if request.member_epoch == 0:
-        return _join(t, beat)
-    group = t.table.groups.get(request.group_id)
+        return _join(ctx, incoming)
+    group = ctx.table.groups.get(request.group_id)
     if not isinstance(group, StreamsGroup):
         raise epochs.no_group(STREAMS, request.group_id, group is not None, request.member_epoch)
     member = epochs.find(group, request.member_id, request.instance_id)
     if request.member_epoch in (LEAVING, PAUSED):
-        _leave(t, group, member, beat)
+        _leave(ctx, group, member, incoming)
         return group
-    owned = None if request.active_tasks is None else schema.duties_in(schema.lists_of(request))
+    owned = None if request.active_tasks is None else schema.role_tasks_in(schema.lists_of(request))
     if request.member_epoch != member.epoch:
-        epochs.check_other_epoch(t, group, member, request.member_epoch, _owns_only_assigned(member, owned))
-    _check_owned(t, group, member, owned or {})
-    _advance(Draft(t, group), group, _said(member.metadata, beat), owned, beat)
+        epochs.check_other_epoch(ctx, group, member, request.member_epoch, _owns_only_assigned(member, owned))
+    _check_owned(ctx, group, member, owned or {})
+    _advance(Draft(ctx, group), group, _updated_metadata(member.metadata, incoming), owned, incoming)
     return group
 
 
-def _owns_only_assigned(member: StreamsMember, owned: Duties | None) -> bool:
+def _owns_only_assigned(member: StreamsMember, owned: RoleTasks | None) -> bool:
     """Return whether all tasks that the member reports are assigned to it.
 
     A task in another role counts too, because the response that the member missed may have made a standby active.
@@ -89,28 +89,31 @@ def _owns_only_assigned(member: StreamsMember, owned: Duties | None) -> bool:
     )
 
 
-def _check_owned(t: Turn, group: StreamsGroup, member: StreamsMember, owned: Duties) -> None:
+def _check_owned(ctx: ShardContext, group: StreamsGroup, member: StreamsMember, owned: RoleTasks) -> None:
     """Reject reported tasks that do not exist, unless the member holds them.
 
     A member may still hold tasks of a topic that was created again with fewer partitions.
     """
-    targets.look_at_topics(t.cluster, group)
-    for duty in () if group.layout.problem else owned:
-        subtopology, partition = duty[1]
-        held = duty in member.assigned or duty in member.revoking
+    targets.refresh_layout(ctx.cluster, group)
+    for role_task in () if group.layout.problem else owned:
+        subtopology, partition = role_task[1]
+        held = role_task in member.assigned or role_task in member.revoking
         if not held and not 0 <= partition < group.layout.tasks.get(subtopology, 0):
             why = f"Task {partition} of subtopology {subtopology[:255]} does not exist in the topology."
             raise Refused(ErrorCode.INVALID_REQUEST, why)
 
 
-def _said(old: StreamsGroupMemberMetadataValue, beat: StreamsBeat) -> StreamsGroupMemberMetadataValue:
-    """The member's metadata after a heartbeat, in which null means "unchanged"; `old` itself if nothing has changed."""
-    request, tags = beat.request, beat.request.client_tags
+def _updated_metadata(
+    old: StreamsGroupMemberMetadataValue, incoming: StreamsHeartbeat
+) -> StreamsGroupMemberMetadataValue:
+    """Return the member's metadata, updated from a heartbeat in which null means "unchanged". Returns `old` itself if
+    nothing has changed."""
+    request, tags = incoming.request, incoming.request.client_tags
     sent = {
         "instance_id": request.instance_id,
         "rack_id": request.rack_id,
-        "client_id": beat.client.id,
-        "client_host": beat.client.host,
+        "client_id": incoming.client.id,
+        "client_host": incoming.client.host,
         "rebalance_timeout_ms": None if request.rebalance_timeout_ms == -1 else request.rebalance_timeout_ms,
         "topology_epoch": None if request.topology is None else request.topology.epoch,
         "process_id": request.process_id,
@@ -120,24 +123,24 @@ def _said(old: StreamsGroupMemberMetadataValue, beat: StreamsBeat) -> StreamsGro
     return epochs.updated(old, sent)
 
 
-def _join(t: Turn, beat: StreamsBeat) -> StreamsGroup:
+def _join(ctx: ShardContext, incoming: StreamsHeartbeat) -> StreamsGroup:
     """Handle a heartbeat with epoch 0. An empty group of another type becomes a streams group, and keeps its
     offsets."""
-    request = beat.request
-    old = t.table.groups.get(request.group_id)
+    request = incoming.request
+    old = ctx.table.groups.get(request.group_id)
     if old is None:
-        t.table.check_room(request.group_id)
+        ctx.table.check_capacity(request.group_id)
     elif not isinstance(old, StreamsGroup) and not old.is_empty:
         raise epochs.no_group(STREAMS, request.group_id, exists=True)
-    group = old if isinstance(old, StreamsGroup) else StreamsGroup(request.group_id, t.limits.group_history)
-    draft = Draft(t, group)
+    group = old if isinstance(old, StreamsGroup) else StreamsGroup(request.group_id, ctx.limits.group_history)
+    draft = Draft(ctx, group)
     if old is not None and old is not group:
-        group.history, draft.first = old.history, t.ledger.membership_tombstones(group.id)
+        group.history, draft.first = old.history, ctx.ledger.membership_tombstones(group.id)
     epochs.check_join(draft, group, request.member_id, request.instance_id)
     _take_topology(draft, group, request)
     if not group.members:
-        group.delayed_until = t.now.mono + t.cluster.setting(group.id, STREAMS_INITIAL_REBALANCE_DELAY_MS) * MS
-    _advance(draft, group, _said(NO_METADATA, beat), {}, beat)
+        group.delayed_until = ctx.now.mono + ctx.cluster.setting(group.id, STREAMS_INITIAL_REBALANCE_DELAY_MS) * MS
+    _advance(draft, group, _updated_metadata(NO_METADATA, incoming), {}, incoming)
     return group
 
 
@@ -161,25 +164,29 @@ def _advance(
     draft: Draft,
     group: StreamsGroup,
     metadata: StreamsGroupMemberMetadataValue,
-    owned: Duties | None,
-    beat: StreamsBeat,
+    owned: RoleTasks | None,
+    incoming: StreamsHeartbeat,
 ) -> None:
     """Handle a heartbeat of a member that joins or stays."""
     shutdown_by = group.shutdown_by
     try:
-        MEMBERSHIP.advance(draft, group, beat.request.member_id, metadata, partial(_respond, draft, group, owned, beat))
+        MEMBERSHIP.advance(
+            draft, group, incoming.request.member_id, metadata, partial(_respond, draft, group, owned, incoming)
+        )
     except Refused:
         group.shutdown_by = shutdown_by
         raise
-    targets.keep_computing(draft.t, group)
+    targets.keep_computing(draft.ctx, group)
 
 
-def _respond(draft: Draft, group: StreamsGroup, owned: Duties | None, beat: StreamsBeat, member: StreamsMember) -> None:
+def _respond(
+    draft: Draft, group: StreamsGroup, owned: RoleTasks | None, incoming: StreamsHeartbeat, member: StreamsMember
+) -> None:
     """Bring the epoch and the target up to date, let the member take its next step, and write the draft."""
-    t = draft.t
-    request = beat.request
+    ctx = draft.ctx
+    request = incoming.request
     if request.task_offsets is not None or request.task_end_offsets is not None:
-        members.take_offsets(t, group, member.id, request.task_offsets, request.task_end_offsets)
+        members.take_offsets(ctx, group, member.id, request.task_offsets, request.task_end_offsets)
     assigned = member.assigned
     delay = MEMBERSHIP.refresh(draft, group)
     if not group.is_reconciled(member):
@@ -188,8 +195,8 @@ def _respond(draft: Draft, group: StreamsGroup, owned: Duties | None, beat: Stre
     # A client that reports other tasks than it was given may have missed the response with them.
     known = [tasks.keys() for tasks in (assigned, owned) if tasks is not None and tasks is not member.assigned]
     needs_tasks = request.member_epoch != member.epoch or any(tasks != member.assigned.keys() for tasks in known)
-    body = responses.accepted(t, group, member, beat, needs_tasks, delay)
-    draft.respond(beat.ticket, body, after_commit=needs_tasks or body.partitions_by_user_endpoint is not None)
+    body = responses.accepted(ctx, group, member, incoming, needs_tasks, delay)
+    draft.respond(incoming.ticket, body, after_commit=needs_tasks or body.partitions_by_user_endpoint is not None)
 
 
 def _take_shutdown(draft: Draft, group: StreamsGroup, request: StreamsGroupHeartbeatRequest) -> None:
@@ -198,12 +205,12 @@ def _take_shutdown(draft: Draft, group: StreamsGroup, request: StreamsGroupHeart
         draft.report("member asked to shut down the application", member=request.member_id)
 
 
-def _leave(t: Turn, group: StreamsGroup, member: StreamsMember, beat: StreamsBeat) -> None:
-    epoch = beat.request.member_epoch
-    reply = (beat.ticket, StreamsGroupHeartbeatResponse(member_id=member.id, member_epoch=epoch, status=()))
-    draft = Draft(t, group)
+def _leave(ctx: ShardContext, group: StreamsGroup, member: StreamsMember, incoming: StreamsHeartbeat) -> None:
+    epoch = incoming.request.member_epoch
+    reply = (incoming.ticket, StreamsGroupHeartbeatResponse(member_id=member.id, member_epoch=epoch, status=()))
+    draft = Draft(ctx, group)
     leave = MEMBERSHIP.pause if epoch == PAUSED else MEMBERSHIP.leave
     leave(draft, group, member, reply)
-    _take_shutdown(draft, group, beat.request)
+    _take_shutdown(draft, group, incoming.request)
     draft.publish_events()
     members.settle_shutdown(group)

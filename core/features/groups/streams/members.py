@@ -10,10 +10,10 @@ from typing import Any, Final
 from odradek.core.features.groups import epochs, events
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.membership import ExclusiveMembership, Inheritance
-from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.shard_context import ShardContext
 from odradek.core.features.groups.streams import schema, targets
 from odradek.core.features.groups.streams.group import StreamsGroup, StreamsMember, TaskOffsets
-from odradek.core.features.groups.streams.reconciling import hold, tell_moved
+from odradek.core.features.groups.streams.reconciling import report_moved, set_assignment
 from odradek.core.features.groups.streams.schema import StreamsGroupMemberMetadataValue
 
 OFFSET_BYTES: Final = 500
@@ -39,24 +39,24 @@ class StreamsMembership(ExclusiveMembership[StreamsGroup, StreamsMember, Streams
         elif member.instance_id is None or _placement(old_metadata) != _placement(member.metadata):
             self.begin_epoch(draft, group, "member changed", member=member.id)
 
-    def _epoch_record(self, t: Turn, group: StreamsGroup, epoch: int) -> schema.StreamsGroupMetadataValue:
-        return targets.epoch_record(t, group, epoch)
+    def _epoch_record(self, ctx: ShardContext, group: StreamsGroup, epoch: int) -> schema.StreamsGroupMetadataValue:
+        return targets.epoch_record(ctx, group, epoch)
 
     def _outside_change(self, draft: Draft, group: StreamsGroup) -> str | None:
-        if targets.epoch_record(draft.t, group, group.epoch) == group.epoch_record:
+        if targets.epoch_record(draft.ctx, group, group.epoch) == group.epoch_record:
             return None
         return "settings changed" if group.digest == group.epoch_record.metadata_hash else "topics changed"
 
     def _assign_if_due(self, draft: Draft, group: StreamsGroup) -> str | None:
         return targets.assign_if_due(draft, group)
 
-    def _forget(self, t: Turn, group: StreamsGroup, member_id: str) -> None:
-        super()._forget(t, group, member_id)
-        take_offsets(t, group, member_id, (), ())
+    def _forget(self, ctx: ShardContext, group: StreamsGroup, member_id: str) -> None:
+        super()._forget(ctx, group, member_id)
+        take_offsets(ctx, group, member_id, (), ())
         settle_shutdown(group)
 
     def _report_released(self, draft: Draft, group: StreamsGroup, member: StreamsMember) -> None:
-        tell_moved(draft, group, member, events.REVOKED, [*member.assigned, *member.revoking])
+        report_moved(draft, group, member, events.REVOKED, [*member.assigned, *member.revoking])
 
     def _instance_id(self, metadata: StreamsGroupMemberMetadataValue) -> str | None:
         return metadata.instance_id
@@ -69,7 +69,7 @@ class StreamsMembership(ExclusiveMembership[StreamsGroup, StreamsMember, Streams
         return Inheritance(schema.target_value(predecessor.target), assignment, keeps_assignment=same_process)
 
     def _put_paused(self, draft: Draft, group: StreamsGroup, member: StreamsMember) -> None:
-        hold(draft, group, member, epochs.PAUSED, schema.STABLE, member.assigned, {})
+        set_assignment(draft, group, member, epochs.PAUSED, schema.STABLE, member.assigned, {})
 
 
 MEMBERSHIP: Final = StreamsMembership()
@@ -86,13 +86,13 @@ def settle_shutdown(group: StreamsGroup) -> None:
 
 
 def take_offsets(
-    t: Turn, group: StreamsGroup, member_id: str, offsets: TaskOffsets | None, ends: TaskOffsets | None
+    ctx: ShardContext, group: StreamsGroup, member_id: str, offsets: TaskOffsets | None, ends: TaskOffsets | None
 ) -> None:
     """Remember the offsets that a member's state has reached; None means "unchanged".
 
     They are only hints for the assignor, so they are dropped if the memory budget is used up.
     """
-    old, budget = group.offsets.pop(member_id, ((), ())), t.ledger.room
+    old, budget = group.offsets.pop(member_id, ((), ())), ctx.ledger.memory_budget
     freed = OFFSET_BYTES * sum(map(len, old))
     budget.take(-freed)
     group.weight -= freed

@@ -11,11 +11,11 @@ from odradek.core.coordinator.out import Ticket
 from odradek.core.features.groups import epochs
 from odradek.core.features.groups.classic.member import Client
 from odradek.core.features.groups.settings import STREAMS_ACCEPTABLE_RECOVERY_LAG, STREAMS_TASK_OFFSET_INTERVAL_MS
-from odradek.core.features.groups.shard_context import Turn
+from odradek.core.features.groups.shard_context import ShardContext
 from odradek.core.features.groups.streams import schema
 from odradek.core.features.groups.streams.group import StreamsGroup, StreamsMember
 from odradek.core.features.groups.streams.reconciling import partitions_of
-from odradek.core.features.groups.streams.schema import Duty
+from odradek.core.features.groups.streams.schema import RoleTask
 from odradek.core.features.groups.streams.topology import StatusCode, summary
 from odradek.core.wire.streams import (
     EndpointToPartitions,
@@ -30,7 +30,7 @@ from odradek.core.wire.streams import (
 CLIENT_TAGS_STATUS_SINCE: Final = 1
 
 
-class StreamsBeat(NamedTuple):
+class StreamsHeartbeat(NamedTuple):
     """A heartbeat request, with its client and the ticket for its response."""
 
     request: StreamsGroupHeartbeatRequest
@@ -42,21 +42,26 @@ class StreamsBeat(NamedTuple):
 
 
 def accepted(
-    t: Turn, group: StreamsGroup, member: StreamsMember, beat: StreamsBeat, with_tasks: bool, delay: str | None
+    ctx: ShardContext,
+    group: StreamsGroup,
+    member: StreamsMember,
+    incoming: StreamsHeartbeat,
+    with_tasks: bool,
+    delay: str | None,
 ) -> StreamsGroupHeartbeatResponse:
     """Build the response. `delay` is the reason for which the target assignment is delayed, if it is."""
-    request = beat.request
-    not_created = (beat.creation_obstacle(group) or group.creation.failure) if group.layout.missing else ""
+    request = incoming.request
+    not_created = (incoming.creation_obstacle(group) or group.creation.failure) if group.layout.missing else ""
     statuses = list(_statuses(group, member, delay, not_created))
-    if beat.version >= CLIENT_TAGS_STATUS_SINCE and (tags := _missing_tags(t, group, member)):
+    if incoming.version >= CLIENT_TAGS_STATUS_SINCE and (tags := _missing_tags(ctx, group, member)):
         detail = f"The group's {STANDBY_TAGS} needs client.tag.NAME in the application for {summary(tags)}."
         statuses.append((StatusCode.MISSING_CLIENT_TAGS, detail))
     body = StreamsGroupHeartbeatResponse(
         member_id=member.id,
         member_epoch=member.epoch,
-        heartbeat_interval_ms=epochs.interval_ms(t, group, _waits(group, member, not_created)),
-        task_offset_interval_ms=t.cluster.setting(group.id, STREAMS_TASK_OFFSET_INTERVAL_MS),
-        acceptable_recovery_lag=t.cluster.setting(group.id, STREAMS_ACCEPTABLE_RECOVERY_LAG),
+        heartbeat_interval_ms=epochs.interval_ms(ctx, group, _waits(group, member, not_created)),
+        task_offset_interval_ms=ctx.cluster.setting(group.id, STREAMS_TASK_OFFSET_INTERVAL_MS),
+        acceptable_recovery_lag=ctx.cluster.setting(group.id, STREAMS_ACCEPTABLE_RECOVERY_LAG),
         status=tuple([Status(status_code=code, status_detail=detail) for code, detail in statuses]),
         endpoint_information_epoch=group.endpoints_epoch,
         **(schema.task_lists(member.assigned, StreamsGroupHeartbeatResponseTaskIds) if with_tasks else {}),
@@ -64,19 +69,19 @@ def accepted(
     outdated = request.endpoint_information_epoch != group.endpoints_epoch
     if outdated or request.member_epoch == 0:
         if group.endpoints is None:
-            group.endpoints = _endpoints(t, group)
+            group.endpoints = _endpoints(ctx, group)
         body.partitions_by_user_endpoint = group.endpoints if outdated or group.endpoints else None
     return body
 
 
-def _missing_tags(t: Turn, group: StreamsGroup, member: StreamsMember) -> list[str]:
+def _missing_tags(ctx: ShardContext, group: StreamsGroup, member: StreamsMember) -> list[str]:
     present = {tag.key for tag in member.metadata.client_tags}
-    return [key for key in t.cluster.standby_tags(group.id) if key not in present]
+    return [key for key in ctx.cluster.standby_tags(group.id) if key not in present]
 
 
 def _waits(group: StreamsGroup, member: StreamsMember, not_created: str) -> bool:
-    """Whether the member can expect tasks soon.  Not while a source topic is missing: Kafka Streams waits two intervals
-    for it."""
+    """Return whether the member can expect tasks soon, and so gets a shorter heartbeat interval. This is false while a
+    source topic is missing, because Kafka Streams waits only two intervals for it."""
     if group.layout.problem:
         return bool(group.layout.missing) and not not_created
     return member.state == schema.UNRELEASED or group.epoch > group.target_epoch
@@ -102,17 +107,18 @@ def _statuses(
         yield StatusCode.SHUTDOWN_APPLICATION, f"{requester} requested a shutdown for the entire application."
 
 
-def _endpoints(t: Turn, group: StreamsGroup) -> tuple[EndpointToPartitions, ...]:
-    """For interactive queries: one entry for each `application.server`, with the partitions of all its threads."""
-    by_endpoint: dict[tuple[str, int], list[Duty]] = {}
+def _endpoints(ctx: ShardContext, group: StreamsGroup) -> tuple[EndpointToPartitions, ...]:
+    """Return the endpoints for interactive queries: one entry for each `application.server`, with the partitions of all
+    its threads."""
+    by_endpoint: dict[tuple[str, int], list[RoleTask]] = {}
     for member in group.members.values():
         if (endpoint := member.metadata.user_endpoint) is not None:
             by_endpoint.setdefault((endpoint.host, endpoint.port), []).extend(member.assigned)
     endpoints = [
         EndpointToPartitions(
             user_endpoint=StreamsGroupHeartbeatResponseEndpoint(host=host, port=port),
-            active_partitions=_by_topic(partitions_of(t, group, tasks, schema.ACTIVE)),
-            standby_partitions=_by_topic(partitions_of(t, group, tasks, schema.STANDBY)),
+            active_partitions=_by_topic(partitions_of(ctx, group, tasks, schema.ACTIVE)),
+            standby_partitions=_by_topic(partitions_of(ctx, group, tasks, schema.STANDBY)),
         )
         for (host, port), tasks in by_endpoint.items()
     ]

@@ -12,7 +12,7 @@ from odradek.core.errors import Refused
 from odradek.core.features.groups import epochs
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.epoch_rules import EpochRules
-from odradek.core.features.groups.shard_context import Timer, Turn
+from odradek.core.features.groups.shard_context import ShardContext, Timer
 from odradek.core.features.groups.streams import targets
 from odradek.core.features.groups.streams.group import StreamsGroup, StreamsMember
 from odradek.core.features.groups.streams.members import MEMBERSHIP
@@ -30,43 +30,43 @@ class StreamsRules(EpochRules[StreamsGroup]):
     def __init__(self) -> None:
         super().__init__(MEMBERSHIP)
 
-    def blank(self, t: Turn, group_id: str) -> StreamsGroup:
+    def blank(self, ctx: ShardContext, group_id: str) -> StreamsGroup:
         """Return a new group without members."""
-        return StreamsGroup(group_id, t.limits.group_history)
+        return StreamsGroup(group_id, ctx.limits.group_history)
 
-    def loaded(self, t: Turn, group: StreamsGroup) -> None:
+    def loaded(self, ctx: ShardContext, group: StreamsGroup) -> None:
         """The epoch of the endpoints is not stored.  It begins at a random value that no member is likely to have, so
         that each gets the endpoints again."""
-        group.endpoints_epoch = t.rng.getrandbits(30)
-        super().loaded(t, group)
+        group.endpoints_epoch = ctx.rng.getrandbits(30)
+        super().loaded(ctx, group)
 
-    def wake(self, t: Turn, group: StreamsGroup, due: Timer, budget: Budget) -> None:
+    def wake(self, ctx: ShardContext, group: StreamsGroup, due: Timer, budget: Budget) -> None:
         """Continue to compute the target, or remove a member whose session or rebalance timeout has expired."""
         if due.kind != targets.ASSIGN:
             budget.spend(REMOVAL_WORK + len(group.members[due.member].assigned) // 4)
-            self.remove_expired(t, group, due)
+            self.remove_expired(ctx, group, due)
             return
-        draft = Draft(t, group)
+        draft = Draft(ctx, group)
         targets.compute(draft, group, budget)
-        targets.keep_computing(t, group)
+        targets.keep_computing(ctx, group)
         with suppress(Refused):
             MEMBERSHIP.write(draft, group)
 
     def check_commit(
-        self, t: Turn, group: StreamsGroup, request: OffsetCommitRequest, version: int, transactional: bool
+        self, ctx: ShardContext, group: StreamsGroup, request: OffsetCommitRequest, version: int, transactional: bool
     ) -> None:
         """Validate an offset commit against the active tasks that read its partitions (see `epochs.check_commit`)."""
 
         def held_since(member: StreamsMember, topic: str, partition: int) -> int | None:
-            duty = (ACTIVE, (group.readers.get(topic, ""), partition))
-            return member.assigned.get(duty, member.revoking.get(duty)) if topic in group.readers else None
+            role_task = (ACTIVE, (group.readers.get(topic, ""), partition))
+            return member.assigned.get(role_task, member.revoking.get(role_task)) if topic in group.readers else None
 
-        epochs.check_commit(t, group, request, version, transactional, held_since)
-        if t.labels is not None and request.member_id in group.members:
+        epochs.check_commit(ctx, group, request, version, transactional, held_since)
+        if ctx.labels is not None and request.member_id in group.members:
             readers = group.readers
             tasks = [
                 (readers.get(committed_topic.name, ""), entry.partition_index)
                 for committed_topic in request.topics
                 for entry in committed_topic.partitions
             ]
-            t.label(group.id, "Consumer", "Commit", request.member_id, request.generation_id_or_member_epoch, tasks)
+            ctx.label(group.id, "Consumer", "Commit", request.member_id, request.generation_id_or_member_epoch, tasks)

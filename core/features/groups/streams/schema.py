@@ -28,16 +28,16 @@ TAGS: Final = "rack.aware.assignment.tags"
 Task = tuple[str, int]
 """A subtopology id, and the number of a partition of its input topics."""
 
-Duty = tuple[int, Task]
+RoleTask = tuple[int, Task]
 """A task in one of the `ROLES`."""
 
-Duties = dict[Duty, int]
+RoleTasks = dict[RoleTask, int]
 """The tasks of a member.  An active task has the member epoch in which it was assigned; the others have 0."""
 
-_ROW: Final[dict[str, Any]] = {"versions": (0, 0), "flexible": 0}
+_RECORD_FORMAT: Final[dict[str, Any]] = {"versions": (0, 0), "flexible": 0}
 
 
-@record(**_ROW)
+@record(**_RECORD_FORMAT)
 class StreamsGroupMetadataValue:
     """The group epoch, with the hash of the topics and the assignor's settings when it began.
 
@@ -50,7 +50,7 @@ class StreamsGroupMetadataValue:
     last_assignment_configs: tuple[KeyValue, ...] | None = array(KeyValue, default=None, nullable=True, tag=1, tagged=0)
 
 
-@record(**_ROW)
+@record(**_RECORD_FORMAT)
 class StreamsGroupMemberMetadataValue:
     """The metadata that a member has sent. A member is one thread of the process `process_id`."""
 
@@ -65,7 +65,7 @@ class StreamsGroupMemberMetadataValue:
     client_tags: tuple[KeyValue, ...] = array(KeyValue)
 
 
-@record(**_ROW)
+@record(**_RECORD_FORMAT)
 class StreamsGroupTargetAssignmentMetadataValue:
     """The group epoch for which the target was computed, and when."""
 
@@ -75,14 +75,14 @@ class StreamsGroupTargetAssignmentMetadataValue:
 
 @struct
 class StoredTasks:
-    """Tasks of one subtopology.  Only the active tasks that a member has come with their epochs."""
+    """Tasks of one subtopology. `assignment_epochs` is set only for the active tasks of a current assignment."""
 
     subtopology_id: str = string()
     partitions: tuple[int, ...] = array(int32)
     assignment_epochs: tuple[int, ...] | None = array(int32, default=None, nullable=True, tag=0, tagged=0)
 
 
-@record(**_ROW)
+@record(**_RECORD_FORMAT)
 class StreamsGroupTargetAssignmentMemberValue:
     """The target assignment of one member: the tasks that it is to get."""
 
@@ -91,7 +91,7 @@ class StreamsGroupTargetAssignmentMemberValue:
     warmup_tasks: tuple[StoredTasks, ...] = array(StoredTasks)
 
 
-@record(**_ROW)
+@record(**_RECORD_FORMAT)
 class StreamsGroupCurrentMemberAssignmentValue:
     """The current assignment of one member: its epochs, its state and its tasks."""
 
@@ -106,7 +106,7 @@ class StreamsGroupCurrentMemberAssignmentValue:
     warmup_tasks_pending_revocation: tuple[StoredTasks, ...] = array(StoredTasks)
 
 
-@record(**_ROW)
+@record(**_RECORD_FORMAT)
 class StreamsGroupTopologyValue:
     """The topology of the application.  A subtopology is stored as a heartbeat has it."""
 
@@ -114,10 +114,10 @@ class StreamsGroupTopologyValue:
     subtopologies: tuple[Subtopology, ...] = array(Subtopology)
 
 
-def task_lists(duties: Iterable[Duty], entry: Any, suffix: str = "") -> dict[str, Any]:
+def task_lists(role_tasks: Iterable[RoleTask], entry: Any, suffix: str = "") -> dict[str, Any]:
     """Return the fields that list active, standby and warm-up tasks, with entries of the class `entry`."""
     by_role: tuple[dict[str, list[int]], ...] = ({}, {}, {})
-    for role, (subtopology, partition) in duties:
+    for role, (subtopology, partition) in role_tasks:
         by_role[role].setdefault(subtopology, []).append(partition)
     return {
         f"{name}_tasks{suffix}": tuple(
@@ -135,39 +135,39 @@ def lists_of(holder: Any, suffix: str = "") -> list[Any]:
     return [getattr(holder, f"{name}_tasks{suffix}") for name in ("active", "standby", "warmup")]
 
 
-def duties_in(lists: Sequence[Any], member_epoch: int = 0) -> Duties:
-    """Convert the three lists of tasks to `Duties`. An active task without an epoch of its own gets the member's."""
-    duties: Duties = {}
+def role_tasks_in(lists: Sequence[Any], member_epoch: int = 0) -> RoleTasks:
+    """Convert the three lists of tasks to `RoleTasks`. An active task without an epoch of its own gets the member's."""
+    role_tasks: RoleTasks = {}
     for role in ROLES:
         for entry in lists[role]:
             epochs = getattr(entry, "assignment_epochs", None) or ()
             if len(epochs) != len(entry.partitions):
                 epochs = (max(member_epoch, 0) if role == ACTIVE else 0,) * len(entry.partitions)
             tasks = zip(repeat(entry.subtopology_id), entry.partitions)
-            duties.update(zip(zip(repeat(role), tasks), epochs, strict=True))
-    return duties
+            role_tasks.update(zip(zip(repeat(role), tasks), epochs, strict=True))
+    return role_tasks
 
 
-def active(duties: Iterable[Duty]) -> list[Task]:
+def active(role_tasks: Iterable[RoleTask]) -> list[Task]:
     """Return the tasks whose role is ACTIVE."""
-    return [task for role, task in duties if role == ACTIVE]
+    return [task for role, task in role_tasks if role == ACTIVE]
 
 
-def target_value(duties: Iterable[Duty]) -> StreamsGroupTargetAssignmentMemberValue:
+def target_value(role_tasks: Iterable[RoleTask]) -> StreamsGroupTargetAssignmentMemberValue:
     """Return the record value of a member's target assignment."""
-    return StreamsGroupTargetAssignmentMemberValue(**task_lists(duties, StoredTasks))
+    return StreamsGroupTargetAssignmentMemberValue(**task_lists(role_tasks, StoredTasks))
 
 
 def current_value(
-    epoch: int, previous: int, state: int, assigned: Mapping[Duty, int], revoking: Mapping[Duty, int]
+    epoch: int, previous: int, state: int, assigned: Mapping[RoleTask, int], revoking: Mapping[RoleTask, int]
 ) -> StreamsGroupCurrentMemberAssignmentValue:
     """Return the record value of a member's epochs, state and tasks."""
     lists: dict[str, Any] = {}
-    for duties, suffix in ((assigned, ""), (revoking, "_pending_revocation")):
-        lists |= task_lists(duties, StoredTasks, suffix)
+    for role_tasks, suffix in ((assigned, ""), (revoking, "_pending_revocation")):
+        lists |= task_lists(role_tasks, StoredTasks, suffix)
         for entry in lists[f"active_tasks{suffix}"]:
             entry.assignment_epochs = tuple(
-                [duties[ACTIVE, (entry.subtopology_id, partition)] for partition in entry.partitions]
+                [role_tasks[ACTIVE, (entry.subtopology_id, partition)] for partition in entry.partitions]
             )
     return StreamsGroupCurrentMemberAssignmentValue(
         member_epoch=epoch, previous_member_epoch=previous, state=state, **lists

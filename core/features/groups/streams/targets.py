@@ -16,10 +16,10 @@ from odradek.core.features.groups import epochs, events
 from odradek.core.features.groups.cluster_view import ClusterView
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.settings import STREAMS_NUM_STANDBY_REPLICAS
-from odradek.core.features.groups.shard_context import Timer, Turn
+from odradek.core.features.groups.shard_context import ShardContext, Timer
 from odradek.core.features.groups.streams import assignor, schema, topology
-from odradek.core.features.groups.streams.group import NO_LAYOUT, StreamsGroup, TargetJob, TargetRows, TaskOffsets
-from odradek.core.features.groups.streams.schema import Duties, Task
+from odradek.core.features.groups.streams.group import NO_LAYOUT, StreamsGroup, TargetJob, TargetRecords, TaskOffsets
+from odradek.core.features.groups.streams.schema import RoleTasks, Task
 from odradek.core.quorum import level
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestKeyValue
 
@@ -30,13 +30,13 @@ AT_ONCE_WORK: Final = 5_000
 """The work that a heartbeat itself spends on computing a target. It is enough for several hundred tasks."""
 
 WORK_PER_RECORD: Final = 3
-"""Work of the assignor that costs as much as one record of a `Budget`."""
+"""This many units of the assignor's work cost as much as one unit of a `Budget`."""
 
 ASSIGN: Final = "assign"
 """The timer that continues the computation."""
 
 
-def look_at_topics(cluster: ClusterView, group: StreamsGroup) -> None:
+def refresh_layout(cluster: ClusterView, group: StreamsGroup) -> None:
     """Bring the group's layout up to date."""
     if group.checked == cluster.version:
         return
@@ -49,17 +49,17 @@ def look_at_topics(cluster: ClusterView, group: StreamsGroup) -> None:
     group.checked, group.digest = cluster.version, digest
 
 
-def _standbys(t: Turn, group: StreamsGroup) -> int:
-    limit = t.cluster.config().group_streams_max_standby_replicas
-    return min(t.cluster.setting(group.id, STREAMS_NUM_STANDBY_REPLICAS), limit)
+def _standbys(ctx: ShardContext, group: StreamsGroup) -> int:
+    limit = ctx.cluster.config().group_streams_max_standby_replicas
+    return min(ctx.cluster.setting(group.id, STREAMS_NUM_STANDBY_REPLICAS), limit)
 
 
-def epoch_record(t: Turn, group: StreamsGroup, epoch: int) -> schema.StreamsGroupMetadataValue:
+def epoch_record(ctx: ShardContext, group: StreamsGroup, epoch: int) -> schema.StreamsGroupMetadataValue:
     """The record of a group epoch that begins with the present topics and settings."""
-    look_at_topics(t.cluster, group)
-    settings = [StreamsGroupHeartbeatRequestKeyValue(key=schema.STANDBYS, value=str(_standbys(t, group)))]
-    tags = t.cluster.standby_tags(group.id)
-    if tags and level.reached(t.cluster.image, level.STREAMS_TAGS):
+    refresh_layout(ctx.cluster, group)
+    settings = [StreamsGroupHeartbeatRequestKeyValue(key=schema.STANDBYS, value=str(_standbys(ctx, group)))]
+    tags = ctx.cluster.standby_tags(group.id)
+    if tags and level.reached(ctx.cluster.image, level.STREAMS_TAGS):
         settings.append(StreamsGroupHeartbeatRequestKeyValue(key=schema.TAGS, value=",".join(tags)))
     return schema.StreamsGroupMetadataValue(
         epoch=epoch,
@@ -71,26 +71,26 @@ def epoch_record(t: Turn, group: StreamsGroup, epoch: int) -> schema.StreamsGrou
 
 def assign_if_due(draft: Draft, group: StreamsGroup) -> str | None:
     """Compute the target if it is out of date.  Returns the reason if the target is delayed, otherwise None."""
-    t = draft.t
+    ctx = draft.ctx
     if group.epoch == group.target_epoch:
         return None
-    if t.now.mono < group.delayed_until:
+    if ctx.now.mono < group.delayed_until:
         return "the configured initial rebalance delay"
-    if epochs.delay_ms(t, group):
+    if epochs.delay_ms(ctx, group):
         return "the configured assignment interval"
-    if not _has_room(draft, group):
+    if not _fits_budget(draft, group):
         return "a lack of memory in the coordinator (limits.groups.bytes)"
     if group.job is None or not _is_current(group, group.job):
-        group.job = TargetJob(group.epoch_record, dict.fromkeys(group.members), _begin(t, group))
+        group.job = TargetJob(group.epoch_record, dict.fromkeys(group.members), _begin(ctx, group))
         if compute(draft, group, Budget(AT_ONCE_WORK // WORK_PER_RECORD)):
             return None
     return "the size of the assignment, which is being computed"
 
 
-def keep_computing(t: Turn, group: StreamsGroup) -> None:
+def keep_computing(ctx: ShardContext, group: StreamsGroup) -> None:
     """Set the timer, if a computation is unfinished."""
-    if group.job is not None and Timer(ASSIGN, group.id) not in t.timers:
-        t.arm(Timer(ASSIGN, group.id), 1)
+    if group.job is not None and Timer(ASSIGN, group.id) not in ctx.timers:
+        ctx.arm(Timer(ASSIGN, group.id), 1)
 
 
 def _is_current(group: StreamsGroup, job: TargetJob) -> bool:
@@ -111,26 +111,26 @@ def compute(draft: Draft, group: StreamsGroup, budget: Budget) -> bool:
         while work < max(1, budget.left * WORK_PER_RECORD):
             work += next(job.computation)
     except StopIteration as stop:
-        records: TargetRows = stop.value
+        records: TargetRecords = stop.value
     else:
         budget.spend(work // WORK_PER_RECORD)
         group.job = job
         return False
-    if not _has_room(draft, group):
+    if not _fits_budget(draft, group):
         return False
     _put_target(draft, group, records)
     budget.spend((work + sum([len(group.members[member_id].target) for member_id, _ in records])) // WORK_PER_RECORD)
     return True
 
 
-def _has_room(draft: Draft, group: StreamsGroup) -> bool:
+def _fits_budget(draft: Draft, group: StreamsGroup) -> bool:
     tasks = 0 if group.layout.problem else sum(group.layout.tasks.values())
-    more = tasks * min(1 + _standbys(draft.t, group), len(group.members))
+    more = tasks * min(1 + _standbys(draft.ctx, group), len(group.members))
     more -= sum([len(member.target) for member in group.members.values()])
-    return epochs.has_room_for_target(draft, group, TASK_BYTES * more, tasks)
+    return epochs.target_fits_budget(draft, group, TASK_BYTES * more, tasks)
 
 
-def _begin(t: Turn, group: StreamsGroup) -> Sliced[TargetRows]:
+def _begin(ctx: ShardContext, group: StreamsGroup) -> Sliced[TargetRecords]:
     parts = () if group.layout.problem else group.topology.subtopologies
     sizes = [
         (part.subtopology_id, group.layout.tasks[part.subtopology_id], bool(part.state_changelog_topics))
@@ -146,14 +146,14 @@ def _begin(t: Turn, group: StreamsGroup) -> Sliced[TargetRows]:
         )
         for name, member in sorted(group.members.items())
     ]
-    return _rows(sizes, members, _standbys(t, group))
+    return _changed_targets(sizes, members, _standbys(ctx, group))
 
 
-def _rows(
+def _changed_targets(
     sizes: Sequence[tuple[str, int, bool]],
-    members: Sequence[tuple[str, str, Duties | None, TaskOffsets]],
+    members: Sequence[tuple[str, str, RoleTasks | None, TaskOffsets]],
     standbys: int,
-) -> Sliced[TargetRows]:
+) -> Sliced[TargetRecords]:
     """Run the assignor, and return the records of the targets that change.
 
     `sizes` has for each subtopology its id, its number of tasks, and whether they have state. `members` has for each
@@ -171,18 +171,18 @@ def _rows(
     targets = yield from assignor.assign(candidates, stateful, stateless, standbys)
 
     records = []
-    for (member_id, _, previous, _), duties in zip(members, targets, strict=True):
-        if previous is None or len(previous) != len(duties) or not all(map(previous.__contains__, duties)):
-            records.append((member_id, schema.target_value(duties)))
-        yield 1 + len(duties)
+    for (member_id, _, previous, _), role_tasks in zip(members, targets, strict=True):
+        if previous is None or len(previous) != len(role_tasks) or not all(map(previous.__contains__, role_tasks)):
+            records.append((member_id, schema.target_value(role_tasks)))
+        yield 1 + len(role_tasks)
     return records
 
 
-def _put_target(draft: Draft, group: StreamsGroup, records: TargetRows) -> None:
+def _put_target(draft: Draft, group: StreamsGroup, records: TargetRecords) -> None:
     for member_id, record in records:
         draft.put(schema.TARGET, member_id, record)
     epochs.put_target_epoch(draft, group)
-    if draft.t.labels is not None:
+    if draft.ctx.labels is not None:
         active = {member_id: schema.active(group.members[member_id].target) for member_id in sorted(group.members)}
-        draft.t.label(group.id, "Consumer", "Assign", active)
+        draft.ctx.label(group.id, "Consumer", "Assign", active)
     draft.report(events.GENERATION, generation=group.epoch, members=len(group.members), protocol=assignor.NAME)

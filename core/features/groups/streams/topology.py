@@ -160,7 +160,8 @@ def _propagated(parts: Sequence[Subtopology], sources: dict[str, int]) -> dict[s
 
 
 def _copartition(part: Subtopology, counts: dict[str, int]) -> str | None:
-    """Give topics that are joined the same count.  Returns what prevents that."""
+    """Give the topics of each copartition group the same partition count in `counts`. Returns an error message if that
+    is impossible, otherwise None."""
     for group in part.copartition_groups:
         internal = [part.repartition_source_topics[index] for index in group.repartition_source_topics]
         given = {name: counts[name] for name in [part.source_topics[index] for index in group.source_topics]}

@@ -30,7 +30,8 @@ if TYPE_CHECKING:
 STEP_WORK: Final = 15
 BATCH_WORK: Final = 8
 SEGMENT_WORK: Final = 200
-"""The headers alone can make every batch begin a file."""
+"""The units of work for beginning a segment file. They are counted because a client's batch headers alone can make
+every batch begin a file."""
 BYTES_PER_WORK: Final = 1000
 
 WITH_POSITION: Final = (ErrorCode.NONE, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.OFFSET_OUT_OF_RANGE)
@@ -40,50 +41,50 @@ class AppendStep(Enum):
     """How a step ended."""
 
     DONE = "the result is known, but for the commit"
-    TURN = "the turn is over"
+    TURN_OVER = "the turn is over"
     BLOCKED = "it waits for a checkpoint, or for the reset of the log"
 
 
 class PartitionAppend:
     """The progress of the append to one partition."""
 
-    __slots__ = ("asked", "at", "batches", "broker", "end", "leader", "result", "topic")
+    __slots__ = ("at", "batches", "broker", "end", "leader", "request", "result", "topic")
 
-    def __init__(self, broker: MirroringServices, topic: w.MirrorAppendTopic, asked: w.MirrorAppend) -> None:
+    def __init__(self, broker: MirroringServices, topic: w.MirrorAppendTopic, request: w.MirrorAppend) -> None:
         self.broker = broker
         self.topic = topic
-        self.asked = asked
+        self.request = request
         """The part of the request that concerns this partition."""
-        self.result = w.MirrorPosition(partition_index=asked.partition_index)
+        self.result = w.MirrorPosition(partition_index=request.partition_index)
         self.leader: Leader | None = None
         """The leader at the first step. The append fails if it changes."""
-        assert not isinstance(asked.records, tuple), "decoded records are one slice of their frame"
-        self.batches = memoryview(asked.records or b"")
+        assert not isinstance(request.records, tuple), "decoded records are one slice of their frame"
+        self.batches = memoryview(request.records or b"")
         self.at = 0
         """The byte position of the next batch in `batches`."""
-        self.end = asked.expected_end
+        self.end = request.expected_end
         """The offset at which the log must end for the next batch."""
 
     def step(self, now: Now, out: Out) -> AppendStep:
         """Append batches while the turn lasts, at least one batch or filler."""
-        self.broker.turns.left -= STEP_WORK
+        self.broker.scheduler.left -= STEP_WORK
         try:
             leader = self._admitted()
             if self.leader is None:
                 self.leader = leader
-                MIRRORING.of(self.broker).report(leader, self.asked, now)
-            step = AppendStep.DONE if self.asked.expected_end == w.ANY else self._append(leader, now, out)
+                MIRRORING.of(self.broker).report(leader, self.request, now)
+            step = AppendStep.DONE if self.request.expected_end == w.ANY else self._append(leader, now, out)
         except Refused as refused:
             self.result.error_code, self.result.error_message = refused.code, refused.message
             step = AppendStep.DONE
         if step is AppendStep.DONE and self.result.error_code in WITH_POSITION:
-            self._locate()
+            self._set_position()
         return step
 
     def _admitted(self) -> Leader:
-        """The leader, if this mirror may append to it."""
+        """Return the partition's leader. Raises `Refused` unless this mirror may append to it."""
         broker, generation = self.broker, self.topic.generation
-        leader = broker.leader_of(self.topic.name, self.asked.partition_index)
+        leader = broker.leader_of(self.topic.name, self.request.partition_index)
         if self.leader is not None and leader is not self.leader:
             raise Refused(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         mirrors = broker.metadata.image.mirrors
@@ -97,18 +98,18 @@ class PartitionAppend:
         return leader
 
     def _append(self, leader: Leader, now: Now, out: Out) -> AppendStep:
-        request, log = self.asked, leader.log
+        request, log = self.request, leader.log
         self._check_position(leader)
         if log.closed or (log.steady and not following.is_ready(log)):
             raise log.refusal()
         if not log.steady:
             return AppendStep.BLOCKED
 
-        start = min(request.source_start, leader.high)
+        start = min(request.source_start, leader.high_watermark)
         if start > log.earliest and log.config.tiered:
-            self.broker.features.remote_storage().delete_before(leader, start, leader.high, now)
+            self.broker.features.remote_storage().delete_before(leader, start, leader.high_watermark, now)
         elif start > log.start:
-            log.advance_start(start, leader.high, now, out)
+            log.advance_start(start, leader.high_watermark, now, out)
             leader.poke(out)
         try:
             step = self._stage(leader, now, out)
@@ -121,25 +122,25 @@ class PartitionAppend:
         return step
 
     def _check_position(self, leader: Leader) -> None:
-        asked, end, resets = self.asked, leader.log.end, MIRRORING.of(self.broker).stored(leader.partition).resets
-        if asked.resets > resets:
+        request, end, resets = self.request, leader.log.end, MIRRORING.of(self.broker).stored(leader.partition).resets
+        if request.resets > resets:
             raise Refused(ErrorCode.UNKNOWN_LEADER_EPOCH, "this broker does not know of the reset yet")
-        if (asked.resets, self.end) != (resets, end):
+        if (request.resets, self.end) != (resets, end):
             raise Refused(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, f"the log ends at {end}, after {resets} resets")
-        if asked.source_start > end and not self.at and not self._begins_inside(end):
-            why = f"the source begins at {asked.source_start}, and the copy ends at {end}"
+        if request.source_start > end and not self.at and not self._begins_inside(end):
+            why = f"the source begins at {request.source_start}, and the copy ends at {end}"
             raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE, why)
-        if leader.short:
+        if leader.under_min_isr:
             why = f"{len(leader.isr)} replicas in sync, min.insync.replicas is {leader.min_isr}"
             raise Refused(ErrorCode.NOT_ENOUGH_REPLICAS, why)
 
     def _begins_inside(self, end: Offset) -> bool:
         """Whether the source begins inside the first batch, and that batch leaves no gap."""
         first = batches.header_at(self.batches, 0)
-        return first is not None and first.base_offset <= end and self.asked.source_start < first.next_offset
+        return first is not None and first.base_offset <= end and self.request.source_start < first.next_offset
 
     def _stage(self, leader: Leader, now: Now, out: Out) -> AppendStep:
-        broker, log, turns, view = self.broker, leader.log, self.broker.turns, self.batches
+        broker, log, turns, view = self.broker, leader.log, self.broker.scheduler, self.batches
         mirrors, stored = broker.metadata.image.mirrors, MIRRORING.of(broker).stored(leader.partition)
         wanted = MIRRORING.of(broker).checkpoints.wanted.get(leader.partition)
         if wanted is not None and not source_epochs.are_same(wanted.source_epochs, stored.source_epochs):
@@ -151,7 +152,7 @@ class PartitionAppend:
                 batches.check(header, batch, log.end)
                 collides = not stored.shares_ids and mirrors.issues(header.producer_id)
                 if collides or max(NO_EPOCH, header.leader_epoch) != epoch:
-                    self._announce(leader, header, epoch, collides, now)
+                    self._request_checkpoint(leader, header, epoch, collides, now)
                     return AppendStep.BLOCKED
                 if not self._reaches(leader, header.base_offset, now, out):
                     return AppendStep.DONE
@@ -163,26 +164,29 @@ class PartitionAppend:
             self.at += len(batch)
             turns.left -= BATCH_WORK + len(batch) // BYTES_PER_WORK
             if turns.left <= 0 and self.at < len(view):
-                return AppendStep.TURN
+                return AppendStep.TURN_OVER
         if view and not self.at:
             raise Refused(ErrorCode.CORRUPT_MESSAGE, f"{len(view)} bytes are not a complete batch")
         if self.at == len(view):
-            batches.check_gap(log.end, self.asked.fill_to)
-            if self._reaches(leader, self.asked.fill_to, now, out):
-                batches.fill(leader, self.asked.fill_to, now, out)
+            batches.check_gap(log.end, self.request.fill_to)
+            if self._reaches(leader, self.request.fill_to, now, out):
+                batches.fill(leader, self.request.fill_to, now, out)
         return AppendStep.DONE
 
     def _reaches(self, leader: Leader, offset: Offset, now: Now, out: Out) -> bool:
-        """Whether this append may go on at an offset.  A file holds 2^31 offsets, so an append takes only so many: a
-        longer gap is filled up to there, and the mirror sends its batches again."""
-        last = self.asked.expected_end + FILLER_OFFSETS_MAX
+        """Return whether this append may continue at `offset`.
+
+        A segment file holds 2^31 offsets, so one append covers at most that many. A longer gap is filled up to that
+        limit, and the mirror sends its batches again.
+        """
+        last = self.request.expected_end + FILLER_OFFSETS_MAX
         if offset < last:
             return True
         batches.fill(leader, last, now, out)
-        self.broker.turns.left -= SEGMENT_WORK
+        self.broker.scheduler.left -= SEGMENT_WORK
         return False
 
-    def _announce(self, leader: Leader, header: Header, epoch: int | None, collides: bool, now: Now) -> None:
+    def _request_checkpoint(self, leader: Leader, header: Header, epoch: int | None, collides: bool, now: Now) -> None:
         """Request the checkpoint that must be committed before this batch is appended."""
         mirrored = MIRRORING.of(self.broker)
         checkpoint, its_epoch = mirrored.checkpoint(leader), max(NO_EPOCH, header.leader_epoch)
@@ -192,7 +196,7 @@ class PartitionAppend:
             checkpoint.source_epochs = source_epochs.extended(stored, leader, its_epoch)
         mirrored.checkpoints.want(checkpoint, now)
 
-    def _locate(self) -> None:
+    def _set_position(self) -> None:
         assert self.leader is not None
         result, status = self.result, MIRRORING.of(self.broker).status(self.leader)
         result.resets, result.source_epoch, result.current_ms = status.resets, status.source_epoch, status.current_ms

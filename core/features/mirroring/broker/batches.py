@@ -27,7 +27,8 @@ GAP_MAX: Final = 1 << 40
 
 
 def header_at(batches: memoryview, at: int) -> Header | None:
-    """The header of the batch at `at`; None if that is not complete.  Refuses what is no batch of format 2."""
+    """Return the header of the batch at byte `at`, or None if that batch is not complete. Raises `Refused` unless it is
+    a valid header of format 2."""
     left = len(batches) - at
     if left > MAGIC_AT and batches[at + MAGIC_AT] < b.MAGIC:
         why = f"the source has records of format {batches[at + MAGIC_AT]}, and only format 2 can be copied"

@@ -11,7 +11,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
-from odradek.core.cluster.links import Unanswered
+from odradek.core.cluster.links import RequestFailure
 from odradek.core.types import MS, Now, TopicPartition
 from odradek.core.wire.mirrors import (
     PARTITIONS_MAX,
@@ -23,30 +23,30 @@ from odradek.core.wire.mirrors import (
 if TYPE_CHECKING:
     from odradek.core.features.mirroring.broker.ports import MirroringServices
 
-ANSWER_MS: Final = 10_000
+REQUEST_TIMEOUT_MS: Final = 10_000
 RETRY_MS: Final = 200
 
 
 class MirrorCheckpoints:
     """The queue of uncommitted checkpoints, at most one for each partition. One request is in flight at a time."""
 
-    __slots__ = ("_asking", "_broker", "_unsent", "wanted")
+    __slots__ = ("_broker", "_in_flight", "_unsent", "wanted")
 
     def __init__(self, broker: MirroringServices) -> None:
         self._broker = broker
         self.wanted: dict[TopicPartition, MirrorCheckpoint] = {}
         self._unsent: dict[TopicPartition, None] = {}
-        self._asking = False
+        self._in_flight = False
 
     def want(self, checkpoint: MirrorCheckpoint, now: Now) -> None:
-        """Store this checkpoint, unless the partition is still waiting for another."""
+        """Queue a checkpoint for the controller, unless its partition is still waiting for another."""
         partition = TopicPartition(checkpoint.topic_id, checkpoint.partition_index)
         if partition not in self.wanted:
             self.wanted[partition], self._unsent[partition] = checkpoint, None
             self._schedule(now)
 
     def drop(self, partition: TopicPartition) -> None:
-        """The checkpoint of this partition is committed, or never will be."""
+        """Stop sending the checkpoint of a partition, because it is committed, or never will be."""
         self.wanted.pop(partition, None)
         self._unsent.pop(partition, None)
 
@@ -58,20 +58,20 @@ class MirrorCheckpoints:
             return
         for partition in some:
             del self._unsent[partition]
-        self._asking = True
+        self._in_flight = True
         request = CheckpointMirrorsRequest(partitions=tuple(self.wanted[partition] for partition in some))
-        self._broker.controllers.ask(request, ANSWER_MS, self, now, out)
+        self._broker.controllers.send_request(request, REQUEST_TIMEOUT_MS, self, now, out)
 
-    def answered(self, body: CheckpointMirrorsResponse, now: Now, out: Out) -> None:
-        """Handle the controller's response (see `Asker`). Only the metadata shows what was stored."""
-        self._asking = False
+    def on_response(self, body: CheckpointMirrorsResponse, now: Now, out: Out) -> None:
+        """Schedule the next request after the controller's response. Only the metadata shows what was stored."""
+        self._in_flight = False
         self._schedule(now)
 
-    def unanswered(self, why: Unanswered, now: Now, out: Out) -> None:
-        """Handle the failure of the request (see `Asker`)."""
-        self._asking = False
+    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+        """Schedule the next request after one that failed."""
+        self._in_flight = False
         self._schedule(now)
 
     def _schedule(self, now: Now) -> None:
-        if self.wanted and not self._asking:
+        if self.wanted and not self._in_flight:
             self._broker.timers.set(self, now.mono + (0 if self._unsent else RETRY_MS * MS))

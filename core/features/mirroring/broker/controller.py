@@ -155,23 +155,23 @@ class MirrorDecision:
         _check_generation(known, change, optional=False)
         _check_starts(change, len(topic.partitions))
         due = []
-        for one in change.partitions:
-            stored = self.image.mirrors.partition(TopicPartition(topic.topic_id, one.partition_index))
-            if (stored.resets, stored.start_offset) != (one.resets + 1, one.start_offset):
-                _check_resets(stored, one)
-                due.append((one, stored))
+        for start in change.partitions:
+            stored = self.image.mirrors.partition(TopicPartition(topic.topic_id, start.partition_index))
+            if (stored.resets, stored.start_offset) != (start.resets + 1, start.start_offset):
+                _check_resets(stored, start)
+                due.append((start, stored))
 
-        self._elect_again(topic, [one.partition_index for one, _ in due])
+        self._elect_again(topic, [start.partition_index for start, _ in due])
         self.records += [
             MirrorPartitionRecord(
                 topic_id=topic.topic_id,
-                partition_index=one.partition_index,
+                partition_index=start.partition_index,
                 version=stored.version + 1,
                 resets=stored.resets + 1,
-                reset_epoch=topic.partitions[one.partition_index].leader_epoch + 1,
-                start_offset=one.start_offset,
+                reset_epoch=topic.partitions[start.partition_index].leader_epoch + 1,
+                start_offset=start.start_offset,
             )
-            for one, stored in due
+            for start, stored in due
         ]
 
     def _promote(self, topic: TopicImage, change: w.MirrorChange) -> None:
@@ -256,9 +256,9 @@ def _check_starts(change: w.MirrorChange, count: int) -> None:
         raise Refused(ErrorCode.INVALID_REQUEST, f"A log begins at an offset from 0 to {w.OFFSET_MAX}.")
 
 
-def _check_resets(stored: MirrorPartitionRecord, asked: w.MirrorStart) -> None:
-    if stored.resets != asked.resets:
-        why = f"Partition {asked.partition_index} was reset {stored.resets} times, not {asked.resets}."
+def _check_resets(stored: MirrorPartitionRecord, requested: w.MirrorStart) -> None:
+    if stored.resets != requested.resets:
+        why = f"Partition {requested.partition_index} was reset {stored.resets} times, not {requested.resets}."
         raise Refused(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, why)
 
 
@@ -281,22 +281,24 @@ def checkpoint(view: View, request: w.CheckpointMirrorsRequest) -> Decision[w.Ch
     return Decision(tuple(records), w.CheckpointMirrorsResponse())
 
 
-def _is_current(image: Image, partition: TopicPartition, one: w.MirrorCheckpoint) -> bool:
+def _is_current(image: Image, partition: TopicPartition, entry: w.MirrorCheckpoint) -> bool:
     known, state = image.mirrors.topics.get(partition.topic_id), image.partition(partition)
-    if known is None or state is None or known.state != (w.PROMOTING if one.sealed else w.MIRRORING):
+    if known is None or state is None or known.state != (w.PROMOTING if entry.sealed else w.MIRRORING):
         return False
-    same = (one.leader_epoch, one.version) == (state.leader_epoch, image.mirrors.partition(partition).version)
-    return same and len(one.source_epochs) <= SOURCE_EPOCHS_MAX
+    same = (entry.leader_epoch, entry.version) == (state.leader_epoch, image.mirrors.partition(partition).version)
+    return same and len(entry.source_epochs) <= SOURCE_EPOCHS_MAX
 
 
-def _stored(before: MirrorPartitionRecord, partition: TopicPartition, one: w.MirrorCheckpoint) -> MirrorPartitionRecord:
+def _stored(
+    before: MirrorPartitionRecord, partition: TopicPartition, entry: w.MirrorCheckpoint
+) -> MirrorPartitionRecord:
     record = copy(before)
     record.topic_id, record.partition_index, record.version = (
         partition.topic_id,
         partition.partition,
         before.version + 1,
     )
-    record.source_epochs = epochs_as(StoredEpoch, one.source_epochs)
-    record.shares_ids, record.source_end, record.current_ms = one.shares_ids, one.source_end, one.current_ms
-    record.sealed_epoch = one.leader_epoch if one.sealed else -1
+    record.source_epochs = epochs_as(StoredEpoch, entry.source_epochs)
+    record.shares_ids, record.source_end, record.current_ms = entry.shares_ids, entry.source_end, entry.current_ms
+    record.sealed_epoch = entry.leader_epoch if entry.sealed else -1
     return record

@@ -52,7 +52,7 @@ def append(broker: Broker, call: Call, now: Now, out: Out) -> None:
             MIRRORING.of(broker).refused_topics.add(topic.name, topic.partitions[0].problem, now.mono)
     appending = MirrorAppendCall(broker, call, now)
     if broker.park(call, appending, None):
-        broker.turns.run(call.session.conn, appending, now, out)
+        broker.scheduler.run(call.session.conn, appending, now, out)
     else:
         broker.reply(call, refusal(call.body, call.version, ErrorCode.REQUEST_TIMED_OUT), out)
 
@@ -88,16 +88,16 @@ class MirrorAppendCall:
     def advance(self, now: Now, out: Out) -> bool:
         """Append while the turn lasts."""
         while self.ready:
-            if self.broker.turns.left <= 0:
+            if self.broker.scheduler.left <= 0:
                 return False
             pending, at = self.ready[0], self.ready[0].at
             step = pending.step(now, out)
             self.pause_ms = PAUSE_MS_FIRST if pending.at > at else self.pause_ms
-            if step is AppendStep.TURN:
+            if step is AppendStep.TURN_OVER:
                 return False
             if step is AppendStep.BLOCKED:
                 self.blocked.append(pending)
-            elif not pending.result.error_code and pending.asked.expected_end != w.ANY:
+            elif not pending.result.error_code and pending.request.expected_end != w.ANY:
                 assert pending.leader is not None
                 self.waits += 1
                 self.awaited[self.waits] = pending
@@ -107,11 +107,11 @@ class MirrorAppendCall:
             soon = now.mono + self.pause_ms * MS if self.blocked else self.until
             self.broker.timers.set(self.call, min(soon, self.until))
         else:
-            self._answer(out)
+            self._respond(out)
         return True
 
     def reached(self, index: int, out: Out) -> None:
-        """One partition is committed."""
+        """Record that one partition's append is committed."""
         self.lost(index, ErrorCode.NONE, out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
@@ -123,29 +123,30 @@ class MirrorAppendCall:
         if not code:
             pending.result.high_watermark = pending.end
         if not (self.ready or self.blocked or self.awaited):
-            self._answer(out)
+            self._respond(out)
 
     def expire(self, now: Now, out: Out) -> None:
-        """The pause is over, or the client's timeout.  What is appended stays, and may still be committed."""
+        """Retry the blocked appends after their pause, or respond if the client's timeout has passed. What is appended
+        stays, and may still be committed."""
         if now.mono < self.until:
             self.ready, self.blocked = deque(self.blocked), []
             self.pause_ms = min(2 * self.pause_ms, PAUSE_MS_MAX)
-            self.broker.turns.run(self.call.session.conn, self, now, out)
+            self.broker.scheduler.run(self.call.session.conn, self, now, out)
             return
         for pending in (*self.blocked, *self.awaited.values()):
             pending.result.error_code = ErrorCode.REQUEST_TIMED_OUT
         self.abandon(out)
-        self._answer(out)
+        self._respond(out)
 
     def abandon(self, out: Out) -> None:
-        """The connection closed."""
-        self.broker.turns.cancel(self.call.session.conn, self)
+        """Stop appending and waiting, because the connection has closed."""
+        self.broker.scheduler.cancel(self.call.session.conn, self)
         for pending in self.awaited.values():
             assert pending.leader is not None
-            pending.leader.unwait(self)
+            pending.leader.cancel_waits(self)
         self.awaited.clear()
 
-    def _answer(self, out: Out) -> None:
+    def _respond(self, out: Out) -> None:
         self.broker.unpark(self.call)
         self.broker.reply(self.call, self.response, out)
 

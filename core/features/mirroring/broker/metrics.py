@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from odradek.core.features.mirroring.feature import MIRRORING
-from odradek.core.metrics.metric import Figure, Source, Table
+from odradek.core.metrics.metric import Metric, Source, Table
 
 if TYPE_CHECKING:
     from odradek.core.wire.mirrors import MirrorStatus
@@ -37,25 +37,25 @@ PARTITIONS = Table(
     ("topic", "partition"),
     lambda entry: (entry[0], entry[1].partition_index),
     each=(
-        Figure(
+        Metric(
             f"{OWN}_lag_records",
             "Offsets that the source had at the mirror's last report, and that are not committed here.",
             lambda entry: max(0, entry[1].source_end - entry[1].high_watermark) if entry[1].source_end >= 0 else None,
         ),
-        Figure(
+        Metric(
             f"{OWN}_current_timestamp_seconds",
             "The last time at which the source had nothing that is not here by now.",
             lambda entry: _seconds(entry[1].current_ms),
         ),
-        Figure(
+        Metric(
             f"{OWN}_report_timestamp_seconds",
             "When the mirror last reported to this leader.",
             lambda entry: _seconds(entry[1].reported_ms),
         ),
-        Figure(
+        Metric(
             f"{OWN}_stopped", "1 if the mirror says that it cannot go on.", lambda entry: int(bool(entry[1].problem))
         ),
-        Figure(f"{OWN}_resets", "How often the partition was copied anew.", lambda entry: entry[1].resets),
+        Metric(f"{OWN}_resets", "How often the partition was copied anew.", lambda entry: entry[1].resets),
     ),
     role="broker",
 )

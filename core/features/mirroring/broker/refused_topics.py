@@ -13,7 +13,7 @@ KEEP_MS: Final = 30_000
 
 
 class RefusedTopics:
-    """The newest `PARTITIONS_MAX` reports."""
+    """The newest `PARTITIONS_MAX` reports of topics that a mirror cannot create."""
 
     __slots__ = ("_reports",)
 

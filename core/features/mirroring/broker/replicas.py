@@ -68,7 +68,8 @@ class MirroredReplicas:
         self.refused_topics = RefusedTopics()
         self._reports: dict[TopicPartition, MirrorReport] = {}
         self._seals: dict[TopicPartition, LogSeal] = {}
-        """The logs that are not sealed yet, the next to be looked at first; `_left` of them belong to this round."""
+        """The logs that are not sealed yet, in the order in which they are advanced. The first `_left` of them belong
+        to the current round."""
         self._left = 0
         self._pause_ms = PAUSE_MS_FIRST
 
@@ -79,16 +80,18 @@ class MirroredReplicas:
     # The metadata ------------------------------------------------------------------------------------------------
 
     def prepare(self, partition: TopicPartition, log: Log, leader_epoch: int, now: Now, out: Out) -> None:
-        """Call this before a replica is assigned."""
+        """Prepare a mirrored log before its replica gets a role: close it to producers, and empty it if it predates the
+        last reset."""
         stored, known = self.stored(partition), self._broker.replicas.by_partition.get(partition)
         log.mirrored = REFUSALS.get(self._broker.metadata.image.mirrors.topics[partition.topic_id].state)
-        if (known is None or known.epoch != leader_epoch) and _is_void(log, stored, leader_epoch):
+        if (known is None or known.epoch != leader_epoch) and _predates_reset(log, stored, leader_epoch):
             if stored.resets:
                 out.note("log of a mirror reset", log=log.name, end=log.end, start=stored.start_offset)
             log.reset(stored.start_offset, now, out)
 
     def assigned(self, replica: Leader | Follower, now: Now) -> None:
-        """A replica has its role, or the metadata of its mirror has changed."""
+        """Update the checkpoint and the seal of a replica that has got its role, or whose mirror's metadata has
+        changed."""
         partition, stored = replica.partition, self.stored(replica.partition)
         state = self._broker.metadata.image.mirrors.topics[partition.topic_id].state
         if isinstance(replica, Follower):
@@ -108,13 +111,13 @@ class MirroredReplicas:
             self._broker.timers.set(self, now.mono)
 
     def forget(self, partition: TopicPartition) -> None:
-        """This node does not lead the partition any more."""
+        """Drop the checkpoint, the report and the seal of a partition that this node no longer leads."""
         self.checkpoints.drop(partition)
         self._reports.pop(partition, None)
         self._seals.pop(partition, None)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Go on with some seals.  The pause after a round grows while no log is sealed."""
+        """Advance up to SEALS_PER_STEP seals. The pause after a round grows while no log is sealed."""
         self._left = self._left or len(self._seals)
         for partition in list(islice(self._seals, min(self._left, SEALS_PER_STEP))):
             seal = self._seals.pop(partition)
@@ -131,13 +134,13 @@ class MirroredReplicas:
 
     # Reports -----------------------------------------------------------------------------------------------------
 
-    def report(self, leader: Leader, told: w.MirrorAppend, now: Now) -> None:
+    def report(self, leader: Leader, reported: w.MirrorAppend, now: Now) -> None:
         """Store the mirror's progress report. Values that the mirror does not know stay as they were."""
         stored, before = self.stored(leader.partition), self._report_of(leader.partition)
         # A time counts only for the copy that the mirror knows.
-        current_ms = max(before.current_ms, told.current_ms if told.resets == stored.resets else -1)
-        source_end = told.source_end if told.source_end >= 0 else before.source_end
-        problem = told.problem[: w.TEXT_MAX]
+        current_ms = max(before.current_ms, reported.current_ms if reported.resets == stored.resets else -1)
+        source_end = reported.source_end if reported.source_end >= 0 else before.source_end
+        problem = reported.problem[: w.TEXT_MAX]
         self._reports[leader.partition] = MirrorReport(stored.resets, source_end, current_ms, problem, now.wall)
         compaction = leader.log.config.compaction
         if compaction is not None and current_ms >= 0:
@@ -152,7 +155,7 @@ class MirroredReplicas:
         return MirrorReport(stored.resets, stored.source_end, stored.current_ms, "", -1)
 
     def checkpoint(self, leader: Leader) -> w.MirrorCheckpoint:
-        """The stored checkpoint of a partition, with the last report."""
+        """Build a partition's next checkpoint from the stored one and the mirror's last report."""
         stored, report = self.stored(leader.partition), self._report_of(leader.partition)
         return w.MirrorCheckpoint(
             topic_id=leader.partition.topic_id,
@@ -166,7 +169,7 @@ class MirroredReplicas:
         )
 
     def status(self, leader: Leader) -> w.MirrorStatus:
-        """Where a partition stands."""
+        """Return a partition's offsets and the mirror's last report about it, as DescribeMirrors shows them."""
         stored, report, log = self.stored(leader.partition), self._report_of(leader.partition), leader.log
         return w.MirrorStatus(
             partition_index=leader.partition.partition,
@@ -174,8 +177,8 @@ class MirroredReplicas:
             resets=stored.resets,
             log_start_offset=log.earliest,
             end_offset=log.end,
-            high_watermark=leader.high,
-            last_stable_offset=log.stable(leader.high),
+            high_watermark=leader.high_watermark,
+            last_stable_offset=log.last_stable_offset(leader.high_watermark),
             source_epoch=source_epochs.at_end(stored.source_epochs, leader),
             source_end=report.source_end,
             current_ms=report.current_ms,
@@ -186,9 +189,12 @@ class MirroredReplicas:
         )
 
 
-def _is_void(log: Log, stored: MirrorPartitionRecord, leader_epoch: int) -> bool:
-    """Whether a log is from before the last reset.  An empty log has no epochs that tell: retention may have emptied a
-    newer one, which must not go back.  A damaged log is replicated again, or judged after its repair."""
+def _predates_reset(log: Log, stored: MirrorPartitionRecord, leader_epoch: int) -> bool:
+    """Return whether a log is from before the last reset of its partition.
+
+    An empty log has no epochs that show this, and retention may have emptied a newer log, which must not go back. A
+    damaged log is replicated again, or judged after its repair.
+    """
     if log.quarantined or log.closed:
         return False
     if log.latest_epoch != NO_EPOCH:

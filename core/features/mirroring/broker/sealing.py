@@ -32,12 +32,14 @@ class LogSeal:
         self._shares_ids = shares_ids
         """Whether a copied producer id may also be issued by this cluster."""
         self._forgotten_in = -1
-        """The generation of the log that has the marker for all producers: a full disk may undo an append."""
+        """The generation of the log in which the marker for all producers was written. It is written again in a new
+        generation, because a full disk may undo an append."""
 
     def advance(self, committer: Committer, now: Now, out: Out) -> bool:
-        """Do what can be done now.  Returns whether the log is sealed."""
+        """Take the next steps of sealing: abort open transactions, forget copied producers, and request a sync. Returns
+        whether the log is sealed."""
         leader, log = self.leader, self.leader.log
-        if leader.failure is not None or leader.short or not following.is_ready(log):
+        if leader.failure is not None or leader.under_min_isr or not following.is_ready(log):
             return False
         still_open = log.producers.txns.open
         for producer_id in list(islice(still_open, ABORTS_PER_STEP)):
@@ -53,8 +55,10 @@ class LogSeal:
             out.note("copied producers forgotten", topic=leader.name, log=log.name)
         if log.durable < log.written:
             committer.dirty[log.name] = log
-        followers = () if leader.followers is None else leader.followers.waited
-        return leader.high == log.durable == log.end and all(follower.end == log.end for follower in followers)
+        followers = () if leader.followers is None else leader.followers.awaited
+        return leader.high_watermark == log.durable == log.end and all(
+            follower.end == log.end for follower in followers
+        )
 
     def _write(self, marker: TxnMarker, now: Now, out: Out) -> None:
         log, batch = self.leader.log, marker_batch(marker, now.wall)

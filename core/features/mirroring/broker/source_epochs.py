@@ -42,8 +42,9 @@ def of_next(stored: Sequence[StoredEpoch], leader: Leader) -> int | None:
 
 
 def extended(stored: Sequence[StoredEpoch], leader: Leader, source_epoch: int) -> tuple[SourceEpoch, ...]:
-    """The entries with a new one for the end of the log, without those that no committed end can need."""
-    last = leader.high - 1
+    """Return the stored entries plus a new one that maps the batches from the log's end on to `source_epoch`. Entries
+    that only describe batches before the last committed one are left out."""
+    last = leader.high_watermark - 1
     kept = stored[max(0, _find(stored, leader.log.epochs.at(last), last)) :][1 - SOURCE_EPOCHS_MAX :]
     new = SourceEpoch(leader_epoch=leader.epoch, first_offset=leader.log.end, source_epoch=source_epoch)
     return (*epochs_as(SourceEpoch, kept), new)

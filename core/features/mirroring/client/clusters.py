@@ -7,7 +7,14 @@ from collections.abc import Iterable
 from typing import Any, NamedTuple, TypeVar
 
 from odradek.core.config.address import Address
-from odradek.core.features.mirroring.client.interface import ANY, Ask, MirrorSetback, Script, Side, one
+from odradek.core.features.mirroring.client.interface import (
+    ANY,
+    RetriableMirrorError,
+    Script,
+    ScriptRequest,
+    Side,
+    send_request,
+)
 from odradek.core.types import NO_EPOCH, NO_TOPIC_ID, TopicId
 from odradek.core.wire.metadata import MetadataRequest, MetadataResponse, MetadataResponseTopic
 
@@ -39,7 +46,7 @@ class SeenTopic(NamedTuple):
 
 
 class SeenCluster:
-    """The newest metadata of one side."""
+    """The newest metadata of the source cluster or of the target cluster."""
 
     def __init__(self, side: Side) -> None:
         self.side = side
@@ -48,70 +55,76 @@ class SeenCluster:
         self.topics: dict[str, SeenTopic] = {}
         self._failures = 0
 
-    def at(self, node: int, lane: str, body: Any, **how: Any) -> Ask:
-        """A request to one of `brokers`; to any, if that one is not listed."""
-        return Ask(self.side, node if node in self.brokers else ANY, self.brokers.get(node), lane, body, **how)
+    def at(self, node: int, lane: str, body: Any, **options: Any) -> ScriptRequest:
+        """Build a request to the broker `node`, or to any bootstrap broker if the metadata does not list that node."""
+        return ScriptRequest(
+            self.side, node if node in self.brokers else ANY, self.brokers.get(node), lane, body, **options
+        )
 
-    def anywhere(self, lane: str, body: Any, **how: Any) -> Ask:
-        """A request to the broker that gave the last metadata."""
+    def anywhere(self, lane: str, body: Any, **options: Any) -> ScriptRequest:
+        """Build a request that any broker can serve. It goes to the broker that gave the last metadata."""
         nodes = [*sorted(self.brokers), ANY]
-        return self.at(nodes[self._failures % len(nodes)], lane, body, **how)
+        return self.at(nodes[self._failures % len(nodes)], lane, body, **options)
 
     def refresh(self, lane: str) -> Script[None]:
-        """Read the metadata of all topics.  Raises `MirrorSetback`."""
-        ask = self.anywhere(lane, MetadataRequest(topics=None), lowest=1, timeout_ms=METADATA_TIMEOUT_MS)
+        """Read the metadata of all topics. Raises `RetriableMirrorError`."""
+        request = self.anywhere(lane, MetadataRequest(topics=None), lowest=1, timeout_ms=METADATA_TIMEOUT_MS)
         try:
-            response: MetadataResponse = yield from one(ask)
+            response: MetadataResponse = yield from send_request(request)
             if not response.brokers:
-                raise MirrorSetback(f"the {self.side.value} lists no broker")
-        except MirrorSetback:
-            self.distrust()
+                raise RetriableMirrorError(f"the {self.side.value} lists no broker")
+        except RetriableMirrorError:
+            self.try_next_broker()
             raise
         self.id = response.cluster_id or ""
-        self.brokers = {row.node_id: Address(row.host, row.port) for row in response.brokers}
-        self.topics = {row.name: _seen(row) for row in response.topics if row.name and row.partitions}
+        self.brokers = {broker.node_id: Address(broker.host, broker.port) for broker in response.brokers}
+        self.topics = {topic.name: _seen(topic) for topic in response.topics if topic.name and topic.partitions}
 
-    def distrust(self) -> None:
+    def try_next_broker(self) -> None:
         """Use another broker next time, because the current one is down, or may be cut off from the controller."""
         self._failures += 1
 
-    def leader(self, place: NamedPartition) -> tuple[int, int]:
-        """The leader and its epoch; `NO_LEADER` if none can be reached."""
-        topic = self.topics.get(place.topic)
-        if topic is None or place.partition >= len(topic.leaders):
+    def leader(self, partition: NamedPartition) -> tuple[int, int]:
+        """Return the leader of a partition and its leader epoch; the leader is `NO_LEADER` if there is none that can be
+        reached."""
+        topic = self.topics.get(partition.topic)
+        if topic is None or partition.partition >= len(topic.leaders):
             return NO_LEADER, NO_EPOCH
-        found = topic.leaders[place.partition]
+        found = topic.leaders[partition.partition]
         return found if found[0] in self.brokers else (NO_LEADER, NO_EPOCH)
 
-    def by_leader(self, places: Iterable[NamedPartition]) -> dict[int, list[NamedPartition]]:
-        """Group partitions by their leader. Raises `MirrorSetback` if a partition has no leader."""
+    def by_leader(self, partitions: Iterable[NamedPartition]) -> dict[int, list[NamedPartition]]:
+        """Group partitions by their leader. Raises `RetriableMirrorError` if a partition has no leader."""
         grouped: dict[int, list[NamedPartition]] = {}
-        for partition in places:
+        for partition in partitions:
             node = self.leader(partition)[0]
             if node == NO_LEADER:
-                raise MirrorSetback(f"{partition} has no leader at the {self.side.value}")
+                raise RetriableMirrorError(f"{partition} has no leader at the {self.side.value}")
             grouped.setdefault(node, []).append(partition)
         return grouped
 
 
 def _seen(topic: MetadataResponseTopic) -> SeenTopic:
-    leaders = {row.partition_index: (row.leader_id, row.leader_epoch) for row in topic.partitions}
+    leaders = {
+        partition.partition_index: (partition.leader_id, partition.leader_epoch) for partition in topic.partitions
+    }
     return SeenTopic(
         topic.topic_id or NO_TOPIC_ID,
         topic.is_internal,
-        max(1, min(len(row.replica_nodes) for row in topic.partitions)),
+        max(1, min(len(partition.replica_nodes) for partition in topic.partitions)),
         tuple([leaders.get(number, (NO_LEADER, NO_EPOCH)) for number in range(len(leaders))]),
     )
 
 
 def is_restore(origin: str) -> bool:
-    """Whether a mirrored topic is filled from files, as `backup/…`: the id of a cluster has no slash."""
+    """Whether a mirrored topic with the source `origin` is restored from files (`backup/…`). The id of a cluster has no
+    slash."""
     return "/" in origin
 
 
-def per_topic(rows: Iterable[tuple[str, T]]) -> list[tuple[str, tuple[T, ...]]]:
+def per_topic(pairs: Iterable[tuple[str, T]]) -> list[tuple[str, tuple[T, ...]]]:
     """Group pairs of a topic name and an item by topic, as requests need them."""
     grouped: dict[str, list[T]] = {}
-    for name, item in rows:
+    for name, item in pairs:
         grouped.setdefault(name, []).append(item)
     return [(name, tuple(some)) for name, some in grouped.items()]

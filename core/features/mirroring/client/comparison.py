@@ -13,8 +13,8 @@ from typing import NamedTuple
 from odradek.core.features.mirroring.client import settings
 from odradek.core.features.mirroring.client.clusters import NamedPartition, SeenCluster
 from odradek.core.features.mirroring.client.flow import DIFFERS
-from odradek.core.features.mirroring.client.groups import SeenGroup, due, next_offset, read_groups
-from odradek.core.features.mirroring.client.interface import AskingMachine, MirrorSetback, Script, Side
+from odradek.core.features.mirroring.client.groups import SeenGroup, next_offset, offsets_to_write, read_groups
+from odradek.core.features.mirroring.client.interface import RetriableMirrorError, Script, ScriptMachine, Side
 from odradek.core.features.mirroring.client.last_batches import differing_ends
 from odradek.core.features.mirroring.client.positions import SourceLog, read_logs
 from odradek.core.features.mirroring.client.state import NameChoice
@@ -45,22 +45,22 @@ class DifferenceKind(Enum):
 class Difference(NamedTuple):
     kind: DifferenceKind
     subject: str
-    """A partition, "topic NAME", "group NAME" or "topics"."""
+    """What differs: the name of a partition, "topic NAME", "group NAME" or "topics"."""
     text: str
     """A whole sentence that names the subject."""
 
 
-def named(items: list[str] | list[NamedPartition]) -> str:
+def abbreviated_list(items: list[str] | list[NamedPartition]) -> str:
     """Join the first `NAMED_MAX` items with commas, and say how many more there are."""
     more = f" and {len(items) - NAMED_MAX:,} more" if len(items) > NAMED_MAX else ""
     return ", ".join(map(str, items[:NAMED_MAX])) + more
 
 
-class ComparingMachine(AskingMachine):
+class ComparingMachine(ScriptMachine):
     """The base class of the machines that compare the source with the target.
 
-    Its methods that return a `Script` are generators which yield requests.  They raise `MirrorSetback`, a retriable
-    error, if one of the clusters cannot be read.
+    Its methods that return a `Script` are generators which yield requests.  They raise `RetriableMirrorError` if one of
+    the clusters cannot be read.
     """
 
     def __init__(self, topic_choice: NameChoice, group_choice: NameChoice) -> None:
@@ -88,20 +88,20 @@ class ComparingMachine(AskingMachine):
         return [key for key, status in self.statuses.items() if status.reported_ms == self._first_reports[key]]
 
     def read_target(self, names: list[str]) -> Script[None]:
-        """Renew `statuses`."""
+        """Read the status of each partition of these topics from its leader at the target, into `statuses`."""
         partitions = [partition for name in names for partition in self.partitions_of(name)]
         for partition in partitions:
             self.statuses.pop(partition, None)
         for node in sorted({self.target.leader(partition)[0] for partition in partitions} & self.target.brokers.keys()):
             try:
                 led = yield from describe_at(self.target, LANE, node)
-            except MirrorSetback:
+            except RetriableMirrorError:
                 continue
             for name in [name for name in names if name in led]:
-                for row in [row for row in led[name].partitions if not row.error_code]:
-                    partition = NamedPartition(name, row.partition_index)
-                    self.statuses[partition] = row
-                    self._first_reports.setdefault(partition, row.reported_ms)
+                for status in [status for status in led[name].partitions if not status.error_code]:
+                    partition = NamedPartition(name, status.partition_index)
+                    self.statuses[partition] = status
+                    self._first_reports.setdefault(partition, status.reported_ms)
 
     def read_source(self, ends: Mapping[NamedPartition, tuple[Offset, int]]) -> Script[dict[NamedPartition, SourceLog]]:
         """Read the offsets of each partition at the source, and whether its log diverges from the copy. `ends` has the
@@ -112,7 +112,7 @@ class ComparingMachine(AskingMachine):
                 logs = yield from read_logs(self.source, node, LANE, {key: ends[key] for key in portion})
                 for partition, log in logs.items():
                     if isinstance(log, str):
-                        raise MirrorSetback(f"{partition}: {log}")
+                        raise RetriableMirrorError(f"{partition}: {log}")
                     found[partition] = log
         return found
 
@@ -122,7 +122,7 @@ class ComparingMachine(AskingMachine):
             return {}
         survey = yield from read_groups(cluster, self.group_choice.has)
         if survey.failures:
-            raise MirrorSetback(survey.failures[0])
+            raise RetriableMirrorError(survey.failures[0])
         return {
             name: group._replace(
                 marks={partition: mark for partition, mark in group.marks.items() if partition in ends},
@@ -132,10 +132,10 @@ class ComparingMachine(AskingMachine):
         }
 
     def compare_positions(self, names: list[str]) -> Script[list[Difference]]:
-        """The cheap part of `compare`: topics, partitions and the offsets of their logs."""
+        """Return the differences in topics, partitions and log offsets, which is the cheap part of `compare`."""
         yield from self.read_target(names)
         if missing := [key for name in names for key in self.partitions_of(name) if key not in self.statuses]:
-            raise MirrorSetback(f"no leader of the target answers for {named(missing)}")
+            raise RetriableMirrorError(f"no leader of the target answers for {abbreviated_list(missing)}")
         yield from self.source.refresh(LANE)
         found = [difference for name in names for difference in self._compare_topic(name)]
         other_topics = {difference.subject for difference in found if difference.kind is DifferenceKind.DIVERGED}
@@ -190,9 +190,9 @@ class ComparingMachine(AskingMachine):
         for name in names:
             original, copy = originals[name], copies[name]
             if isinstance(original, str):
-                raise MirrorSetback(f"the settings of topic {name} cannot be read at the source: {original}")
+                raise RetriableMirrorError(f"the settings of topic {name} cannot be read at the source: {original}")
             if isinstance(copy, str) or name not in self.target.topics:
-                raise MirrorSetback(f"the settings of topic {name} cannot be read at the target: {copy}")
+                raise RetriableMirrorError(f"the settings of topic {name} cannot be read at the target: {copy}")
             found[name] = original, copy
         return found
 
@@ -200,7 +200,7 @@ class ComparingMachine(AskingMachine):
         found = []
         for name, (original, copy) in (yield from self.read_settings(names)).items():
             subject, replicas = f"topic {name}", self.target.topics[name].replicas
-            stale = settings.wanted(original, replicas, copy)
+            stale = settings.changes_for_copy(original, replicas, copy)
             for key in dict.fromkeys([*stale, *original.own, settings.ISR_MIN]):
                 there, here = original.values.get(key), copy.values.get(key)
                 if key in stale or not (there is None or settings.is_same(here, there) or "throttled" in key):
@@ -220,7 +220,8 @@ class ComparingMachine(AskingMachine):
         statuses = {partition: self.statuses[partition] for partition in self.partitions_of(name)}
         if compacted := [key for key, status in statuses.items() if status.compacted_end > status.log_start_offset]:
             text = (
-                f"the target has compacted {named(compacted)}, and the source does not compact topic {name}: "
+                f"the target has compacted {abbreviated_list(compacted)}, "
+                f"and the source does not compact topic {name}: "
                 "the copy may lack records that the source has, which odradek mirror verify shows"
             )
             yield Difference(DifferenceKind.NOT_COPIED, f"topic {name}", text)
@@ -231,17 +232,17 @@ def _compare_log(partition: NamedPartition, log: SourceLog, copy: wire.MirrorSta
         return Difference(kind, str(partition), f"{partition} {text}")
 
     start = copy.log_start_offset
-    if log.parted >= 0 or log.high < copy.end_offset:
+    if log.diverges_at >= 0 or log.high_watermark < copy.end_offset:
         yield difference(DifferenceKind.DIVERGED, "has records that the source has lost: only --force promotes it")
         return
     if start > log.start:
         text = f"lacks the offsets {log.start} to {start - 1}, which the source has: {DIFFERS}"
         yield difference(DifferenceKind.HEAD_MISSING, text)
-    if log.high > copy.high_watermark:
+    if log.high_watermark > copy.high_watermark:
         why = copy.problem or "stop the producers of the source, and let the mirror run"
-        lag = log.high - max(log.start, copy.high_watermark)
+        lag = log.high_watermark - max(log.start, copy.high_watermark)
         yield difference(DifferenceKind.BEHIND, f"is {lag:,} offsets behind: {why}")
-    elif log.stable < log.high:
+    elif log.stable < log.high_watermark:
         text = f"has an open transaction at the source, from offset {log.stable}: wait until it ends"
         yield difference(DifferenceKind.BEHIND, text)
     elif copy.last_stable_offset < log.stable and start >= log.start:
@@ -259,7 +260,7 @@ def _compare_group(
     one difference of each kind, which names the partitions."""
     there = {} if original is None else original.marks
     here = {} if copy is None else copy.marks
-    writable = {} if original is None or (copy is not None and copy.active) else due(original, copy, ends)
+    writable = {} if original is None or (copy is not None and copy.active) else offsets_to_write(original, copy, ends)
     details: dict[DifferenceKind, list[str]] = {}
     for partition in there | here:
         mark, end = there.get(partition), ends[partition]
@@ -302,16 +303,16 @@ class Verification(ComparingMachine):
                 yield from self.source.refresh(LANE)
                 described = yield from describe_at(self.target, LANE)
                 self.topics = {
-                    name: row
-                    for name, row in described.items()
-                    if self.topic_choice.has(name) and row.source_cluster_id == self.source.id
+                    name: mirror
+                    for name, mirror in described.items()
+                    if self.topic_choice.has(name) and mirror.source_cluster_id == self.source.id
                 }
-                names = [name for name, row in self.topics.items() if row.state == wire.MIRRORING]
+                names = [name for name, mirror in self.topics.items() if mirror.state == wire.MIRRORING]
                 self.differences = (yield from self.compare(names)) if names else []
                 may_pass = any(map(_next_round_removes, self.differences))
                 self.ended = not may_pass or self.now.mono - began >= ROUND_WAIT_MS * MS
-            except MirrorSetback as setback:
-                self.target.distrust()
+            except RetriableMirrorError as setback:
+                self.target.try_next_broker()
                 self.ended = self.now.mono - began >= timeout_ms * MS
                 self.failure = str(setback) if self.ended else ""
             yield RETRY_MS

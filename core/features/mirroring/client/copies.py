@@ -3,7 +3,7 @@ transit.
 
 None of it outlives the process, because the target has all that is needed to continue.
 
-Invariant: `flying` and then `waiting` hold the source's batches without a break, from the end of the copy to
+Invariant: `in_flight` and then `waiting` hold the source's batches without a break, from the end of the copy to
 `position`.
 """
 
@@ -16,7 +16,7 @@ from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, LENGTH_OVERHEAD
 from odradek.core.types import NO_EPOCH, NO_OFFSET, NO_TIMESTAMP, Instant, Offset, TopicId, WallMs
 
 _outline = Struct(">qiib6xi30xi").unpack_from
-"""Base offset, length, leader epoch, magic, last offset delta, count."""
+"""Reads from a batch header the base offset, length, leader epoch, magic, last offset delta and record count."""
 
 MAGIC_AT = 16
 
@@ -96,24 +96,25 @@ class TopicCopy:
         self.copies: list[PartitionCopy] = []
         self.problem = ""
         self.settings_at: Instant | None = None
-        """When its settings were last compared.  Nothing is copied before the first time."""
+        """When the settings of the topic were last compared with the source. Nothing is copied before the first
+        comparison."""
         self.tombstones_ms: int | None = None
-        """`delete.retention.ms` at the source.  It counts with any policy: the topic may have been compacted for a
-        while."""
+        """The `delete.retention.ms` of the source topic. It applies with any cleanup policy, because the topic may have
+        been compacted for a while."""
 
 
 class PartitionCopy:
     """The mirror's state for one partition.
 
-    A copy is either running (`runs`), or idle until both clusters have reported their positions (see `joining`).
+    A copy is either `running`, or idle until both clusters have reported their positions (see `joining`).
     """
 
     def __init__(self, topic: TopicCopy, number: int) -> None:
         self.topic = topic
-        self.place = NamedPartition(topic.name, number)
-        self.runs = False
-        self.lap = 0
-        """A generation number. It grows whenever the responses that are still outstanding must be ignored."""
+        self.partition = NamedPartition(topic.name, number)
+        self.running = False
+        self.generation = 0
+        """A number that grows whenever the responses that are still outstanding must be ignored."""
         self.source_node = self.target_node = NO_LEADER
         self.leader_epoch = NO_EPOCH
 
@@ -122,18 +123,18 @@ class PartitionCopy:
         """The log start and the high watermark at the target; the offset after all that was fetched."""
         self.epoch = NO_EPOCH
         """The source's leader epoch of the batch before `position`."""
-        self.flying: deque[CopyPiece] = deque()
+        self.in_flight: deque[CopyPiece] = deque()
         """The pieces that were sent to the target, and are not committed yet."""
         self.waiting: deque[CopyPiece] = deque()
         """The pieces that were fetched, and are not sent yet."""
 
         self.source_start = self.source_end = NO_OFFSET
-        self.heard = False
+        self.in_fetch_response = False
         """Whether a fetch response has included this partition since the copy began to run."""
         self.current_ms: WallMs = NO_TIMESTAMP
-        """The copy has all that the source had at this time, or was empty then."""
+        """The last time at which the source had nothing that the copy lacks now, or at which the copy was empty."""
         self.was_complete = False
-        """Whether it has once reached the end of its source, since this process knows it."""
+        """Whether the copy has reached the end of its source at least once in this process."""
         self._goal: tuple[Offset, WallMs] | None = None
         """A high watermark of the source that the copy has yet to reach, and when it was requested."""
 
@@ -163,62 +164,65 @@ class PartitionCopy:
 
     @property
     def sent(self) -> Offset:
-        """Where the log ends when all appends in flight have arrived."""
+        """The offset at which the target's log will end when all appends in flight have arrived."""
         return self.waiting[0].first if self.waiting else self.position
 
     @property
     def lag(self) -> int:
-        """Offsets that the source is known to have, and the copy lacks."""
+        """The number of offsets that the source is known to have, and that the copy lacks."""
         return max(0, self.source_end - max(self.copied, self.source_start))
 
-    def confirm(self, heard_ms: WallMs) -> None:
-        """Record that the source had nothing beyond `source_end` at the time `heard_ms`."""
-        if self.heard and self.copied >= self.source_end:
-            self._complete(heard_ms)
+    def confirm(self, fetch_sent_ms: WallMs) -> None:
+        """Record that the source had nothing beyond `source_end` at the time `fetch_sent_ms`."""
+        if self.in_fetch_response and self.copied >= self.source_end:
+            self._complete(fetch_sent_ms)
 
     def _complete(self, at_ms: WallMs) -> None:
         self.current_ms, self.was_complete, self.copied_anew, self._goal = max(self.current_ms, at_ms), True, 0, None
 
-    def grown(self, end: Offset, asked_ms: WallMs) -> None:
-        """A fetch that was sent at `asked_ms` found this high watermark."""
-        self.source_end, self.heard = max(end, self.position), True
+    def update_source_end(self, end: Offset, fetch_sent_ms: WallMs) -> None:
+        """Record the source's high watermark `end`, as returned to a fetch that was sent at `fetch_sent_ms`."""
+        self.source_end, self.in_fetch_response = max(end, self.position), True
         if self.is_empty:
-            self.current_ms = max(self.current_ms, asked_ms)
+            self.current_ms = max(self.current_ms, fetch_sent_ms)
         if self._goal is None and self.copied < self.source_end:
-            self._goal = self.source_end, asked_ms
+            self._goal = self.source_end, fetch_sent_ms
 
     def misses_deletions(self, now_ms: WallMs) -> bool:
-        """Whether a hole that is fetched now may have held a tombstone or a marker for records of the copy.  The source
-        keeps those for `delete.retention.ms`; a tenth is left for clocks that differ."""
+        """Whether a gap in the offsets that is fetched now may have held a tombstone or a marker for records of the
+        copy.
+
+        The source keeps those for `delete.retention.ms`; a tenth of that time is left for clocks that differ.
+        """
         kept_ms = self.topic.tombstones_ms
         return kept_ms is not None and not self.is_empty and now_ms - self.current_ms >= kept_ms - kept_ms // 10
 
     def committed(self, end: Offset) -> list[CopyPiece]:
-        """The target has committed everything before `end`.  Returns the pieces that are done."""
+        """Record that the target has committed everything before `end`, and return the pieces that are done."""
         self.copied = max(self.copied, end)
         if self._goal is not None and self._goal[0] <= end:
             self._complete(self._goal[1])
         done = []
-        while self.flying and self.flying[0].after <= end:
-            done.append(self.flying.popleft())
+        while self.in_flight and self.in_flight[0].after <= end:
+            done.append(self.in_flight.popleft())
         return done
 
     def send_again(self, end: Offset) -> int:
-        """The leader took only the batches before `end`; the appends behind that one will be refused.  Returns the
-        bytes that it took of the first piece."""
-        self.lap += 1
-        head = self.flying.popleft()
+        """Queue the pieces in flight again, because the target's leader took only the batches before `end` and will
+        refuse the later appends. Returns how many bytes of the first piece it took."""
+        self.generation += 1
+        head = self.in_flight.popleft()
         taken = span_of(head.data, end).begin
-        self.flying.appendleft(head._replace(first=end, data=head.data[taken:]))
-        self.waiting.extendleft(reversed(self.flying))
-        self.flying.clear()
+        self.in_flight.appendleft(head._replace(first=end, data=head.data[taken:]))
+        self.waiting.extendleft(reversed(self.in_flight))
+        self.in_flight.clear()
         return taken
 
     def abandon(self) -> list[CopyPiece]:
         """Stop running.  Returns the pieces that are given up."""
-        pieces = [*self.flying, *self.waiting]
-        self.flying.clear()
+        pieces = [*self.in_flight, *self.waiting]
+        self.in_flight.clear()
         self.waiting.clear()
-        self.runs, self.heard, self._goal = False, False, None
-        self.lap += 1
+        self.running, self.in_fetch_response, self._goal = False, False, None
+        self.generation += 1
         return pieces

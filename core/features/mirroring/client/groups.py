@@ -1,7 +1,7 @@
 """This module copies the committed offsets of consumer groups, and the start offsets of share groups.
 
-`read_groups` reads the groups of either cluster, `due` compares the two sides, and `write_groups` writes the result.
-The caller supplies the offsets up to which the partitions have been copied.
+`read_groups` reads the groups of either cluster, `offsets_to_write` compares the two sides, and `write_groups` writes
+the result. The caller supplies the offsets up to which the partitions have been copied.
 
 Invariant: no offset is written beyond the copy, with a leader epoch, or for a group that has members at the target. An
 offset of a consumer group that has ever consumed at the target is never moved back. No response shows whether a share
@@ -15,14 +15,14 @@ from typing import Any, NamedTuple
 from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.client.clusters import NamedPartition, SeenCluster, per_topic
 from odradek.core.features.mirroring.client.interface import (
-    Ask,
-    MirrorSetback,
     NoResponse,
+    RetriableMirrorError,
     Script,
-    each,
+    ScriptRequest,
     error_text,
-    one,
-    trouble,
+    response_error,
+    send_request,
+    send_requests,
 )
 from odradek.core.types import NO_EPOCH, Offset, batched
 from odradek.core.wire import commits, share_offsets
@@ -54,8 +54,10 @@ class GroupMark(NamedTuple):
 
 
 def next_offset(mark: GroupMark, end: Offset) -> Offset:
-    """Where a group goes on, in a log that had reached `end` before the mark was read.  Kafka stores the start offset
-    of a share group one write late, but a lag of 0 shows that all records are finished."""
+    """Return the offset at which a group continues, in a log that had reached `end` before `mark` was read.
+
+    Kafka stores the start offset of a share group one write late, but a lag of 0 shows that all records are finished.
+    """
     return max(mark.offset, end) if mark.lag == 0 else mark.offset
 
 
@@ -82,14 +84,14 @@ class GroupSurvey(NamedTuple):
 
 
 def read_groups(cluster: SeenCluster, chosen: Callable[[str], bool]) -> Script[GroupSurvey]:
-    """The chosen groups with their offsets.  Each broker lists those that it coordinates."""
+    """Read the groups that `chosen` accepts, with their offsets. Each broker lists the groups that it coordinates."""
     survey, nodes = GroupSurvey({}, []), sorted(cluster.brokers)
-    lists = yield from each([cluster.at(node, LANE, ListGroupsRequest()) for node in nodes])
+    lists = yield from send_requests([cluster.at(node, LANE, ListGroupsRequest()) for node in nodes])
     for node, response in zip(nodes, lists, strict=True):
-        if why := trouble(response):
+        if why := response_error(response):
             survey.failures.append(f"the groups of broker {node} of the {cluster.side.value} cannot be listed: {why}")
             continue
-        here = {row.group_id: _listed(node, row) for row in response.groups if chosen(row.group_id)}
+        here = {group.group_id: _listed(node, group) for group in response.groups if chosen(group.group_id)}
         failures: dict[str, str] = {}
         for share, read in ((False, _read_commits), (True, _read_starts)):
             for names in batched([name for name in here if here[name].share == share], GROUPS_AT_ONCE):
@@ -99,25 +101,29 @@ def read_groups(cluster: SeenCluster, chosen: Callable[[str], bool]) -> Script[G
     return survey
 
 
-def _listed(node: int, row: ListedGroup) -> SeenGroup:
-    share = SHARE in (row.group_type.lower(), row.protocol_type)
-    return SeenGroup(node, share, row.group_state not in IDLE_STATES, bool(row.protocol_type) and not share, {}, [])
+def _listed(node: int, listed: ListedGroup) -> SeenGroup:
+    share = SHARE in (listed.group_type.lower(), listed.protocol_type)
+    return SeenGroup(
+        node, share, listed.group_state not in IDLE_STATES, bool(listed.protocol_type) and not share, {}, []
+    )
 
 
 def _read_commits(cluster: SeenCluster, node: int, groups: Mapping[str, SeenGroup]) -> Script[dict[str, str]]:
     wanted = tuple([commits.OffsetFetchRequestGroup(group_id=name, topics=None) for name in groups])
     request = commits.OffsetFetchRequest(groups=wanted, require_stable=True)
     (response,) = yield [cluster.at(node, LANE, request, lowest=MANY_GROUPS, highest=BY_NAME)]
-    rows: dict[str, Any] = dict.fromkeys(groups, response if trouble(response) else NoResponse("no response names it"))
-    if not trouble(response):
-        rows |= {row.group_id: row for row in response.groups if row.group_id in groups}
+    results: dict[str, Any] = dict.fromkeys(
+        groups, response if response_error(response) else NoResponse("no response names it")
+    )
+    if not response_error(response):
+        results |= {result.group_id: result for result in response.groups if result.group_id in groups}
     for lowest in (STABLE, 2):
-        names = [name for name, row in rows.items() if isinstance(row, NoResponse) and row.unsupported]
+        names = [name for name, result in results.items() if isinstance(result, NoResponse) and result.unsupported]
         bodies = [commits.OffsetFetchRequest(group_id=n, topics=None, require_stable=lowest == STABLE) for n in names]
-        asks = [cluster.at(node, LANE, body, lowest=lowest, highest=STABLE) for body in bodies]
-        rows.update(zip(names, (yield from each(asks)), strict=True))
-    failures = {name: why for name, row in rows.items() if (why := trouble(row))}
-    for name, row in rows.items():
+        requests = [cluster.at(node, LANE, body, lowest=lowest, highest=STABLE) for body in bodies]
+        results.update(zip(names, (yield from send_requests(requests)), strict=True))
+    failures = {name: why for name, result in results.items() if (why := response_error(result))}
+    for name, row in results.items():
         for topic in () if name in failures else row.topics:
             for entry in topic.partitions:
                 partition = NamedPartition(topic.name, entry.partition_index)
@@ -132,9 +138,9 @@ def _read_commits(cluster: SeenCluster, node: int, groups: Mapping[str, SeenGrou
 def _read_starts(cluster: SeenCluster, node: int, groups: Mapping[str, SeenGroup]) -> Script[dict[str, str]]:
     wanted = tuple([share_offsets.DescribeShareGroupOffsetsRequestGroup(group_id=name) for name in groups])
     (response,) = yield [cluster.at(node, LANE, share_offsets.DescribeShareGroupOffsetsRequest(groups=wanted))]
-    if why := trouble(response):
+    if why := response_error(response):
         return dict.fromkeys(groups, why)
-    failures = {row.group_id: why for row in response.groups if (why := trouble(row))}
+    failures = {group.group_id: why for group in response.groups if (why := response_error(group))}
     for row in response.groups:
         for topic in row.topics if row.group_id in groups else ():
             for entry in topic.partitions:
@@ -146,12 +152,15 @@ def _read_starts(cluster: SeenCluster, node: int, groups: Mapping[str, SeenGroup
     return failures
 
 
-def due(
+def offsets_to_write(
     there: SeenGroup, here: SeenGroup | None, copied: Mapping[NamedPartition, Offset], *, renew: bool = False
 ) -> dict[NamedPartition, GroupMark]:
-    """The offsets of a group at the source that must be written at the target.  `copied` has the high watermark of each
-    partition that is mirrored now, from before `there` was read.  `renew`: also the committed offsets that are equal,
-    because their retention counts from the last commit."""
+    """Return the offsets that must be written at the target, for a group that is `there` at the source and `here` at
+    the target.
+
+    `copied` has the high watermark of each partition that is mirrored now, from before `there` was read.  With `renew`,
+    committed offsets that are equal are written too, because their retention counts from the last commit.
+    """
     to_write = {}
     for partition, mark in there.marks.items():
         if partition not in copied:
@@ -185,14 +194,19 @@ def write_groups(
     *,
     renew: bool = False,
 ) -> Script[GroupsCopied]:
-    """Write what is `due`.  Raises `MirrorSetback`."""
+    """Write the offsets of the source's groups (`there`) at the target, as `offsets_to_write` selects them. Raises
+    `RetriableMirrorError`."""
     result = GroupsCopied([], [], [])
-    marks = {name: some for name, group in there.items() if (some := due(group, here.get(name), copied, renew=renew))}
+    marks = {
+        name: some
+        for name, group in there.items()
+        if (some := offsets_to_write(group, here.get(name), copied, renew=renew))
+    }
     result.busy.extend(name for name in marks if name in here and here[name].active)
     for names in batched([name for name in marks if name not in result.busy], GROUPS_AT_ONCE):
         nodes = yield from _coordinators(target, names, here)
-        asks = [_writing(target, nodes[name], name, there[name].share, marks[name]) for name in names]
-        for name, response in zip(names, (yield asks), strict=True):
+        requests = [_write_request(target, nodes[name], name, there[name].share, marks[name]) for name in names]
+        for name, response in zip(names, (yield requests), strict=True):
             code, why = _outcome(response, there[name].share)
             if code in HAS_MEMBERS:
                 result.busy.append(name)
@@ -206,14 +220,20 @@ def write_groups(
 def _coordinators(target: SeenCluster, names: Sequence[str], here: Mapping[str, SeenGroup]) -> Script[dict[str, int]]:
     nodes = {name: here[name].node for name in names if name in here}
     if unknown := tuple([name for name in names if name not in nodes]):
-        response = yield from one(target.anywhere(LANE, FindCoordinatorRequest(coordinator_keys=unknown), lowest=4))
-        nodes |= dict.fromkeys(unknown, -1) | {row.key: row.node_id for row in response.coordinators}
-        if any(row.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE for row in response.coordinators):
-            raise MirrorSetback("the target has no coordinator of groups yet")
+        response = yield from send_request(
+            target.anywhere(LANE, FindCoordinatorRequest(coordinator_keys=unknown), lowest=4)
+        )
+        nodes |= dict.fromkeys(unknown, -1) | {
+            coordinator.key: coordinator.node_id for coordinator in response.coordinators
+        }
+        if any(coordinator.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE for coordinator in response.coordinators):
+            raise RetriableMirrorError("the target has no coordinator of groups yet")
     return nodes
 
 
-def _writing(target: SeenCluster, node: int, name: str, share: bool, marks: Mapping[NamedPartition, GroupMark]) -> Ask:
+def _write_request(
+    target: SeenCluster, node: int, name: str, share: bool, marks: Mapping[NamedPartition, GroupMark]
+) -> ScriptRequest:
     if share:
         start = share_offsets.AlterShareGroupOffsetsRequestPartition
         starts = per_topic(
@@ -221,19 +241,19 @@ def _writing(target: SeenCluster, node: int, name: str, share: bool, marks: Mapp
         )
         named = [share_offsets.AlterShareGroupOffsetsRequestTopic(topic_name=n, partitions=some) for n, some in starts]
         return target.at(node, LANE, share_offsets.AlterShareGroupOffsetsRequest(group_id=name, topics=tuple(named)))
-    row = commits.OffsetCommitRequestPartition
-    rows = per_topic(
-        (at.topic, row(partition_index=at.partition, committed_offset=it.offset, committed_metadata=it.metadata))
+    entry = commits.OffsetCommitRequestPartition
+    entries = per_topic(
+        (at.topic, entry(partition_index=at.partition, committed_offset=it.offset, committed_metadata=it.metadata))
         for at, it in marks.items()
     )
-    topics = tuple([commits.OffsetCommitRequestTopic(name=topic, partitions=some) for topic, some in rows])
+    topics = tuple([commits.OffsetCommitRequestTopic(name=topic, partitions=some) for topic, some in entries])
     return target.at(node, LANE, commits.OffsetCommitRequest(group_id=name, topics=topics), highest=BY_NAME)
 
 
 def _outcome(response: Any, share: bool) -> tuple[int, str]:
     """The first error of a response, and its text."""
-    if why := trouble(response):
+    if why := response_error(response):
         return getattr(response, "error_code", 0), why
     topics = response.responses if share else response.topics
-    code = next((row.error_code for topic in topics for row in topic.partitions if row.error_code), 0)
+    code = next((partition.error_code for topic in topics for partition in topic.partitions if partition.error_code), 0)
     return code, error_text(code) if code else ""

@@ -1,11 +1,11 @@
 """This module is the interface between the mirror's machines and their driver.
 
-A machine does no I/O: it returns requests (`Ask`), and the driver passes in the responses and the time. Work that takes
-several requests is written as a script, which is a generator that yields requests or a pause, and is resumed with the
-responses.
+A machine does no I/O: it returns requests (`ScriptRequest`), and the driver passes in the responses and the time. Work
+that takes several requests is written as a script, which is a generator that yields requests or a pause, and is resumed
+with the responses.
 
-Invariant: a driver ends every `Ask` exactly once, with `answered` or `failed`, and sends the requests of one lane in
-order.
+Invariant: a driver ends every `ScriptRequest` exactly once, with `on_response` or `on_no_response`, and sends the
+requests of one lane in order.
 """
 
 from collections.abc import Callable, Generator, Hashable
@@ -19,7 +19,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.types import MS, Instant, Now
 
 ANY = -1
-"""In place of a node: any of the brokers that the user named."""
+"""The node id that stands for any of the bootstrap brokers that the user named."""
 
 TIMEOUT_MS = 15_000
 
@@ -32,7 +32,7 @@ class Side(Enum):
 
 
 @attrs.frozen(eq=False)
-class Ask:
+class ScriptRequest:
     """A request that the driver must send, in the highest version from `lowest` to `highest` that the broker
     supports."""
 
@@ -56,23 +56,25 @@ class NoResponse(NamedTuple):
     """Whether the broker lacks a suitable version of the API."""
 
 
-class MirrorSetback(Exception):
+class RetriableMirrorError(Exception):
     """A retriable error: this round of a script cannot continue, but the next may succeed. The text is for the user."""
 
 
-Script = Generator[list[Ask] | int, list[Any], T]
-"""Yields requests, and gets their responses in the same order; or yields a pause in milliseconds."""
+Script = Generator[list[ScriptRequest] | int, list[Any], T]
+"""A generator that yields a list of requests and gets their responses in the same order, or yields a pause in
+milliseconds."""
 
 
-def one(ask: Ask) -> Script[Any]:
-    """The response to one request.  Raises `MirrorSetback` if there is none, or if it is an error as a whole."""
-    (response,) = yield [ask]
-    if why := trouble(response):
-        raise MirrorSetback(f"the {ask.side.value}: {why}")
+def send_request(request: ScriptRequest) -> Script[Any]:
+    """Send one request, and return its response. Raises `RetriableMirrorError` if there is none, or if it has a
+    top-level error."""
+    (response,) = yield [request]
+    if why := response_error(response):
+        raise RetriableMirrorError(f"the {request.side.value}: {why}")
     return response
 
 
-def trouble(response: Any) -> str:
+def response_error(response: Any) -> str:
     """The text of a failed request or of a top-level error code; empty if the response is usable."""
     if isinstance(response, NoResponse):
         return response.why
@@ -89,22 +91,22 @@ def error_text(code: int, message: str | None = None) -> str:
     return f"{' '.join(message.split())[:300]} ({name})" if message else name
 
 
-class _Errand:
+class _RunningScript:
     """A running script, with the responses that it waits for."""
 
     def __init__(self, key: Hashable, script: Script[None]) -> None:
         self.key = key
         self.script = script
-        self.responses: dict[Ask, Any] = {}
+        self.responses: dict[ScriptRequest, Any] = {}
         self.missing = 0
 
-    def take(self, ask: Ask, response: Any) -> bool:
-        self.responses[ask] = response
+    def take(self, request: ScriptRequest, response: Any) -> bool:
+        self.responses[request] = response
         self.missing -= 1
         return not self.missing
 
 
-class AskingMachine:
+class ScriptMachine:
     """The base class of the mirror's machines, which runs their scripts.
 
     The driver calls `step` at the start, after responses, and at `deadline`. It may stop when `ended` is set.
@@ -113,75 +115,78 @@ class AskingMachine:
     def __init__(self) -> None:
         self.now = Now(0, 0)
         self.ended = False
-        self._out: list[Ask] = []
-        self._awaited: dict[Ask, Callable[[Ask, Any], None]] = {}
-        self._errands: dict[Hashable, _Errand] = {}
-        self._pauses: dict[_Errand, Instant] = {}
+        self._out: list[ScriptRequest] = []
+        self._callbacks: dict[ScriptRequest, Callable[[ScriptRequest, Any], None]] = {}
+        self._scripts: dict[Hashable, _RunningScript] = {}
+        self._pauses: dict[_RunningScript, Instant] = {}
 
     @property
     def deadline(self) -> Instant | None:
         """When `step` must be called even if nothing arrives."""
         return min(self._pauses.values(), default=None)
 
-    def step(self, now: Now) -> list[Ask]:
-        """The requests to send."""
+    def step(self, now: Now) -> list[ScriptRequest]:
+        """Resume the scripts whose pause has ended, and return the requests that the driver must send."""
         self.now = now
-        for errand in [errand for errand, at in self._pauses.items() if at <= now.mono]:
-            del self._pauses[errand]
-            self._resume(errand)
+        for running in [running for running, at in self._pauses.items() if at <= now.mono]:
+            del self._pauses[running]
+            self._resume(running)
         self.decide()
         out, self._out = self._out, []
         return out
 
     def decide(self) -> None:
-        """What a machine does in each step, beside its scripts."""
+        """Do the work of each step that is not in a script. Subclasses override this."""
 
-    def answered(self, ask: Ask, response: Any, now: Now) -> None:
-        """A response has arrived.  The machine keeps slices of its records."""
+    def on_response(self, request: ScriptRequest, response: Any, now: Now) -> None:
+        """Pass the response to the script or callback that waits for it. The machine keeps slices of the response's
+        records."""
         self.now = now
-        self._awaited.pop(ask)(ask, response)
+        self._callbacks.pop(request)(request, response)
 
-    def failed(self, ask: Ask, why: str, now: Now, *, unsupported: bool = False) -> None:
-        """No response will arrive.  The broker may have carried out the request."""
-        self.answered(ask, NoResponse(why, unsupported), now)
+    def on_no_response(self, request: ScriptRequest, why: str, now: Now, *, unsupported: bool = False) -> None:
+        """Report that a request will get no response. The broker may still have carried it out."""
+        self.on_response(request, NoResponse(why, unsupported), now)
 
-    def send(self, ask: Ask, then: Callable[[Ask, Any], None]) -> None:
+    def send(self, request: ScriptRequest, then: Callable[[ScriptRequest, Any], None]) -> None:
         """Send a request outside of a script."""
-        self._awaited[ask] = then
-        self._out.append(ask)
+        self._callbacks[request] = then
+        self._out.append(request)
 
     def runs(self, key: Hashable) -> bool:
         """Whether the script with this key has not ended."""
-        return key in self._errands
+        return key in self._scripts
 
     def start(self, key: Hashable, script: Script[None]) -> None:
         """Begin a script in the next step."""
-        assert key not in self._errands, key
-        errand = self._errands[key] = _Errand(key, script)
-        self._pauses[errand] = self.now.mono
+        assert key not in self._scripts, key
+        running = self._scripts[key] = _RunningScript(key, script)
+        self._pauses[running] = self.now.mono
 
-    def hurry(self, key: Hashable, within_ms: int) -> None:
+    def shorten_pause(self, key: Hashable, within_ms: int) -> None:
         """Shorten the pause of a script, if it is in one."""
-        errand = self._errands.get(key)
-        if errand in self._pauses:
-            self._pauses[errand] = min(self._pauses[errand], self.now.mono + within_ms * MS)
+        running = self._scripts.get(key)
+        if running in self._pauses:
+            self._pauses[running] = min(self._pauses[running], self.now.mono + within_ms * MS)
 
-    def _resume(self, errand: _Errand) -> None:
-        responses, errand.responses = list(errand.responses.values()), {}
+    def _resume(self, running: _RunningScript) -> None:
+        responses, running.responses = list(running.responses.values()), {}
         try:
-            wanted = errand.script.send(responses) if responses else next(errand.script)
+            wanted = running.script.send(responses) if responses else next(running.script)
         except StopIteration:
-            del self._errands[errand.key]
+            del self._scripts[running.key]
             return
         if isinstance(wanted, int):
-            self._pauses[errand] = self.now.mono + wanted * MS
+            self._pauses[running] = self.now.mono + wanted * MS
             return
         assert wanted, "a script that asks nothing would wait for ever"
-        errand.responses, errand.missing = dict.fromkeys(wanted), len(wanted)
-        for ask in wanted:
-            self.send(ask, lambda ask, response: self._resume(errand) if errand.take(ask, response) else None)
+        running.responses, running.missing = dict.fromkeys(wanted), len(wanted)
+        for request in wanted:
+            self.send(
+                request, lambda request, response: self._resume(running) if running.take(request, response) else None
+            )
 
 
-def each(asks: list[Ask]) -> Script[list[Any]]:
-    """The responses to requests that are sent together; there may be none."""
-    return (yield asks) if asks else []
+def send_requests(requests: list[ScriptRequest]) -> Script[list[Any]]:
+    """Send requests together, and return their responses in the same order. The list may be empty."""
+    return (yield requests) if requests else []

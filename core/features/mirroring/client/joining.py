@@ -12,10 +12,16 @@ from collections.abc import Sequence
 from odradek.core.features.mirroring.client.clusters import NO_LEADER, per_topic
 from odradek.core.features.mirroring.client.copies import PartitionCopy
 from odradek.core.features.mirroring.client.flow import DIFFERS, append_request, positions, refusal, report
-from odradek.core.features.mirroring.client.interface import MirrorSetback, Script, each, error_text, trouble
+from odradek.core.features.mirroring.client.interface import (
+    RetriableMirrorError,
+    Script,
+    error_text,
+    response_error,
+    send_requests,
+)
 from odradek.core.features.mirroring.client.last_batches import differing_ends
 from odradek.core.features.mirroring.client.positions import SourceLog, read_logs
-from odradek.core.features.mirroring.client.state import RETRY_MS_FIRST, MirrorNews, MirrorState
+from odradek.core.features.mirroring.client.state import RETRY_MS_FIRST, MirrorNotice, MirrorState
 from odradek.core.features.mirroring.client.topics import TOPICS_AT_ONCE
 from odradek.core.types import NO_OFFSET, NO_TOPIC_ID, batched
 from odradek.core.wire.mirrors import PARTITIONS_MAX, RESET, AlterMirrorsRequest, MirrorChange, MirrorStart
@@ -23,17 +29,18 @@ from odradek.core.wire.mirrors import PARTITIONS_MAX, RESET, AlterMirrorsRequest
 LANE = "join"
 IDLE_MS = 60_000
 
-Laps = dict[PartitionCopy, int]
+Generations = dict[PartitionCopy, int]
 
 
 def keep_joining(state: MirrorState) -> Script[None]:
-    """One script for each pair of leaders, so that a broker that hangs holds up only its own partitions."""
+    """Start a script for the idle copies of each pair of source and target leaders, so that a broker that hangs holds
+    up only its own partitions."""
     while True:
         pairs: dict[tuple[int, int], list[PartitionCopy]] = {}
         for copy in [copy for copy in state.idle if copy.retry_at <= state.now.mono]:
-            source, target = state.source.leader(copy.place)[0], state.target.leader(copy.place)[0]
+            source, target = state.source.leader(copy.partition)[0], state.target.leader(copy.partition)[0]
             if target == NO_LEADER:
-                state.set_back(copy, copy.problem if copy.halted else "the target has no leader", halt=copy.halted)
+                state.make_idle(copy, copy.problem if copy.halted else "the target has no leader", halt=copy.halted)
             else:
                 pairs.setdefault((source, target), []).append(copy)
         for (source, target), copies in pairs.items():
@@ -42,24 +49,24 @@ def keep_joining(state: MirrorState) -> Script[None]:
         yield 2 * RETRY_MS_FIRST if state.idle else IDLE_MS
 
 
-def _unchanged(state: MirrorState, laps: Laps) -> list[PartitionCopy]:
+def _unchanged(state: MirrorState, generations: Generations) -> list[PartitionCopy]:
     """The copies that are still idle, and that no other script has changed while this script waited."""
-    return [copy for copy, lap in laps.items() if copy.lap == lap and copy in state.idle]
+    return [copy for copy, generation in generations.items() if copy.generation == generation and copy in state.idle]
 
 
 def _join(state: MirrorState, source: int, target: int, copies: Sequence[PartitionCopy]) -> Script[None]:
-    laps = {copy: copy.lap for copy in copies if copy in state.idle}
-    if not laps:
+    generations = {copy: copy.generation for copy in copies if copy in state.idle}
+    if not generations:
         return
-    request = append_request(state, [(copy.place.topic, report(state, copy)) for copy in laps])
+    request = append_request(state, [(copy.partition.topic, report(state, copy)) for copy in generations])
     (response,) = yield [state.target.at(target, LANE, request)]
     by_partition = positions(response)
-    for copy in _unchanged(state, laps):
-        position = by_partition.get(copy.place)
+    for copy in _unchanged(state, generations):
+        position = by_partition.get(copy.partition)
         if copy.halted:
-            state.set_back(copy, copy.problem, halt=True)
+            state.make_idle(copy, copy.problem, halt=True)
         elif why := refusal(response, position):
-            state.set_back(copy, why)
+            state.make_idle(copy, why)
         else:
             assert position is not None
             if position.resets != copy.resets:
@@ -68,76 +75,87 @@ def _join(state: MirrorState, source: int, target: int, copies: Sequence[Partiti
             copy.position, copy.epoch = position.end_offset, position.source_epoch
             copy.current_ms = max(copy.current_ms, position.current_ms)
             if copy.topic.problem:
-                state.set_back(copy, "")
+                state.make_idle(copy, "")
             elif source == NO_LEADER:
-                state.set_back(copy, "the source has no leader")
+                state.make_idle(copy, "the source has no leader")
 
-    if ends := {copy.place: (copy.position, copy.epoch) for copy in _unchanged(state, laps)}:
+    if ends := {copy.partition: (copy.position, copy.epoch) for copy in _unchanged(state, generations)}:
         epochs = {partition: state.source.leader(partition)[1] for partition in ends}
         logs = yield from read_logs(state.source, source, LANE, ends)
-        yield from _check_identity(state, laps)
-        for copy in _unchanged(state, laps):
-            copy.source_node, copy.target_node, copy.leader_epoch = source, target, epochs[copy.place]
-            _judge(state, copy, logs[copy.place])
-    if resetting := _unchanged(state, laps):
-        yield from _reset(state, {copy: copy.lap for copy in resetting})
+        yield from _check_identity(state, generations)
+        for copy in _unchanged(state, generations):
+            copy.source_node, copy.target_node, copy.leader_epoch = source, target, epochs[copy.partition]
+            _decide_on_copy(state, copy, logs[copy.partition])
+    if resetting := _unchanged(state, generations):
+        yield from _reset(state, {copy: copy.generation for copy in resetting})
 
 
-def _check_identity(state: MirrorState, laps: Laps) -> Script[None]:
-    """A source without topic ids may have another topic of the same name by now.  Only its records show that."""
-    copies = [copy for copy in _unchanged(state, laps) if copy.topic.source_id == NO_TOPIC_ID]
-    ends = {copy.place: copy.copied for copy in copies if copy.start < copy.copied}
+def _check_identity(state: MirrorState, generations: Generations) -> Script[None]:
+    """Halt the copies whose last batch differs from the source's.
+
+    A source without topic ids may have another topic of the same name by now, and only its records show that.
+    """
+    copies = [copy for copy in _unchanged(state, generations) if copy.topic.source_id == NO_TOPIC_ID]
+    ends = {copy.partition: copy.copied for copy in copies if copy.start < copy.copied}
     try:
         differing = yield from differing_ends(state.source, state.target, LANE, ends)
-    except MirrorSetback as setback:
-        for copy in [copy for copy in _unchanged(state, laps) if copy.place in ends]:
-            state.set_back(copy, str(setback))
+    except RetriableMirrorError as setback:
+        for copy in [copy for copy in _unchanged(state, generations) if copy.partition in ends]:
+            state.make_idle(copy, str(setback))
         return
-    for copy in [copy for copy in _unchanged(state, laps) if copy.place in differing]:
+    for copy in [copy for copy in _unchanged(state, generations) if copy.partition in differing]:
         why = f"the source has another record at offset {copy.copied - 1}, so it has made the topic anew: {DIFFERS}"
-        state.set_back(copy, why, halt=True)
+        state.make_idle(copy, why, halt=True)
 
 
-def _judge(state: MirrorState, copy: PartitionCopy, log: SourceLog | str) -> None:
-    """Lets the copy run, sets it back, or leaves it idle with `reset_to`."""
+def _decide_on_copy(state: MirrorState, copy: PartitionCopy, log: SourceLog | str) -> None:
+    """Compare a copy with its source's log. Then let it run, make it retry or halt, or leave it idle with `reset_to`
+    set."""
     if isinstance(log, str):
-        state.set_back(copy, log)
+        state.make_idle(copy, log)
         return
-    copy.source_start, copy.source_end = log.start, log.high
-    cut = log.high if copy.out_of_range and log.high < copy.position and log.parted == NO_OFFSET else log.parted
+    copy.source_start, copy.source_end = log.start, log.high_watermark
+    cut = (
+        log.high_watermark
+        if copy.out_of_range and log.high_watermark < copy.position and log.diverges_at == NO_OFFSET
+        else log.diverges_at
+    )
     if cut != NO_OFFSET:
         why = f"the source has lost its records from offset {cut} on, and the copy has them up to {copy.position}"
-        state.set_back(copy, f"{why}: {DIFFERS}", halt=True)
+        state.make_idle(copy, f"{why}: {DIFFERS}", halt=True)
     elif not state.knows_settings(copy.topic):
-        state.set_back(copy, "the settings of the topic cannot be read: the mirror's log says why")
+        state.make_idle(copy, "the settings of the topic cannot be read: the mirror's log says why")
     elif copy.fetch_offset < log.start and (copy.is_empty or copy.out_of_range):
         if not copy.is_empty:
             lost = f"the source has deleted offsets {copy.position} to {log.start - 1} before they were copied"
-            state.news.append(MirrorNews(f"{copy.place} begins anew at offset {log.start}: {lost}", True))
+            state.notices.append(MirrorNotice(f"{copy.partition} begins anew at offset {log.start}: {lost}", True))
         copy.reset_to = log.start
     elif copy.reset_to == NO_OFFSET:
         copy.out_of_range = False
         state.run(copy)
 
 
-def _reset(state: MirrorState, laps: Laps) -> Script[None]:
+def _reset(state: MirrorState, generations: Generations) -> Script[None]:
     starts = per_topic(
-        (it.place.topic, MirrorStart(partition_index=it.place.partition, resets=it.resets, start_offset=it.reset_to))
-        for it in laps
+        (
+            it.partition.topic,
+            MirrorStart(partition_index=it.partition.partition, resets=it.resets, start_offset=it.reset_to),
+        )
+        for it in generations
     )
     changes = [
         MirrorChange(name=name, operation=RESET, generation=state.topics[name].generation, partitions=some)
         for name, some in starts
     ]
     requests = [AlterMirrorsRequest(topics=tuple(some)) for some in batched(changes, TOPICS_AT_ONCE)]
-    responses = yield from each([state.target.anywhere(LANE, request) for request in requests])
-    whys: dict[str, str] = {}
+    responses = yield from send_requests([state.target.anywhere(LANE, request) for request in requests])
+    errors: dict[str, str] = {}
     for request, response in zip(requests, responses, strict=True):
-        whys |= {change.name: trouble(response) for change in request.topics}
-        for row in () if trouble(response) else response.topics:
-            whys[row.name] = error_text(row.error_code, row.error_message) if row.error_code else ""
-    for copy in _unchanged(state, laps):
-        why = whys[copy.place.topic]
+        errors |= {change.name: response_error(response) for change in request.topics}
+        for result in () if response_error(response) else response.topics:
+            errors[result.name] = error_text(result.error_code, result.error_message) if result.error_code else ""
+    for copy in _unchanged(state, generations):
+        why = errors[copy.partition.topic]
         state.resets += not why and not copy.is_empty
         copy.copied = NO_OFFSET
-        state.set_back(copy, f"the target does not reset it: {why}" if why else "")
+        state.make_idle(copy, f"the target does not reset it: {why}" if why else "")

@@ -11,7 +11,7 @@ from typing import TypeVar
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.mirroring.client.clusters import NamedPartition, SeenCluster, per_topic
 from odradek.core.features.mirroring.client.feed import BY_NAME, WAIT_MS
-from odradek.core.features.mirroring.client.interface import MirrorSetback, Script, error_text, one
+from odradek.core.features.mirroring.client.interface import RetriableMirrorError, Script, error_text, send_request
 from odradek.core.records.batch import parse, scan
 from odradek.core.records.read import records
 from odradek.core.types import Offset
@@ -19,10 +19,10 @@ from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchTopic
 
 PARTITIONS_PER_FETCH = 100
 PARTITION_BYTES = 32 << 10
-"""A larger batch arrives when its partition is the first of a request."""
+"""The fetch size for each partition. A larger batch arrives when its partition is the first of a request."""
 
 EMPTY_RESPONSES_MAX = 20
-"""A broker answers without records while it reads them from a bucket."""
+"""How many fetches in a row may return nothing. A broker responds without records while it reads them from a bucket."""
 
 T = TypeVar("T")
 
@@ -30,7 +30,8 @@ T = TypeVar("T")
 def differing_ends(
     source: SeenCluster, target: SeenCluster, lane: str, ends: Mapping[NamedPartition, Offset]
 ) -> Script[list[NamedPartition]]:
-    """The partitions whose last batch before the given end is another at the source.  Raises `MirrorSetback`."""
+    """Return the partitions whose last batch before the given end differs between source and target. Raises
+    `RetriableMirrorError`."""
     originals = yield from _read(source, lane, ends, lambda batch: parse(batch).crc)
     copies = yield from _read(target, lane, ends, lambda batch: parse(batch).crc)
     found = []
@@ -44,7 +45,8 @@ def differing_ends(
 
 
 def _differ(original: bytes, copy: bytes) -> bool:
-    """Each side compacts at its own time, so only the offsets that both batches have are compared."""
+    """Whether two batches have different records. Each side compacts at its own time, so only the offsets that both
+    have are compared."""
     headers = parse(original), parse(copy)
     if not (headers[0].count and headers[1].count):
         return False
@@ -60,37 +62,40 @@ def _differ(original: bytes, copy: bytes) -> bool:
 def _read(
     cluster: SeenCluster, lane: str, ends: Mapping[NamedPartition, Offset], keep: Callable[[memoryview], T]
 ) -> Script[dict[NamedPartition, T]]:
-    """What `keep` takes from the batch before each end.  A partition that no longer has this offset is left out."""
+    """Fetch the batch before each end offset, and return what `keep` extracts from it. A partition that no longer has
+    this offset is left out."""
     found: dict[NamedPartition, T] = {}
     for node, pending in cluster.by_leader(ends).items():
         empty_responses = 0
         while pending:
             request = _request({partition: ends[partition] - 1 for partition in pending[:PARTITIONS_PER_FETCH]})
-            response = yield from one(cluster.at(node, lane, request, highest=BY_NAME))
+            response = yield from send_request(cluster.at(node, lane, request, highest=BY_NAME))
             finished = set()
             for topic in response.responses:
-                for row in topic.partitions:
-                    partition = NamedPartition(topic.topic, row.partition_index)
-                    if row.error_code not in (ErrorCode.NONE, ErrorCode.OFFSET_OUT_OF_RANGE):
-                        raise MirrorSetback(f"{partition} at the {cluster.side.value}: {error_text(row.error_code)}")
-                    data = memoryview(row.records or b"")
+                for entry in topic.partitions:
+                    partition = NamedPartition(topic.topic, entry.partition_index)
+                    if entry.error_code not in (ErrorCode.NONE, ErrorCode.OFFSET_OUT_OF_RANGE):
+                        raise RetriableMirrorError(
+                            f"{partition} at the {cluster.side.value}: {error_text(entry.error_code)}"
+                        )
+                    data = memoryview(entry.records or b"")
                     for at, header in scan(data):
                         if header.next_offset >= ends[partition]:
                             found[partition] = keep(data[at : at + header.size])
                             break
-                    if row.error_code or partition in found or row.high_watermark < ends[partition]:
+                    if entry.error_code or partition in found or entry.high_watermark < ends[partition]:
                         finished.add(partition)
             pending = [partition for partition in pending if partition not in finished]
             empty_responses = 0 if finished else empty_responses + 1
             if empty_responses > EMPTY_RESPONSES_MAX:
-                raise MirrorSetback(f"the {cluster.side.value} does not return the last batch of {pending[0]}")
+                raise RetriableMirrorError(f"the {cluster.side.value} does not return the last batch of {pending[0]}")
     return found
 
 
 def _request(offsets: Mapping[NamedPartition, Offset]) -> FetchRequest:
-    rows = per_topic(
+    entries = per_topic(
         (name, FetchPartition(partition=number, fetch_offset=offset, partition_max_bytes=PARTITION_BYTES))
         for (name, number), offset in offsets.items()
     )
-    topics = tuple([FetchTopic(topic=name, partitions=partitions) for name, partitions in rows])
+    topics = tuple([FetchTopic(topic=name, partitions=partitions) for name, partitions in entries])
     return FetchRequest(max_wait_ms=WAIT_MS, min_bytes=1, max_bytes=4 << 20, session_epoch=-1, topics=topics)

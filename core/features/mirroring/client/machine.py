@@ -9,7 +9,7 @@ from itertools import islice
 
 from odradek.core.features.mirroring.client import flow
 from odradek.core.features.mirroring.client.groups import read_groups, write_groups
-from odradek.core.features.mirroring.client.interface import MirrorSetback, Script
+from odradek.core.features.mirroring.client.interface import RetriableMirrorError, Script
 from odradek.core.features.mirroring.client.joining import keep_joining
 from odradek.core.features.mirroring.client.state import JOINS, TOPICS, MirrorPlan, MirrorState
 from odradek.core.features.mirroring.client.topics import TopicFollower
@@ -25,7 +25,7 @@ RENEW_MS = 3_600_000
 
 
 def report_interval_ms(partitions: int) -> int:
-    """How often a mirror of so many partitions reports about each."""
+    """Return the interval at which a mirror of this many partitions reports the progress of each to the target."""
     return min(REPORT_MS_MAX, max(REPORT_MS, 1000 * partitions // REPORTS_PER_SECOND_MAX))
 
 
@@ -33,7 +33,7 @@ class Mirror(MirrorState):
     """The machine behind `odradek mirror run`. It starts the scripts of all parts, and fetches and appends in each
     step.
 
-    `AskingMachine` describes how it is driven.
+    `ScriptMachine` describes how it is driven.
     """
 
     def __init__(self, plan: MirrorPlan) -> None:
@@ -57,7 +57,7 @@ class Mirror(MirrorState):
         """Report regularly about each running copy. The target shows the last report, and moves its log start with
         it."""
         while True:
-            running = [copy for copy in self.copies() if copy.runs]
+            running = [copy for copy in self.copies() if copy.running]
             for copy in running:
                 self.queue_of(copy).due[copy] = None
             yield report_interval_ms(len(running))
@@ -75,24 +75,26 @@ class Mirror(MirrorState):
 
     def _follow_groups(self) -> Script[None]:
         while "*" not in self.plan.groups.excluded:
-            if not any(copy.runs for copy in self.copies()):
+            if not any(copy.running for copy in self.copies()):
                 yield FIRST_GROUPS_MS
                 continue
             try:
-                self.remark("groups", (yield from self._copy_groups()))
-            except MirrorSetback as setback:
-                self.remark("groups", [f"the offsets of groups are not copied: {setback}"])
+                self.set_warnings("groups", (yield from self._copy_groups()))
+            except RetriableMirrorError as setback:
+                self.set_warnings("groups", [f"the offsets of groups are not copied: {setback}"])
             yield self.plan.interval_ms
 
     def _copy_groups(self) -> Script[list[str]]:
         """Copy the offsets of groups once. Returns a message for everything that was not copied."""
         began_ms = self.now.wall
-        copied = {copy.place: copy.copied for copy in self.copies() if copy.runs}
+        copied = {copy.partition: copy.copied for copy in self.copies() if copy.running}
         at_source = yield from read_groups(self.source, self.plan.groups.has)
         at_target = yield from read_groups(self.target, at_source.groups.__contains__)
         if at_target.failures:
             return at_target.failures
-        running = {copy.place: min(copy.copied, copied.get(copy.place, -1)) for copy in self.copies() if copy.runs}
+        running = {
+            copy.partition: min(copy.copied, copied.get(copy.partition, -1)) for copy in self.copies() if copy.running
+        }
         copied = {partition: end for partition, end in running.items() if end >= 0}
         renew = began_ms // RENEW_MS > self.groups_ms // RENEW_MS >= 0
         result = yield from write_groups(self.target, at_source.groups, at_target.groups, copied, renew=renew)

@@ -7,7 +7,13 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from odradek.core.features.mirroring.client.clusters import NamedPartition, SeenCluster, per_topic
-from odradek.core.features.mirroring.client.interface import Ask, NoResponse, Script, error_text, trouble
+from odradek.core.features.mirroring.client.interface import (
+    NoResponse,
+    Script,
+    ScriptRequest,
+    error_text,
+    response_error,
+)
 from odradek.core.types import NO_EPOCH, NO_OFFSET, Offset
 from odradek.core.wire import offsets as wire
 
@@ -21,9 +27,9 @@ class SourceLog(NamedTuple):
     start: Offset
     stable: Offset
     """The last stable offset."""
-    high: Offset
+    high_watermark: Offset
     """The high watermark."""
-    parted: Offset
+    diverges_at: Offset
     """The offset from which the source has other records than the copy, or -1."""
 
 
@@ -35,8 +41,10 @@ def read_logs(
     `ends` has the end of each copy, and the source's leader epoch of its last batch. For a partition that cannot be
     read, the result has an error text.
     """
-    epochs = {place: source.leader(place)[1] for place in ends}
-    asks = [_listing(source, node, lane, epochs, *how) for how in ((EARLIEST, 0), (LATEST, 1), (LATEST, 0))]
+    epochs = {partition: source.leader(partition)[1] for partition in ends}
+    requests = [
+        _list_offsets_request(source, node, lane, epochs, *how) for how in ((EARLIEST, 0), (LATEST, 1), (LATEST, 0))
+    ]
     checked = per_topic(
         (
             at.topic,
@@ -48,30 +56,30 @@ def read_logs(
     if checked:
         topics = tuple([wire.OffsetForLeaderTopic(topic=name, partitions=some) for name, some in checked])
         request = wire.OffsetForLeaderEpochRequest(replica_id=CONSUMER, topics=topics)
-        asks.append(source.at(node, lane, request, lowest=3))
-    responses = yield asks
+        requests.append(source.at(node, lane, request, lowest=3))
+    responses = yield requests
     if checked and isinstance(responses[3], NoResponse) and responses[3].unsupported:
         del responses[3]
-    if why := next(filter(None, map(trouble, responses)), ""):
+    if why := next(filter(None, map(response_error, responses)), ""):
         return dict.fromkeys(ends, f"the source: {why}")
 
     listed = [{(t.name, it.partition_index): it for t in body.topics for it in t.partitions} for body in responses[:3]]
     parts = {(t.topic, it.partition): it for body in responses[3:] for t in body.topics for it in t.partitions}
     logs: dict[NamedPartition, SourceLog | str] = {}
     for place, (end, epoch) in ends.items():
-        rows, part = [some[place] for some in listed if place in some], parts.get(place)
-        code = next((row.error_code for row in (*rows, part) if row is not None and row.error_code), 0)
-        if code or len(rows) < len(listed):
+        results, part = [some[place] for some in listed if place in some], parts.get(place)
+        code = next((result.error_code for result in (*results, part) if result is not None and result.error_code), 0)
+        if code or len(results) < len(listed):
             logs[place] = f"the source: {error_text(code) if code else 'its response does not name the partition'}"
         elif epoch > epochs[place] != NO_EPOCH:
             logs[place] = f"the copy has records of leader epoch {epoch}, and the source is at {epochs[place]}"
         else:
-            start, stable, high = (row.offset for row in rows)
-            logs[place] = SourceLog(start, stable, high, _parted(part, end, epoch, start))
+            start, stable, high_watermark = (result.offset for result in results)
+            logs[place] = SourceLog(start, stable, high_watermark, _divergence_offset(part, end, epoch, start))
     return logs
 
 
-def _parted(part: wire.EpochEndOffset | None, end: Offset, epoch: int, start: Offset) -> Offset:
+def _divergence_offset(part: wire.EpochEndOffset | None, end: Offset, epoch: int, start: Offset) -> Offset:
     """The offset at which source and copy diverge, or -1. Nothing is known about an epoch that ended before the log
     start."""
     if part is None or part.end_offset < 0 or end <= start:
@@ -79,14 +87,14 @@ def _parted(part: wire.EpochEndOffset | None, end: Offset, epoch: int, start: Of
     return min(part.end_offset, end - 1) if part.end_offset < end or part.leader_epoch < epoch else NO_OFFSET
 
 
-def _listing(
+def _list_offsets_request(
     source: SeenCluster, node: int, lane: str, epochs: Mapping[NamedPartition, int], timestamp: int, isolation: int
-) -> Ask:
-    row = wire.ListOffsetsPartition
-    rows = per_topic(
-        (at.topic, row(partition_index=at.partition, current_leader_epoch=epoch, timestamp=timestamp))
+) -> ScriptRequest:
+    entry = wire.ListOffsetsPartition
+    entries = per_topic(
+        (at.topic, entry(partition_index=at.partition, current_leader_epoch=epoch, timestamp=timestamp))
         for at, epoch in epochs.items()
     )
-    topics = tuple([wire.ListOffsetsTopic(name=name, partitions=some) for name, some in rows])
+    topics = tuple([wire.ListOffsetsTopic(name=name, partitions=some) for name, some in entries])
     request = wire.ListOffsetsRequest(replica_id=CONSUMER, isolation_level=isolation, topics=topics, timeout_ms=10_000)
     return source.at(node, lane, request, lowest=2)

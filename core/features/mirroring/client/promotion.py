@@ -28,9 +28,9 @@ from odradek.core.features.mirroring.client.comparison import (
     Difference,
     DifferenceKind,
 )
-from odradek.core.features.mirroring.client.comparison import named as named  # noqa: PLC0414 - programs import it from here
+from odradek.core.features.mirroring.client.comparison import abbreviated_list as abbreviated_list  # noqa: PLC0414 - programs import it from here
 from odradek.core.features.mirroring.client.groups import GroupMark, SeenGroup, read_groups, write_groups
-from odradek.core.features.mirroring.client.interface import MirrorSetback, Script, error_text, one
+from odradek.core.features.mirroring.client.interface import RetriableMirrorError, Script, error_text, send_request
 from odradek.core.features.mirroring.client.machine import report_interval_ms
 from odradek.core.features.mirroring.client.state import NameChoice
 from odradek.core.features.mirroring.client.topics import TOPICS_AT_ONCE, describe_at
@@ -54,7 +54,7 @@ class PromotionPlan(NamedTuple):
     """Bounds the wait for a quiet source, and separately the wait for the target."""
 
 
-class _Look(NamedTuple):
+class _SourceObservation(NamedTuple):
     """One observation of the source: its end offsets and group offsets, which must not change for `quiet_ms`."""
 
     ends: Mapping[NamedPartition, Offset]
@@ -75,7 +75,7 @@ class Promotion(ComparingMachine):
         self.groups: dict[str, SeenGroup] = {}
         """The groups of the source that have offsets in these topics."""
         self.moved_groups: list[str] = []
-        """Those of `groups` that go on at the target where they were at the source."""
+        """The names of the groups that continue at the target where they were at the source."""
         self.obstacle: Difference | None = None
         """The difference that held up the last attempt."""
         self._obstacle_since: Instant = 0
@@ -83,14 +83,14 @@ class Promotion(ComparingMachine):
         self._quiet_reason = QUIET
         """What to report during the quiet time: the last change of the source, if one was seen."""
         self.earlier: list[str] = []
-        """Those of `topics` that were promoted before."""
+        """The names of the topics that had been promoted before this promotion."""
         self.warnings: list[str] = []
         self.grown: list[NamedPartition] = []
         """The partitions whose source received more records, which the copies lack."""
         self.waits_for = self.failure = ""
-        self.begun = False
+        self.may_have_begun = False
         """Whether the promotion of some topic may have begun. The cluster then completes it on its own."""
-        self._last: tuple[_Look, Instant] | None = None
+        self._last: tuple[_SourceObservation, Instant] | None = None
         self.start(LANE, self._promote())
 
     def _promote(self) -> Script[None]:
@@ -101,14 +101,14 @@ class Promotion(ComparingMachine):
                 try:
                     yield from step()
                     break
-                except MirrorSetback as setback:
+                except RetriableMirrorError as setback:
                     self.waits_for = str(setback)
-                    self.target.distrust()
+                    self.target.try_next_broker()
                     self.failure = self.waits_for if self.now.mono >= by else ""
                     yield RETRY_MS
         if not self.failure and self._last is not None:
-            yield from self._look_back(self._last[0])
-        elif not self.failure and self.begun:
+            yield from self._check_source_again(self._last[0])
+        elif not self.failure and self.may_have_begun:
             yield from self._renew_offsets()
         self.waits_for, self.ended = "", True
 
@@ -116,27 +116,27 @@ class Promotion(ComparingMachine):
         yield from self.target.refresh(LANE)
         described = yield from describe_at(self.target, LANE)
         self.topics = {
-            name: row
-            for name, row in described.items()
-            if self.plan.topics.has(name) and (self.plan.topics.included or not is_restore(row.source_cluster_id))
+            name: topic
+            for name, topic in described.items()
+            if self.plan.topics.has(name) and (self.plan.topics.included or not is_restore(topic.source_cluster_id))
         }
-        if not self.begun:
-            self.earlier = [name for name, row in self.topics.items() if row.state == wire.PROMOTED]
+        if not self.may_have_begun:
+            self.earlier = [name for name, topic in self.topics.items() if topic.state == wire.PROMOTED]
         if not self.topics:
             self.failure = "no mirrored topic matches" if described else "this cluster has no mirrored topic"
-        names = [name for name, row in self.topics.items() if row.state == wire.MIRRORING]
+        names = [name for name, topic in self.topics.items() if topic.state == wire.MIRRORING]
         if not names:
             return
         if self.plan.force:
             yield from self.read_target(names)
         else:
-            yield from self._settle(names)
+            yield from self._check_ready(names)
         for some in batched([] if self.failure else names, TOPICS_AT_ONCE):
-            self.begun = True
+            self.may_have_begun = True
             request = wire.AlterMirrorsRequest(topics=tuple(map(self._change, some)))
-            for row in (yield from one(self.target.anywhere(LANE, request))).topics:
+            for row in (yield from send_request(self.target.anywhere(LANE, request))).topics:
                 if row.error_code:
-                    raise MirrorSetback(f"topic {row.name}: {error_text(row.error_code, row.error_message)}")
+                    raise RetriableMirrorError(f"topic {row.name}: {error_text(row.error_code, row.error_message)}")
 
     def _change(self, name: str) -> wire.MirrorChange:
         """The change that promotes a topic. A planned promotion is valid only for the logs that were compared."""
@@ -149,17 +149,18 @@ class Promotion(ComparingMachine):
             )
         return change
 
-    def _settle(self, names: list[str]) -> Script[None]:
-        """Returns if the promotion may begin, or with a `failure`.  Raises `MirrorSetback` while it must wait."""
+    def _check_ready(self, names: list[str]) -> Script[None]:
+        """Check that a planned promotion may begin. Sets `failure` if it never can, and raises `RetriableMirrorError`
+        while it must wait."""
         last, self._last = self._last, None
         if not self._accepts((yield from self.compare_positions(names))):
             return
         ends = self.ends_of(names)
         groups = yield from self.read_offsets(self.source, ends)
         for name in [name for name, group in groups.items() if group.unstable]:
-            raise MirrorSetback(f"group {name} has offsets in an open transaction at the source")
+            raise RetriableMirrorError(f"group {name} has offsets in an open transaction at the source")
         self.groups = {name: group for name, group in groups.items() if group.marks}
-        self._require_quiet(last, _Look(ends, {name: group.marks for name, group in self.groups.items()}))
+        self._require_quiet(last, _SourceObservation(ends, {name: group.marks for name, group in self.groups.items()}))
 
         warnings = yield from self._check_mirror_runs(names)
         yield from self._write_settings(names)
@@ -168,15 +169,19 @@ class Promotion(ComparingMachine):
         if not self._accepts([difference for difference in differences if not difference.subject.startswith("group ")]):
             return
         if self.ends_of(names) != ends:
-            raise MirrorSetback("the source still gets records: stop its producers")
+            raise RetriableMirrorError("the source still gets records: stop its producers")
         self.obstacle = None
         self.warnings = [*warnings, *(difference.text for difference in differences)]
         elsewhere = {difference.subject for difference in differences if difference.kind is DifferenceKind.GROUP}
         self.moved_groups = [name for name in self.groups if f"group {name}" not in elsewhere]
 
     def _accepts(self, differences: list[Difference]) -> bool:
-        """False after a `failure`.  Raises `MirrorSetback` for a difference that may still pass.  Even one that no
-        mirror removes gets a moment: a new leader of the source may not know its whole log yet."""
+        """Whether the differences allow the promotion. Returns False after it has set `failure`, and raises
+        `RetriableMirrorError` for a difference that may still go away.
+
+        Even a difference that no mirror removes is retried for a moment: a new leader of the source may not know its
+        whole log yet.
+        """
         obstacles = [difference for difference in differences if difference.kind is not DifferenceKind.NOT_COPIED]
         if not obstacles:
             return True
@@ -186,31 +191,35 @@ class Promotion(ComparingMachine):
             self._obstacle_since = self.now.mono
         text = obstacle.text
         if others := list(dict.fromkeys(found.subject for found in obstacles if found.subject != obstacle.subject)):
-            text += f" ({named(others)} also differ{'s' if len(others) == 1 else ''})"
+            text += f" ({abbreviated_list(others)} also differ{'s' if len(others) == 1 else ''})"
         if obstacle.kind not in LASTING:
             no_mirror = "; no mirror reports: start odradek mirror run" if self.unreported() else ""
-            raise MirrorSetback(text + no_mirror)
+            raise RetriableMirrorError(text + no_mirror)
         if self.now.mono - self._obstacle_since < CATCH_UP_MS * MS:
-            raise MirrorSetback(text)
+            raise RetriableMirrorError(text)
         self.failure = text
         return False
 
-    def _require_quiet(self, last: tuple[_Look, Instant] | None, look: _Look) -> None:
-        """Raise `MirrorSetback` until the source has been the same for `quiet_ms`."""
-        self._last = look, self.now.mono
+    def _require_quiet(self, last: tuple[_SourceObservation, Instant] | None, observation: _SourceObservation) -> None:
+        """Raise `RetriableMirrorError` until the source has been the same for `quiet_ms`."""
+        self._last = observation, self.now.mono
         if last is None:
             self._quiet_reason = QUIET
-        elif last[0].ends != look.ends:
+        elif last[0].ends != observation.ends:
             self._quiet_reason = "the source still gets records: stop its producers"
         elif moving := [
-            name for name, marks in look.marks.items() if not marks.items() <= last[0].marks.get(name, {}).items()
+            name
+            for name, marks in observation.marks.items()
+            if not marks.items() <= last[0].marks.get(name, {}).items()
         ]:
-            self._quiet_reason = f"offsets are still committed at the source: stop the consumers of {named(moving)}"
+            self._quiet_reason = (
+                f"offsets are still committed at the source: stop the consumers of {abbreviated_list(moving)}"
+            )
         else:
             self._last = last
             if self.now.mono - last[1] >= self.plan.quiet_ms * MS:
                 return
-        raise MirrorSetback(self._quiet_reason)
+        raise RetriableMirrorError(self._quiet_reason)
 
     def _check_mirror_runs(self, names: list[str]) -> Script[list[str]]:
         """Wait for the next report about each topic, for two intervals at most.  Returns a warning if none comes."""
@@ -222,7 +231,8 @@ class Promotion(ComparingMachine):
                 return []
             if self.now.mono - self._started_at >= wait_ms * MS:
                 return [
-                    f"no mirror reported about {named(silent)} during the promotion: odradek mirror run had stopped"
+                    f"no mirror reported about {abbreviated_list(silent)} "
+                    "during the promotion: odradek mirror run had stopped"
                 ]
             yield RETRY_MS
             yield from self.read_target(silent)
@@ -231,10 +241,10 @@ class Promotion(ComparingMachine):
         """Copy the settings once more, because the mirror does so only at intervals."""
         changes = {}
         for name, (original, copy) in (yield from self.read_settings(names)).items():
-            if values := settings.wanted(original, self.target.topics[name].replicas, copy):
+            if values := settings.changes_for_copy(original, self.target.topics[name].replicas, copy):
                 changes[name] = values
         for name, why in (yield from settings.change_values(self.target, LANE, changes)).items():
-            raise MirrorSetback(f"the settings of topic {name} cannot be copied: {why}")
+            raise RetriableMirrorError(f"the settings of topic {name} cannot be copied: {why}")
 
     def _write_groups(self, ends: Mapping[NamedPartition, Offset], *, renew: bool = False) -> Script[list[str]]:
         """Write the offsets of the source's groups at the target. Returns warnings."""
@@ -242,10 +252,10 @@ class Promotion(ComparingMachine):
             return []
         here = yield from read_groups(self.target, self.groups.__contains__)
         for failure in here.failures:
-            raise MirrorSetback(failure)
+            raise RetriableMirrorError(failure)
         result = yield from write_groups(self.target, self.groups, here.groups, ends, renew=renew)
         for failure in result.failures:
-            raise MirrorSetback(f"{failure}; --exclude-group leaves a group out")
+            raise RetriableMirrorError(f"{failure}; --exclude-group leaves a group out")
         active = [name for name, group in self.groups.items() if group.active]
         return [
             *(f"group {name} has members at the target, and keeps its offsets there" for name in result.busy),
@@ -255,7 +265,7 @@ class Promotion(ComparingMachine):
     def _renew_offsets(self) -> Script[None]:
         """After a forced promotion: commit the copied offsets again, so that their retention begins now."""
         ends = dict.fromkeys(self.statuses, wire.OFFSET_MAX)
-        with suppress(MirrorSetback):
+        with suppress(RetriableMirrorError):
             groups = yield from self.read_offsets(self.target, ends)
             copied = {name: group for name, group in groups.items() if not (group.share or group.joined)}
             yield from write_groups(self.target, copied, groups, ends, renew=True)
@@ -267,14 +277,20 @@ class Promotion(ComparingMachine):
         for node in sorted(self.target.brokers):
             there = yield from describe_at(self.target, LANE, node)
             if late := [name for name in self.topics if name not in there or there[name].state != wire.PROMOTED]:
-                raise MirrorSetback(f"each partition of {named(late)} needs a leader, and enough replicas in sync")
+                raise RetriableMirrorError(
+                    f"each partition of {abbreviated_list(late)} needs a leader, and enough replicas in sync"
+                )
 
-    def _look_back(self, look: _Look) -> Script[None]:
+    def _check_source_again(self, observation: _SourceObservation) -> Script[None]:
         """Check the source once more, since nothing stops its producers. Also write the offsets of groups again,
         because the mirror may have overwritten them with older ones."""
         try:
-            logs = yield from self.read_source({partition: (end, NO_EPOCH) for partition, end in look.ends.items()})
-            self.grown = [partition for partition, log in logs.items() if log.high > look.ends[partition]]
-            yield from self._write_groups(look.ends)
-        except MirrorSetback as setback:
+            logs = yield from self.read_source(
+                {partition: (end, NO_EPOCH) for partition, end in observation.ends.items()}
+            )
+            self.grown = [
+                partition for partition, log in logs.items() if log.high_watermark > observation.ends[partition]
+            ]
+            yield from self._write_groups(observation.ends)
+        except RetriableMirrorError as setback:
             self.warnings.append(f"the last check after the promotion failed: {setback}")

@@ -10,47 +10,50 @@ from typing import NamedTuple
 from odradek.core.config.tiering import SAME_AS_TOTAL
 from odradek.core.config.topic import SMALL_SEGMENTS, TOPIC
 from odradek.core.features.mirroring.client.clusters import SeenCluster
-from odradek.core.features.mirroring.client.interface import Script, each, error_text, trouble
+from odradek.core.features.mirroring.client.interface import Script, error_text, response_error, send_requests
 from odradek.core.types import batched
 from odradek.core.wire import configs as wire
 
 TOPIC_RESOURCE, OF_THE_TOPIC, SET = 2, 1, 0
 TOPICS_AT_ONCE = 100
 
-VITAL = ("cleanup.policy", "retention.ms", "retention.bytes", "message.timestamp.type")
-"""A copy always gets these: another default would lose or change records."""
+ALWAYS_COPIED = ("cleanup.policy", "retention.ms", "retention.bytes", "message.timestamp.type")
+"""The settings that a copy always gets from its source, because another default would lose or change records."""
 
-OF_THE_MACHINE = ("durability", "file.delete.delay.ms", "flush.", "index.", "preallocate", "segment.index.")
-"""These are copied only if the topic itself has them: the defaults of the target suit its disks."""
+DISK_PREFIXES = ("durability", "file.delete.delay.ms", "flush.", "index.", "preallocate", "segment.index.")
+"""Prefixes of the settings that are copied only if they are set on the source topic itself: the defaults of the target
+suit its disks."""
 
-OF_THE_CLUSTER = ("leader.replication.", "follower.replication.", "remote.", "local.")
-"""These name brokers or stores of the source, and are not followed.  A new copy may get some: see `tiering`."""
+CLUSTER_PREFIXES = ("leader.replication.", "follower.replication.", "remote.", "local.")
+"""Prefixes of the settings that name brokers or stores of the source, and are not kept in step. A new copy may get
+some: see `tiering`."""
 
 LOCAL_RETENTION = ("local.retention.ms", "local.retention.bytes")
 ISR_MIN = "min.insync.replicas"
 
 
 class TopicValues(NamedTuple):
-    """The values in force, and the names of those that are set on the topic itself."""
+    """The settings in force for a topic, and the names of those that are set on the topic itself."""
 
     values: Mapping[str, str]
     own: tuple[str, ...]
 
 
 def _copied(name: str) -> bool:
-    return (name in TOPIC or name == SMALL_SEGMENTS.name) and not name.startswith(OF_THE_CLUSTER)
+    return (name in TOPIC or name == SMALL_SEGMENTS.name) and not name.startswith(CLUSTER_PREFIXES)
 
 
-def wanted(source: TopicValues, replicas: int, target: TopicValues | None) -> dict[str, str]:
-    """What must be set on a copy with so many replicas.  `target` is None for one that does not exist yet."""
+def changes_for_copy(source: TopicValues, replicas: int, target: TopicValues | None) -> dict[str, str]:
+    """Return the settings that must be set on a copy with `replicas` replicas. `target` is None for a copy that does
+    not exist yet."""
     changes = {}
     for name, text in source.values.items():
         own = name in source.own
-        if not _copied(name) or (name.startswith(OF_THE_MACHINE) and not own):
+        if not _copied(name) or (name.startswith(DISK_PREFIXES) and not own):
             continue
         value = str(min(int(text), replicas)) if name == ISR_MIN and text.isdecimal() else text
         if target is None:
-            if own or name in VITAL:
+            if own or name in ALWAYS_COPIED:
                 changes[name] = value
         elif not is_same(target.values.get(name), value):
             changes[name] = value
@@ -65,14 +68,14 @@ def wanted(source: TopicValues, replicas: int, target: TopicValues | None) -> di
     return changes
 
 
-def is_same(one: str | None, other: str) -> bool:
+def is_same(value: str | None, other: str) -> bool:
     """Whether two values of a setting mean the same, although brokers spell numbers and lists differently."""
-    if one is None:
+    if value is None:
         return False
     try:
-        return one == other or ("." in one + other and float(one) == float(other))
+        return value == other or ("." in value + other and float(value) == float(other))
     except ValueError:
-        return sorted(one.replace(" ", "").split(",")) == sorted(other.replace(" ", "").split(","))
+        return sorted(value.replace(" ", "").split(",")) == sorted(other.replace(" ", "").split(","))
 
 
 def tiering(source: TopicValues) -> dict[str, str]:
@@ -97,7 +100,7 @@ def read_values(cluster: SeenCluster, lane: str, names: Sequence[str]) -> Script
             for name in some
         ]
         (response,) = yield [cluster.anywhere(lane, wire.DescribeConfigsRequest(resources=tuple(resources)))]
-        if why := trouble(response):
+        if why := response_error(response):
             return by_topic | {name: why for name, value in by_topic.items() if isinstance(value, str)}
         for result in response.results:
             values = {config.name: config.value for config in result.configs if config.value is not None}
@@ -109,7 +112,7 @@ def read_values(cluster: SeenCluster, lane: str, names: Sequence[str]) -> Script
 
 
 def change_values(cluster: SeenCluster, lane: str, changes: Mapping[str, Mapping[str, str]]) -> Script[dict[str, str]]:
-    """Set settings of topics.  Returns why not, for each topic that failed."""
+    """Change settings of topics, and return an error text for each topic that failed."""
     resources = [
         wire.IncrementalAlterConfigsRequestAlterConfigsResource(
             resource_type=TOPIC_RESOURCE,
@@ -122,11 +125,11 @@ def change_values(cluster: SeenCluster, lane: str, changes: Mapping[str, Mapping
         for topic, values in changes.items()
     ]
     portions = list(batched(resources, TOPICS_AT_ONCE))
-    asks = [cluster.anywhere(lane, wire.IncrementalAlterConfigsRequest(resources=tuple(some))) for some in portions]
+    requests = [cluster.anywhere(lane, wire.IncrementalAlterConfigsRequest(resources=tuple(some))) for some in portions]
     failures: dict[str, str] = {}
-    for some, response in zip(portions, (yield from each(asks)), strict=True):
-        if why := trouble(response):
-            failures |= {row.resource_name: why for row in some}
+    for some, response in zip(portions, (yield from send_requests(requests)), strict=True):
+        if why := response_error(response):
+            failures |= {resource.resource_name: why for resource in some}
             continue
         for row in response.responses:
             if row.error_code:

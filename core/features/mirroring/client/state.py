@@ -14,7 +14,7 @@ from typing import NamedTuple
 from odradek.core.features.mirroring.client.clusters import SeenCluster
 from odradek.core.features.mirroring.client.copies import CopyPiece, PartitionCopy, TopicCopy
 from odradek.core.features.mirroring.client.feed import SourceFeed
-from odradek.core.features.mirroring.client.interface import AskingMachine, Side
+from odradek.core.features.mirroring.client.interface import ScriptMachine, Side
 from odradek.core.types import MS, NO_TIMESTAMP
 
 TOPICS, JOINS = "topics", "joins"
@@ -24,9 +24,9 @@ SETTINGS_EVERY = 6
 """The settings of a topic are compared once in so many intervals."""
 
 SETTINGS_AGE_MS_MIN = 10_000
-NEWS_MAX = 1000
+NOTICES_MAX = 1000
 RETRY_MS_FIRST, RETRY_MS_MAX = 50, 2000
-PASSING_MS = 5000
+TRANSIENT_MS = 5000
 """A problem that ends within this time, as an election does, is not reported."""
 
 
@@ -49,14 +49,14 @@ class MirrorPlan(NamedTuple):
     topics: NameChoice = NameChoice()
     groups: NameChoice = NameChoice()
     replicas: int | None = None
-    """The replication factor of new copies. None: that of the source, if the target has enough brokers."""
+    """The replication factor of new copies. None means that of the source, if the target has enough brokers."""
     interval_ms: int = 5000
     """The pause between two checks of the topics, and between two checks of the groups."""
     buffer_bytes: int = 32 << 20
     """The approximate limit of batches in memory. One batch from each broker of the source always fits."""
 
 
-class MirrorNews(NamedTuple):
+class MirrorNotice(NamedTuple):
     """A sentence for the user."""
 
     text: str
@@ -68,12 +68,12 @@ class TargetQueue:
 
     def __init__(self) -> None:
         self.due: dict[PartitionCopy, None] = {}
-        self.flying = 0
-        self.patience_ms = 0
+        self.in_flight = 0
+        self.extra_timeout_ms = 0
         """Extra time for the bytes of an append to cross the link.  It grows with every append that times out."""
 
 
-class MirrorState(AskingMachine):
+class MirrorState(ScriptMachine):
     """The shared state of a mirror, with the transitions of a copy between running and idle."""
 
     def __init__(self, plan: MirrorPlan) -> None:
@@ -93,22 +93,22 @@ class MirrorState(AskingMachine):
         """When the offsets of all groups were last copied."""
         self.failure = ""
         """Why the mirror has ended; empty after a promotion."""
-        self.news: deque[MirrorNews] = deque(maxlen=NEWS_MAX)
+        self.notices: deque[MirrorNotice] = deque(maxlen=NOTICES_MAX)
         """The messages for the user, which the driver removes."""
-        self._remarks: dict[Hashable, dict[str, None]] = {}
+        self._warnings: dict[Hashable, dict[str, None]] = {}
 
     def copies(self) -> Iterator[PartitionCopy]:
         return (copy for topic in self.topics.values() for copy in topic.copies)
 
-    def remark(self, subject: Hashable, texts: Iterable[str]) -> None:
-        """Replace the current problems of a subject. A text is added to `news` only when it first appears."""
-        before, self._remarks[subject] = self._remarks.get(subject, {}), dict.fromkeys(texts)
-        self.news.extend(MirrorNews(text, True) for text in self._remarks[subject] if text not in before)
+    def set_warnings(self, subject: Hashable, texts: Iterable[str]) -> None:
+        """Replace the current warnings about a subject. A text is added to `notices` only when it first appears."""
+        before, self._warnings[subject] = self._warnings.get(subject, {}), dict.fromkeys(texts)
+        self.notices.extend(MirrorNotice(text, True) for text in self._warnings[subject] if text not in before)
 
     def problem_of(self, copy: PartitionCopy) -> str:
         """Why a copy stands still; empty if it does not, or only for a moment."""
-        lasting = copy.halted or self.now.mono - copy.problem_since >= PASSING_MS * MS
-        if copy.runs and copy.start > copy.source_start >= 0:
+        lasting = copy.halted or self.now.mono - copy.problem_since >= TRANSIENT_MS * MS
+        if copy.running and copy.start > copy.source_start >= 0:
             missing = f"the copy lacks the offsets {copy.source_start} to {copy.start - 1}, which the source has"
             return f"{missing}: delete the topic here to copy it anew"
         return copy.topic.problem or (copy.problem if lasting else "")
@@ -120,19 +120,19 @@ class MirrorState(AskingMachine):
 
     def current_ms(self, copy: PartitionCopy) -> int:
         """The last time at which the source had nothing that the copy lacks now."""
-        if copy.runs:
-            copy.confirm(self.feeds[copy.source_node].heard_ms)
+        if copy.running:
+            copy.confirm(self.feeds[copy.source_node].last_successful_sent_ms)
         return copy.current_ms
 
     def run(self, copy: PartitionCopy) -> None:
         """Begin to fetch for a copy, on whose position both clusters agree."""
         del self.idle[copy]
-        copy.runs = True
+        copy.running = True
         self.feeds.setdefault(copy.source_node, SourceFeed()).add(copy)
 
-    def set_back(self, copy: PartitionCopy, why: str, *, halt: bool = False) -> None:
-        """Make a copy idle and drop its batches. It rejoins after a pause; with `halt`, it is only reported from now
-        on."""
+    def make_idle(self, copy: PartitionCopy, why: str, *, halt: bool = False) -> None:
+        """Make a copy idle, and drop its batches. It rejoins after a pause; with `halt` it never does, and only its
+        problem is reported."""
         self.stop(copy)
         self.idle[copy] = None
         if why and not copy.problem:
@@ -141,13 +141,13 @@ class MirrorState(AskingMachine):
         pause_ms = min(RETRY_MS_MAX, RETRY_MS_FIRST << min(copy.failures, 8))
         copy.failures += 1
         copy.retry_at = self.now.mono + pause_ms * MS
-        self.hurry(JOINS, pause_ms)
+        self.shorten_pause(JOINS, pause_ms)
         if why and not halt:
-            self.hurry(TOPICS, pause_ms)
+            self.shorten_pause(TOPICS, pause_ms)
 
     def stop(self, copy: PartitionCopy) -> None:
-        """Neither fetch nor append for a copy."""
-        if copy.runs:
+        """Stop fetching and appending for a copy, and release its batches."""
+        if copy.running:
             self.current_ms(copy)
             self.feeds[copy.source_node].remove(copy)
             self.queue_of(copy).due.pop(copy, None)

@@ -13,12 +13,12 @@ from odradek.core.features.mirroring.client import settings
 from odradek.core.features.mirroring.client.clusters import SeenCluster, SeenTopic
 from odradek.core.features.mirroring.client.copies import PartitionCopy, TopicCopy
 from odradek.core.features.mirroring.client.flow import DIFFERS
-from odradek.core.features.mirroring.client.interface import MirrorSetback, Script, error_text, one
+from odradek.core.features.mirroring.client.interface import RetriableMirrorError, Script, error_text, send_request
 from odradek.core.features.mirroring.client.state import (
     JOINS,
     RETRY_MS_FIRST,
     SETTINGS_EVERY,
-    MirrorNews,
+    MirrorNotice,
     MirrorState,
     NameChoice,
 )
@@ -37,14 +37,17 @@ Described = Mapping[str, wire.DescribedMirror]
 
 
 def describe_at(target: SeenCluster, lane: str, node: int | None = None) -> Script[dict[str, wire.DescribedMirror]]:
-    """The topics that are or were mirrored; with `node`, also the partitions that it leads.  Raises `MirrorSetback`."""
+    """Describe the topics of the target that are or were mirrored; with `node`, also the partitions that this broker
+    leads. Raises `RetriableMirrorError`."""
     described: dict[str, wire.DescribedMirror] = {}
     first: tuple[str | None, int] = ("", 0)
     while first[0] is not None:
         request = wire.DescribeMirrorsRequest(
             with_partitions=node is not None, first_topic=first[0], first_partition=first[1]
         )
-        response = yield from one(target.anywhere(lane, request) if node is None else target.at(node, lane, request))
+        response = yield from send_request(
+            target.anywhere(lane, request) if node is None else target.at(node, lane, request)
+        )
         for topic in response.topics:
             topic.partitions = (
                 (*described[topic.name].partitions, *topic.partitions) if topic.name in described else topic.partitions
@@ -71,8 +74,11 @@ def is_internal(name: str, topic: SeenTopic | None) -> bool:
 
 
 def is_chosen(choice: NameChoice, name: str, topic: SeenTopic | None) -> bool:
-    """Vendors give their own topics names with two underscores, and so does Debezium.  Such a topic is copied only
-    if a pattern other than `*` includes it."""
+    """Whether the mirror copies this topic.
+
+    Vendors give their own topics names that begin with two underscores, and so does Debezium.  Such a topic is copied
+    only if a pattern other than `*` includes it.
+    """
     explicit = [pattern for pattern in choice.included if pattern != "*"]
     if name.startswith("__") and not (explicit and NameChoice(explicit).has(name)):
         return False
@@ -91,7 +97,7 @@ class TopicFollower:
         self._cluster_id: str | None = None
         self._gone: dict[str, bool] = {}
         """The topics that this process will not write again, with True for those that were promoted."""
-        self._remarks: list[str] = []
+        self._warnings: list[str] = []
         self._refused: dict[str, str] = {}
         """Why topics could not be created in this round."""
         self._untiered: set[str] = set()
@@ -100,29 +106,31 @@ class TopicFollower:
     def follow(self) -> Script[None]:
         state = self._state
         while not state.ended:
-            self._remarks, pause_ms = [], state.plan.interval_ms
+            self._warnings, pause_ms = [], state.plan.interval_ms
             try:
                 if (yield from self._round()):
                     pause_ms = RETRY_MS_FIRST
-                state.remark(LANE, self._remarks)
-                state.remark("setback", ())
-            except MirrorSetback as setback:
-                state.remark("setback", [str(setback)])
+                state.set_warnings(LANE, self._warnings)
+                state.set_warnings("setback", ())
+            except RetriableMirrorError as setback:
+                state.set_warnings("setback", [str(setback)])
                 pause_ms = min(pause_ms, RETRY_MS)
             if any(not topic.copies or topic.settings_at is None for topic in state.topics.values()):
                 pause_ms = min(pause_ms, RETRY_MS)
             if any(copy.failures > 2 for copy in state.idle):  # The broker that was asked may be cut off.
-                state.source.distrust()
-                state.target.distrust()
+                state.source.try_next_broker()
+                state.target.try_next_broker()
             yield pause_ms
 
     def _round(self) -> Script[bool]:
-        """Returns whether it has changed the topics of the target.  The target comes first: a promotion is noticed
-        also while the source is gone."""
+        """Bring the topics of the target in step with the source once, and return whether any was changed.
+
+        The target is read first, so that a promotion is noticed also while the source is gone.
+        """
         state = self._state
         yield from state.target.refresh(LANE)
         described = yield from describe_at(state.target, LANE)
-        self._let_go(described)
+        self._release_topics(described)
         if state.ended:
             return False
         yield from state.source.refresh(LANE)
@@ -137,24 +145,24 @@ class TopicFollower:
         self._compare(described)
         changed |= yield from self._grow(described)
         yield from self._copy_settings()
-        self._let_go(described)
+        self._release_topics(described)
         return changed
 
     def _end(self, failure: str) -> None:
         self._state.ended, self._state.failure = True, failure
 
-    def _let_go(self, described: Described) -> None:
+    def _release_topics(self, described: Described) -> None:
         state = self._state
-        for name, row in described.items():
-            topic, promoted = state.topics.get(name), row.state != wire.MIRRORING
+        for name, mirror in described.items():
+            topic, promoted = state.topics.get(name), mirror.state != wire.MIRRORING
             if topic is not None and (
-                row.generation > topic.generation or (promoted and row.generation == topic.generation)
+                mirror.generation > topic.generation or (promoted and mirror.generation == topic.generation)
             ):
                 self._drop(topic)
                 self._gone[name] = promoted
                 what = "was promoted" if promoted else "was taken over by another mirror"
-                state.news.append(MirrorNews(f"topic {name} {what}", not promoted))
-            elif topic is None and promoted and row.source_cluster_id == self._cluster_id and self._chosen(name):
+                state.notices.append(MirrorNotice(f"topic {name} {what}", not promoted))
+            elif topic is None and promoted and mirror.source_cluster_id == self._cluster_id and self._chosen(name):
                 self._gone[name] = True
         self._gone = {name: promoted for name, promoted in self._gone.items() if name in described}
         if self._gone and not state.topics and not self._unattached(described):
@@ -168,13 +176,16 @@ class TopicFollower:
         return is_chosen(self._state.plan.topics, name, self._state.source.topics.get(name))
 
     def _unattached(self, described: Described) -> list[str]:
-        """The topics that need a generation: new ones, and copies that an earlier process has left."""
+        """Return the topics that this mirror must attach to get a generation: new ones, and copies that an earlier
+        process has left."""
         state = self._state
         missing = [name for name in state.source.topics if name not in described and name not in state.target.topics]
         left = [
             name
-            for name, row in described.items()
-            if row.state == wire.MIRRORING and row.source_cluster_id == self._cluster_id and name not in state.topics
+            for name, mirror in described.items()
+            if mirror.state == wire.MIRRORING
+            and mirror.source_cluster_id == self._cluster_id
+            and name not in state.topics
         ]
         return [name for name in (*missing, *left) if self._chosen(name) and name not in self._gone]
 
@@ -183,17 +194,17 @@ class TopicFollower:
         state = self._state
         for name, topic in state.topics.items():
             topic.problem = mismatch(state.source, name, state.source.id, topic.source_id)
-            for copy in [copy for copy in topic.copies if copy.runs]:
-                source, target = state.source.leader(copy.place), state.target.leader(copy.place)
+            for copy in [copy for copy in topic.copies if copy.running]:
+                source, target = state.source.leader(copy.partition), state.target.leader(copy.partition)
                 if topic.problem or source[1] > copy.leader_epoch or target[0] != copy.target_node:
-                    state.set_back(copy, "")
+                    state.make_idle(copy, "")
         for name in filter(self._chosen, state.source.topics):
             if name in described and described[name].source_cluster_id != state.source.id:
-                self._remarks.append(f"topic {name} is not copied: the target has it from another source")
+                self._warnings.append(f"topic {name} is not copied: the target has it from another source")
             elif name in state.target.topics and name not in described and name not in state.topics:
-                self._remarks.append(f"topic {name} is not copied: the target has a topic of this name")
+                self._warnings.append(f"topic {name} is not copied: the target has a topic of this name")
         if not state.topics and not self._gone and not any(map(self._chosen, state.source.topics)):
-            self._remarks.append("the source has no topic to copy yet")
+            self._warnings.append("the source has no topic to copy yet")
 
     def _attach(self, described: Described) -> Script[bool]:
         state, attached = self._state, False
@@ -201,24 +212,28 @@ class TopicFollower:
             self._drop(state.topics[name])  # It was deleted at the target, which may have another of this name.
         for names in batched(self._unattached(described), TOPICS_AT_ONCE):
             changes = yield from self._creations([name for name in names if name not in described])
-            for row in [described[name] for name in names if name in described]:
-                changes[row.name] = wire.MirrorChange(generation=row.generation, source_topic_id=row.source_topic_id)
+            for mirror in [described[name] for name in names if name in described]:
+                changes[mirror.name] = wire.MirrorChange(
+                    generation=mirror.generation, source_topic_id=mirror.source_topic_id
+                )
             for name, change in changes.items():
                 change.name, change.operation = name, wire.ATTACH
                 change.owner, change.source_cluster_id = state.plan.owner, state.source.id
             if not changes:
                 continue
             request = wire.AlterMirrorsRequest(topics=tuple(changes.values()))
-            for result in (yield from one(state.target.anywhere(LANE, request))).topics:
+            for result in (yield from send_request(state.target.anywhere(LANE, request))).topics:
                 name = result.name
                 if not result.error_code:
                     state.topics[name] = TopicCopy(name, result.generation, changes[name].source_topic_id)
-                    state.news.append(MirrorNews(f"topic {name} {'goes on' if name in described else 'was created'}"))
+                    state.notices.append(
+                        MirrorNotice(f"topic {name} {'goes on' if name in described else 'was created'}")
+                    )
                     attached = True
                 elif result.error_code == ErrorCode.INVALID_CONFIG and _is_tiered(changes[name]):
                     self._untiered.add(name)
                     why = error_text(result.error_code, result.error_message)
-                    state.news.append(MirrorNews(f"topic {name} is copied without tiered storage: {why}", True))
+                    state.notices.append(MirrorNotice(f"topic {name} is copied without tiered storage: {why}", True))
                     attached = True  # The next round follows at once.
                 elif result.error_code != ErrorCode.PRODUCER_FENCED:
                     why = error_text(result.error_code, result.error_message)
@@ -226,23 +241,24 @@ class TopicFollower:
         return attached
 
     def _refuse(self, name: str, why: str) -> None:
-        self._remarks.append(f"topic {name} is not copied: {why}")
+        self._warnings.append(f"topic {name} is not copied: {why}")
         self._refused[name] = f"the topic is not created: {why}"
 
     def _creations(self, names: Sequence[str]) -> Script[dict[str, wire.MirrorChange]]:
-        """A topic whose settings are not known is not created: a default could delete its records."""
+        """Build the changes that create these topics at the target. A topic whose settings cannot be read is left out,
+        because a default could delete its records."""
         state, changes = self._state, dict[str, wire.MirrorChange]()
         if not names:
             return changes
         listing = state.target.anywhere(LANE, DescribeClusterRequest(include_fenced_brokers=True), lowest=2)
-        brokers = len((yield from one(listing)).brokers)
+        brokers = len((yield from send_request(listing)).brokers)
         for name, values in (yield from settings.read_values(state.source, LANE, names)).items():
             if isinstance(values, str):
                 self._refuse(name, f"its settings cannot be read: {values}")
                 continue
             there = state.source.topics[name]
             replicas = state.plan.replicas or min(there.replicas, brokers)
-            configs = settings.wanted(values, replicas, None)
+            configs = settings.changes_for_copy(values, replicas, None)
             if name not in self._untiered:
                 configs |= settings.tiering(values)
             changes[name] = wire.MirrorChange(
@@ -253,11 +269,13 @@ class TopicFollower:
                 configs=tuple([wire.MirrorSetting(name=key, value=value) for key, value in configs.items()]),
             )
             if left := [key for key in settings.left_out(values) if key not in configs]:
-                state.news.append(MirrorNews(f"topic {name}: these settings are not copied: {', '.join(left)}", True))
+                state.notices.append(
+                    MirrorNotice(f"topic {name}: these settings are not copied: {', '.join(left)}", True)
+                )
         return changes
 
     def _grow(self, described: Described) -> Script[bool]:
-        state, short = self._state, []
+        state, to_grow = self._state, []
         for name, topic in state.topics.items():
             if name not in described:
                 continue
@@ -267,18 +285,18 @@ class TopicFollower:
                 topic.copies.append(PartitionCopy(topic, number))
                 state.idle[topic.copies[-1]] = None
             if has < needs:
-                short.append(CreatePartitionsTopic(name=name, count=needs, assignments=None))
+                to_grow.append(CreatePartitionsTopic(name=name, count=needs, assignments=None))
             elif has > needs:
-                self._remarks.append(f"topic {name} has {has} partitions at the target, and {needs} at the source")
+                self._warnings.append(f"topic {name} has {has} partitions at the target, and {needs} at the source")
         grown = False
-        for some in batched(short, TOPICS_AT_ONCE):
+        for some in batched(to_grow, TOPICS_AT_ONCE):
             request = CreatePartitionsRequest(topics=tuple(some), timeout_ms=10_000)
-            for row in (yield from one(state.target.anywhere(LANE, request))).results:
-                if not row.error_code:
+            for result in (yield from send_request(state.target.anywhere(LANE, request))).results:
+                if not result.error_code:
                     grown = True
-                elif row.error_code != ErrorCode.INVALID_PARTITIONS:
-                    why = error_text(row.error_code, row.error_message)
-                    self._remarks.append(f"topic {row.name} does not get its new partitions: {why}")
+                elif result.error_code != ErrorCode.INVALID_PARTITIONS:
+                    why = error_text(result.error_code, result.error_message)
+                    self._warnings.append(f"topic {result.name} does not get its new partitions: {why}")
         return grown
 
     def _copy_settings(self) -> Script[None]:
@@ -302,11 +320,11 @@ class TopicFollower:
             kept = source.values.get("delete.retention.ms", "")
             topic.tombstones_ms = int(kept) if kept.isdecimal() else TOMBSTONES_MS_DEFAULT
             topic.settings_at = state.now.mono
-            if values := settings.wanted(source, state.target.topics[name].replicas, target):
+            if values := settings.changes_for_copy(source, state.target.topics[name].replicas, target):
                 changes[name] = values
         failures |= yield from settings.change_values(state.target, LANE, changes)
         if names:
-            state.remark(
+            state.set_warnings(
                 "settings", [f"the settings of topic {n} are not copied: {why}" for n, why in failures.items()]
             )
-        state.hurry(JOINS, 0)
+        state.shorten_pause(JOINS, 0)

@@ -1,8 +1,8 @@
-from tests.support.clusters import PaperCluster
+from tests.support.clusters import FakeCluster
 
 
 def test_a_topic_has_its_id_its_size_and_the_racks_of_each_partition():
-    cluster = PaperCluster(racks=("a", "b", None))
+    cluster = FakeCluster(racks=("a", "b", None))
     topic_id = cluster.topic("t", 3)
 
     assert cluster.view.topic("t")[:4] == ("t", topic_id, 3, (("a",), ("b",), ()))
@@ -11,7 +11,7 @@ def test_a_topic_has_its_id_its_size_and_the_racks_of_each_partition():
 
 
 def test_the_digest_changes_only_with_the_topics_that_it_covers():
-    cluster = PaperCluster()
+    cluster = FakeCluster()
     seen = [cluster.view.digest(["t"])]
     for change in (lambda: cluster.topic("t", 1), lambda: cluster.topic("t", 2)):
         change()

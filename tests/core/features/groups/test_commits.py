@@ -3,7 +3,7 @@ from typing import Any
 import pytest
 
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.commits import asked_groups, fetch_response
+from odradek.core.features.groups.commits import fetch_response, requested_groups
 from odradek.core.limits import Limits
 from odradek.core.wire.commits import (
     OffsetFetchRequest,
@@ -202,9 +202,9 @@ def flat(topics: tuple[OffsetFetchRequestTopic, ...] | None) -> OffsetFetchReque
 
 
 def test_old_requests_ask_for_one_group() -> None:
-    (group,) = asked_groups(flat((OffsetFetchRequestTopic(name="t", partition_indexes=(0, 1)),)), 7)
+    (group,) = requested_groups(flat((OffsetFetchRequestTopic(name="t", partition_indexes=(0, 1)),)), 7)
     assert (group.group_id, group.topics[0].name, group.topics[0].partition_indexes) == ("g", "t", (0, 1))
-    assert asked_groups(flat(None), 5)[0].topics is None
+    assert requested_groups(flat(None), 5)[0].topics is None
 
 
 def test_old_responses_have_the_topics_at_the_top() -> None:

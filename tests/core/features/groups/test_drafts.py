@@ -5,7 +5,7 @@ from odradek.core.errors import Refused
 from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.events import GroupHistory
 from odradek.core.features.groups.schema import GroupMetadataValue
-from odradek.core.features.groups.state_records import ROW_KINDS, RowKind
+from odradek.core.features.groups.state_records import RECORD_KINDS, GroupRecordKind
 
 
 class Names:
@@ -21,9 +21,9 @@ class Names:
 
 @pytest.fixture
 def draft(make_lab, monkeypatch):
-    monkeypatch.setitem(ROW_KINDS, 999, RowKind("test", True, "schema.GroupMetadataValue"))
+    monkeypatch.setitem(RECORD_KINDS, 999, GroupRecordKind("test", True, "schema.GroupMetadataValue"))
     lab = make_lab(batch_bytes_max=300)
-    return Draft(lab.shard.turn(lab.now, ShardOut()), Names())
+    return Draft(lab.shard.context(lab.now, ShardOut()), Names())
 
 
 def put(draft, name, text):
@@ -37,7 +37,7 @@ def test_only_the_last_value_of_a_row_is_written_and_only_if_it_differs(draft):
     put(draft, "a", "2")
     draft.write()
 
-    assert [len(act.records) for act in draft.t.out.acts] == [1]
+    assert [len(act.records) for act in draft.ctx.out.acts] == [1]
 
 
 def test_a_row_that_no_batch_can_hold_is_refused_and_the_draft_can_be_taken_back(draft):

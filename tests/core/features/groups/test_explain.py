@@ -93,7 +93,7 @@ def test_a_restart_empties_the_history_and_a_deletion_removes_it():
 
     member.leave()
     assert [one.cause for one in explained(scene)[1]] == [events.LEFT] * 2
-    scene.client.ask(DeleteGroupsRequest(groups_names=("g",)))
+    scene.client.request(DeleteGroupsRequest(groups_names=("g",)))
     assert asked(scene, "g").error_code == ErrorCode.GROUP_ID_NOT_FOUND
 
 
@@ -101,14 +101,14 @@ def test_other_clients_and_requests_for_several_groups_get_the_ordinary_descript
     scene = Scene(2)
     scene.settle(ClassicConsumer(scene))
 
-    assert scene.client.ask(DescribeGroupsRequest(groups=("g",))).groups[0].protocol_type == "consumer"
+    assert scene.client.request(DescribeGroupsRequest(groups=("g",))).groups[0].protocol_type == "consumer"
     assert asked(scene, "g", "other").protocol_type == "consumer"
 
 
 def test_the_api_and_the_form_of_release_0_3_give_the_same_history():
     scene = Scene(2)
     scene.settled("a")
-    response = scene.client.ask(DescribeGroupHistoryRequest(group_id="g"))
+    response = scene.client.request(DescribeGroupHistoryRequest(group_id="g"))
 
     assert (response.group_state, response.history) == ("Stable", asked(scene, "g").members[0].member_metadata)
-    assert scene.client.ask(DescribeGroupHistoryRequest(group_id="h")).error_code == ErrorCode.GROUP_ID_NOT_FOUND
+    assert scene.client.request(DescribeGroupHistoryRequest(group_id="h")).error_code == ErrorCode.GROUP_ID_NOT_FOUND

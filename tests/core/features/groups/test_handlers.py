@@ -16,8 +16,8 @@ from odradek.core.wire.membership import (
     SyncGroupRequest,
     SyncGroupRequestAssignment,
 )
+from tests.support.exchanges import booted, commit, committed, create, find, join_alone, joining
 from tests.support.lab import Client, Lab
-from tests.support.talk import booted, commit, committed, create, find, join_alone, joining
 
 MEMBER_ID_REQUIRED = ErrorCode.MEMBER_ID_REQUIRED
 
@@ -31,9 +31,9 @@ def bench() -> tuple[Lab, Client]:
 
 def join(client: Client, version: int, member: str = "") -> Any:
     request = joining("g", member)
-    answer = client.ask(request, version)
+    answer = client.request(request, version)
     if answer.error_code == MEMBER_ID_REQUIRED:
-        answer = client.ask(joining("g", answer.member_id), version)
+        answer = client.request(joining("g", answer.member_id), version)
     return answer
 
 
@@ -44,22 +44,22 @@ def sync(client: Client, version: int, joined: Any, assignment: bytes = b"x") ->
     )
     if version >= 5:
         request.protocol_type, request.protocol_name = "consumer", "range"
-    return client.ask(request, version)
+    return client.request(request, version)
 
 
 def beat(client: Client, joined: Any, version: int = 4) -> int:
     request = HeartbeatRequest(group_id="g", generation_id=joined.generation_id, member_id=joined.member_id)
-    return client.ask(request, version).error_code  # type: ignore[no-any-return]
+    return client.request(request, version).error_code  # type: ignore[no-any-return]
 
 
 def leave(client: Client, member: str, version: int = 5) -> Any:
     if version >= 3:
-        return client.ask(LeaveGroupRequest(group_id="g", members=(MemberIdentity(member_id=member),)), version)
-    return client.ask(LeaveGroupRequest(group_id="g", member_id=member), version)
+        return client.request(LeaveGroupRequest(group_id="g", members=(MemberIdentity(member_id=member),)), version)
+    return client.request(LeaveGroupRequest(group_id="g", member_id=member), version)
 
 
 def described(client: Client, *names: str, version: int = 6) -> Any:
-    return client.ask(DescribeGroupsRequest(groups=names), version).groups
+    return client.request(DescribeGroupsRequest(groups=names), version).groups
 
 
 # Living --------------------------------------------------------------------------------------------------------------
@@ -76,7 +76,7 @@ def test_one_member_joins_in_every_version(version: int) -> None:
 @pytest.mark.parametrize("version", range(10))
 def test_members_without_an_id_are_given_one_first_from_version_4_on(version: int) -> None:
     _, client = bench()
-    answer = client.ask(joining("g"), version)
+    answer = client.request(joining("g"), version)
     assert answer.error_code == (MEMBER_ID_REQUIRED if version >= 4 else 0)
     assert answer.member_id
 
@@ -112,11 +112,11 @@ def test_two_members_share_a_generation() -> None:
     two = lab.connect()
     first = join(one, 5)
     sync(one, 3, first)
-    given = two.ask(joining("g"), 5)
+    given = two.request(joining("g"), 5)
     two.send(joining("g", given.member_id), 5)
-    assert two.answers() == 0
+    assert two.responses_waiting() == 0
     assert beat(one, first) == ErrorCode.REBALANCE_IN_PROGRESS
-    again = one.ask(joining("g", first.member_id), 5)
+    again = one.request(joining("g", first.member_id), 5)
     other = two.take()
     assert (again.generation_id, other.generation_id, len(again.members), other.members) == (2, 2, 2, ())
 
@@ -134,7 +134,7 @@ def test_a_member_that_dies_between_join_and_sync_does_not_hold_the_others_up() 
     lab, one = bench()
     two = lab.connect()
     first = join(one, 5)
-    given = two.ask(joining("g"), 5)
+    given = two.request(joining("g"), 5)
     two.send(joining("g", given.member_id), 5)
     one.close()
     lab.sleep(60_000)
@@ -149,7 +149,7 @@ def test_no_member_gets_its_assignment_before_it_is_stored() -> None:
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     mine = SyncGroupRequestAssignment(member_id=joined.member_id, assignment=b"x")
     client.send(SyncGroupRequest(group_id="g", generation_id=1, member_id=joined.member_id, assignments=(mine,)), 3)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.release()
     assert client.take().error_code == 0
 
@@ -161,14 +161,14 @@ def test_a_generation_survives_a_restart(clean: bool) -> None:
     lab = Lab(files=lab.stop() if clean else lab.files).boot()
     client = lab.connect()
     request = HeartbeatRequest(group_id="g", generation_id=generation, member_id=member)
-    assert client.ask(request).error_code == 0
+    assert client.request(request).error_code == 0
     assert commit(client, "g", "t", 5, generation=generation, member=member) == 0
 
 
 def test_a_new_generation_fences_the_old_one_also_after_a_restart() -> None:
     lab, client = bench()
     member, generation = join_alone(client, "g")
-    client.ask(joining("g", member), 5)
+    client.request(joining("g", member), 5)
     client = Lab(files=lab.files).boot().connect()
     assert commit(client, "g", "t", 5, generation=generation + 5, member=member) == ErrorCode.ILLEGAL_GENERATION
 
@@ -179,13 +179,13 @@ def test_a_new_generation_fences_the_old_one_also_after_a_restart() -> None:
 def test_before_the_offsets_topic_there_is_no_coordinator() -> None:
     _, client = booted()
     missing = ErrorCode.COORDINATOR_NOT_AVAILABLE
-    assert client.ask(joining("g")).error_code == missing
-    assert client.ask(HeartbeatRequest(group_id="g", generation_id=1, member_id="m")).error_code == missing
-    assert client.ask(SyncGroupRequest(group_id="g", generation_id=1, member_id="m")).error_code == missing
+    assert client.request(joining("g")).error_code == missing
+    assert client.request(HeartbeatRequest(group_id="g", generation_id=1, member_id="m")).error_code == missing
+    assert client.request(SyncGroupRequest(group_id="g", generation_id=1, member_id="m")).error_code == missing
     assert leave(client, "m").error_code == missing
     assert described(client, "g")[0].error_code == missing
-    assert client.ask(DeleteGroupsRequest(groups_names=("g",))).results[0].error_code == missing
-    assert client.ask(ListGroupsRequest()).groups == ()
+    assert client.request(DeleteGroupsRequest(groups_names=("g",))).results[0].error_code == missing
+    assert client.request(ListGroupsRequest()).groups == ()
 
 
 # What administrators ask ---------------------------------------------------------------------------------------------
@@ -205,7 +205,7 @@ def test_groups_are_described_in_every_version(version: int) -> None:
 def test_the_operations_of_a_group_are_listed_on_request() -> None:
     _, client = bench()
     join_alone(client, "g")
-    (group,) = client.ask(DescribeGroupsRequest(groups=("g",), include_authorized_operations=True)).groups
+    (group,) = client.request(DescribeGroupsRequest(groups=("g",), include_authorized_operations=True)).groups
     assert group.authorized_operations == sum(1 << operation for operation in (3, 6, 8, 10, 11))
 
 
@@ -219,7 +219,7 @@ def test_groups_of_all_shards_are_listed_in_every_version(version: int) -> None:
     _, client = bench()
     for number in range(8):
         commit(client, f"g{number}", "t", 1)
-    found = {group.group_id for group in client.ask(ListGroupsRequest(), version).groups}
+    found = {group.group_id for group in client.request(ListGroupsRequest(), version).groups}
     assert found == {f"g{number}" for number in range(8)}
 
 
@@ -227,7 +227,7 @@ def test_groups_are_listed_by_state() -> None:
     _, client = bench()
     join_alone(client, "g")
     commit(client, "other", "t", 1)
-    answer = client.ask(ListGroupsRequest(states_filter=("Stable",)), 5)
+    answer = client.request(ListGroupsRequest(states_filter=("Stable",)), 5)
     assert [group.group_id for group in answer.groups] == ["g"]
 
 
@@ -236,7 +236,7 @@ def test_groups_are_deleted_in_every_version(version: int) -> None:
     _, client = bench()
     commit(client, "g", "t", 7)
     join_alone(client, "busy")
-    results = client.ask(DeleteGroupsRequest(groups_names=("g", "busy", "none")), version).results
+    results = client.request(DeleteGroupsRequest(groups_names=("g", "busy", "none")), version).results
     codes = {result.group_id: result.error_code for result in results}
     assert codes == {"g": 0, "busy": ErrorCode.NON_EMPTY_GROUP, "none": ErrorCode.GROUP_ID_NOT_FOUND}
     assert committed(client, "g", "t").committed_offset == -1
@@ -245,7 +245,7 @@ def test_groups_are_deleted_in_every_version(version: int) -> None:
 def test_a_group_named_twice_is_deleted_once() -> None:
     _, client = bench()
     commit(client, "g", "t", 7)
-    results = client.ask(DeleteGroupsRequest(groups_names=("g", "g"))).results
+    results = client.request(DeleteGroupsRequest(groups_names=("g", "g"))).results
     assert [result.error_code for result in results] == [0]
 
 
@@ -257,14 +257,14 @@ def test_members_that_wait_when_the_disk_is_full_are_sent_to_look_again() -> Non
     two = lab.connect()
     first = join(one, 5)
     sync(one, 3, first)
-    given = two.ask(joining("g"), 5)
+    given = two.request(joining("g"), 5)
     two.send(joining("g", given.member_id), 5)
     lab.fail = lambda effect: "ENOSPC" if isinstance(effect, ef.Append) else None
     assert commit(one, "g", "t", 1, generation=1, member=first.member_id) != 0
     lab.fail = lambda effect: None
     assert two.take().error_code == ErrorCode.NOT_COORDINATOR
     lab.sleep(1)
-    assert one.ask(joining("g", first.member_id), 5).error_code == 0
+    assert one.request(joining("g", first.member_id), 5).error_code == 0
 
 
 def test_a_group_lives_on_after_a_full_disk() -> None:
@@ -288,4 +288,4 @@ def test_an_impossible_member_is_refused() -> None:
         protocol_type="consumer",
         protocols=(JoinGroupRequestProtocol(name="range", metadata=b""),),
     )
-    assert client.ask(request).error_code == ErrorCode.INVALID_SESSION_TIMEOUT
+    assert client.request(request).error_code == ErrorCode.INVALID_SESSION_TIMEOUT

@@ -27,8 +27,8 @@ def test_a_group_that_is_created_again_continues_its_history():
 
 def test_a_shard_that_resigns_gives_its_histories_back(lab):
     lab.stable(2)
-    assert lab.shard.room.histories.used > 0
+    assert lab.shard.memory_budget.histories.used > 0
 
     lab.shard.resign(lab.now, ShardOut())
 
-    assert lab.shard.room.histories.used == 0
+    assert lab.shard.memory_budget.histories.used == 0

@@ -3,7 +3,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from odradek.core.features.groups.ledger import GroupLedger
-from odradek.core.features.groups.memory_budget import Room
+from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.features.groups.schema import (
     GroupMetadataValue,
     OffsetCommitValue,
@@ -37,7 +37,7 @@ FOREIGN = st.tuples(st.sampled_from([b"\x00\x03a", b"\x00\x10b"]), st.none() | s
 
 
 def replay(records: list[tuple[bytes, bytes | None]]) -> GroupLedger:
-    ledger = GroupLedger(foreign_max=10, room=Room(1 << 20))
+    ledger = GroupLedger(foreign_max=10, memory_budget=CoordinatorMemory(1 << 20))
     for key, value in records:
         ledger.apply(key, value)
     return ledger

@@ -12,10 +12,10 @@ TOO_LARGE = tuple([f"{number:0240}" for number in range(20)])
 def test_a_rejected_join_is_not_reported_as_a_join():
     scene = Scene(message_max_bytes=4_000)
     scene.joined("a")
-    before = scene.told()
+    before = scene.history_texts()
 
-    assert Consumer(scene, "b", subscribed_topic_names=TOO_LARGE).ask() == ErrorCode.UNKNOWN_SERVER_ERROR
-    assert scene.told() == [*before, "assignment too large to store"]
+    assert Consumer(scene, "b", subscribed_topic_names=TOO_LARGE).send_heartbeat() == ErrorCode.UNKNOWN_SERVER_ERROR
+    assert scene.history_texts() == [*before, "assignment too large to store"]
 
 
 @pytest.mark.parametrize("member_id", ["a", "b"])
@@ -24,5 +24,5 @@ def test_a_static_member_that_is_rejected_has_neither_resumed_nor_replaced_anoth
     scene.joined("a", instance_id="i").leave(-2)
     returning = Consumer(scene, member_id, instance_id="i", subscribed_topic_names=TOO_LARGE)
 
-    assert returning.ask() == ErrorCode.UNKNOWN_SERVER_ERROR
-    assert scene.told()[-2:] == [events.PAUSED, "assignment too large to store"]
+    assert returning.send_heartbeat() == ErrorCode.UNKNOWN_SERVER_ERROR
+    assert scene.history_texts()[-2:] == [events.PAUSED, "assignment too large to store"]

@@ -2,12 +2,12 @@ import pytest
 
 from odradek.core.config.totals import NEARLY_FULL
 from odradek.core.errors import ErrorCode
-from odradek.core.features.groups.memory_budget import Room
-from tests.support.talk import booted, commit, create, find, join_alone
+from odradek.core.features.groups.memory_budget import CoordinatorMemory
+from tests.support.exchanges import booted, commit, create, find, join_alone
 
 
 def test_there_is_room_up_to_the_bound_and_again_when_bytes_are_given_back() -> None:
-    room = Room(10)
+    room = CoordinatorMemory(10)
     room.take(8)
     assert room.has(2)
     assert not room.has(3)
@@ -16,7 +16,7 @@ def test_there_is_room_up_to_the_bound_and_again_when_bytes_are_given_back() -> 
 
 
 def test_a_group_that_needs_no_more_than_it_holds_is_never_refused() -> None:
-    room = Room(10)
+    room = CoordinatorMemory(10)
     room.take(20)  # a log brought them back under a smaller bound
     assert room.has(0)
     assert room.has(-1)
@@ -25,7 +25,7 @@ def test_a_group_that_needs_no_more_than_it_holds_is_never_refused() -> None:
 
 def test_nothing_is_given_back_that_was_not_taken() -> None:
     with pytest.raises(AssertionError):
-        Room(10).take(-1)
+        CoordinatorMemory(10).take(-1)
 
 
 def test_a_program_with_random_groups_fills_the_room_for_itself_only() -> None:

@@ -1,8 +1,8 @@
 """The metrics of the groups that a node coordinates."""
 
 from odradek.core.features.groups.metrics import TABLES
+from tests.support.exchanges import booted, commit, create, find, join_alone
 from tests.support.readings import readings
-from tests.support.talk import booted, commit, create, find, join_alone
 
 GROUPS = "kafka_coordinator_group_groupmetadatamanager_"
 

@@ -8,9 +8,9 @@ from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.offset_deletion import DeletedTopics
 from odradek.core.limits import Limits
 from odradek.core.wire.groups import DeletableGroupResult
+from tests.support.exchanges import booted, commit, committed, create, deletion, find
 from tests.support.lab import Lab
 from tests.support.ledgers import ledger_with
-from tests.support.talk import booted, commit, committed, create, deletion, find
 
 WIDE = {("t", index): 1 for index in range(30)}
 
@@ -51,7 +51,7 @@ def test_the_next_coordinator_deletes_what_the_last_one_left() -> None:
     find(client, "g")
     for index in range(20):
         commit(client, "g", "t", 5, index)
-    client.ask(deletion("t"))
+    client.request(deletion("t"))
     assert GROUPS.of(lab.node.broker).hosts[0].shard.ledger.offsets
     client = Lab(files=lab.files, config=config).boot().connect()
     create(client, "t", 20)
@@ -66,4 +66,8 @@ def test_a_large_group_is_deleted_in_slices_and_cannot_change_meanwhile(make_lab
     assert (len(lab.shard.ledger.offsets["g"]), ticket in lab.answers) == (20, False)
     assert lab.answers[lab.join()].error_code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
     lab.wait(10)
-    assert (lab.answers[ticket], lab.listing(), lab.snapshot()) == (DeletableGroupResult(group_id="g"), [], [])
+    assert (lab.answers[ticket], lab.listing(), lab.snapshot()) == (
+        DeletableGroupResult(group_id="g"),
+        [],
+        [],
+    )

@@ -20,8 +20,7 @@ from odradek.core.wire.commits import (
     OffsetFetchRequestTopic,
     OffsetFetchRequestTopics,
 )
-from tests.support.lab import Client, Lab
-from tests.support.talk import (
+from tests.support.exchanges import (
     booted,
     commit,
     committed,
@@ -29,11 +28,12 @@ from tests.support.talk import (
     create,
     deletion,
     fetch,
+    fetched_records,
     find,
     join_alone,
     offset_fetching,
-    told,
 )
+from tests.support.lab import Client, Lab
 
 UNKNOWN = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
@@ -48,7 +48,7 @@ def bench() -> tuple[Lab, Client, bytes]:
 def commit_in(client: Client, version: int, name: str, topic_id: bytes, offset: int) -> Any:
     part = OffsetCommitRequestPartition(partition_index=0, committed_offset=offset, committed_metadata="note")
     topic = OffsetCommitRequestTopic(name=name, topic_id=topic_id, partitions=(part,))
-    return client.ask(OffsetCommitRequest(group_id="g", topics=(topic,)), version).topics[0]
+    return client.request(OffsetCommitRequest(group_id="g", topics=(topic,)), version).topics[0]
 
 
 def asked(version: int, name: str = "t", topic_id: bytes = bytes(16), every: bool = False) -> OffsetFetchRequest:
@@ -82,7 +82,7 @@ ASKING = [(version, every) for version in range(1, 11) for every in (False, True
 def test_an_offset_is_fetched_in_every_version(version: int, every: bool) -> None:
     _, client, topic_id = bench()
     commit(client, "g", "t", 42, metadata="note")
-    answer = client.ask(asked(version, topic_id=topic_id, every=every), version)
+    answer = client.request(asked(version, topic_id=topic_id, every=every), version)
     found = part_of(answer, version)
     assert (found.committed_offset, found.metadata, found.error_code) == (42, "note", 0)
     if version >= 10:
@@ -101,7 +101,7 @@ def test_known_and_unknown_topics_of_one_commit_each_have_their_outcome_in_order
     create(client, "u")
     part = OffsetCommitRequestPartition(partition_index=0, committed_offset=1, committed_metadata="")
     topics = tuple(OffsetCommitRequestTopic(name=name, partitions=(part,)) for name in ("t", "none", "u"))
-    answer = client.ask(OffsetCommitRequest(group_id="g", topics=topics), 9)
+    answer = client.request(OffsetCommitRequest(group_id="g", topics=topics), 9)
     assert [(topic.name, topic.partitions[0].error_code) for topic in answer.topics] == [
         ("t", 0),
         ("none", UNKNOWN),
@@ -117,7 +117,7 @@ def test_offsets_of_partitions_that_do_not_exist_are_not_committed(version: int)
         for index in (99, 1, -3, 0)
     )
     topic = OffsetCommitRequestTopic(name="t", topic_id=topic_id, partitions=parts)
-    (answer,) = client.ask(OffsetCommitRequest(group_id="g", topics=(topic,)), version).topics
+    (answer,) = client.request(OffsetCommitRequest(group_id="g", topics=(topic,)), version).topics
     assert [(part.partition_index, part.error_code) for part in answer.partitions] == [
         (99, UNKNOWN),
         (1, 0),
@@ -131,7 +131,7 @@ def test_an_unknown_topic_id_is_told_beside_the_known_ones() -> None:
     _, client, topic_id = bench()
     commit(client, "g", "t", 42)
     wanted = tuple(OffsetFetchRequestTopics(topic_id=one, partition_indexes=(0,)) for one in (b"x" * 16, topic_id))
-    answer = client.ask(OffsetFetchRequest(groups=(OffsetFetchRequestGroup(group_id="g", topics=wanted),)), 10)
+    answer = client.request(OffsetFetchRequest(groups=(OffsetFetchRequestGroup(group_id="g", topics=wanted),)), 10)
     found = {topic.topic_id: topic.partitions[0] for topic in answer.groups[0].topics}
     assert found[topic_id].committed_offset == 42
     assert found[b"x" * 16].error_code == ErrorCode.UNKNOWN_TOPIC_ID
@@ -142,7 +142,7 @@ def test_several_groups_are_fetched_at_once() -> None:
     for number in range(5):
         commit(client, f"g{number}", "t", number)
     groups = tuple(offset_fetching(f"g{number}", "t").groups[0] for number in range(5))
-    answer = client.ask(OffsetFetchRequest(groups=groups), 9)
+    answer = client.request(OffsetFetchRequest(groups=groups), 9)
     assert [(g.group_id, g.topics[0].partitions[0].committed_offset) for g in answer.groups] == [
         (f"g{number}", number) for number in range(5)
     ]
@@ -152,7 +152,7 @@ def test_an_offset_is_answered_as_committed_only_when_it_is_durable() -> None:
     lab, client, _ = bench()
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     client.send(committing("g", "t", 5), 9)
-    assert client.answers() == 0
+    assert client.responses_waiting() == 0
     lab.release()
     assert client.take().topics[0].partitions[0].error_code == 0
 
@@ -170,7 +170,7 @@ def test_committed_offsets_survive_a_restart(clean: bool) -> None:
 def test_a_deleted_topic_takes_its_offsets_along() -> None:
     lab, client, _ = bench()
     commit(client, "g", "t", 5)
-    client.ask(deletion("t"))
+    client.request(deletion("t"))
     create(client, "t")
     assert committed(client, "g", "t").committed_offset == -1
     client = Lab(files=lab.files).boot().connect()
@@ -196,7 +196,7 @@ def test_without_a_coordinator_every_partition_says_so() -> None:
     create(client, "t")
     assert commit(client, "g", "t", 5) == ErrorCode.COORDINATOR_NOT_AVAILABLE
     for version in range(1, 10):
-        answer = client.ask(asked(version), version)
+        answer = client.request(asked(version), version)
         if version == 1:
             code = answer.topics[0].partitions[0].error_code
         else:
@@ -206,13 +206,13 @@ def test_without_a_coordinator_every_partition_says_so() -> None:
 
 def test_a_commit_of_nothing_is_answered() -> None:
     _, client, _ = bench()
-    assert client.ask(OffsetCommitRequest(group_id="g"), 9).topics == ()
+    assert client.request(OffsetCommitRequest(group_id="g"), 9).topics == ()
 
 
 def delete_offset(client: Client, name: str, index: int = 0) -> Any:
     part = OffsetDeleteRequestPartition(partition_index=index)
     topic = OffsetDeleteRequestTopic(name=name, partitions=(part,))
-    return client.ask(OffsetDeleteRequest(group_id="g", topics=(topic,)))
+    return client.request(OffsetDeleteRequest(group_id="g", topics=(topic,)))
 
 
 def test_an_offset_is_deleted_for_good() -> None:
@@ -249,7 +249,7 @@ def test_the_records_of_commits_are_in_kafkas_own_schema() -> None:
     lab, client, _ = bench()
     commit(client, "g", "t", 5, metadata="note")
     shard = shard_of("g", len(GROUPS.of(lab.node.broker).hosts))
-    (record,) = told(fetch(client, "__consumer_offsets", 0, shard))
+    (record,) = fetched_records(fetch(client, "__consumer_offsets", 0, shard))
     assert record.key == b"\x00\x01" + b"\x00\x01g" + b"\x00\x01t" + b"\x00\x00\x00\x00"
     assert record.value is not None
     assert record.value[2:10] == (5).to_bytes(8, "big")

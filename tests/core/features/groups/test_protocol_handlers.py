@@ -15,5 +15,5 @@ from tests.support.streams import StreamsScene, StreamThread
 def test_the_streams_protocol_is_refused_with_advice_until_it_is_enabled(options, advice):
     member = StreamThread(scene := StreamsScene(**options), "a")
 
-    assert member.ask() == scene.described().error_code == ErrorCode.UNSUPPORTED_VERSION
-    assert advice in member.answer.error_message
+    assert member.send_heartbeat() == scene.described().error_code == ErrorCode.UNSUPPORTED_VERSION
+    assert advice in member.response.error_message

@@ -5,7 +5,7 @@ from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.member import Client, GroupMember
 from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.config import GroupConfig
-from odradek.core.features.groups.memory_budget import Room
+from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.features.groups.responses import (
     commit_error,
     coordinator_error,
@@ -73,7 +73,7 @@ def test_a_refused_join_has_no_generation() -> None:
 
 
 def test_another_leader_can_be_shown() -> None:
-    group = Group("g", 0, 4, Room(1 << 20))
+    group = Group("g", 0, 4, CoordinatorMemory(1 << 20))
     member = GroupMember("m", None, Client("c", "h"), 1, 1, {"range": b"x"})
     group.add(member, "consumer")
     assert joined(group, member, with_members=False).leader == "m"
@@ -82,7 +82,7 @@ def test_another_leader_can_be_shown() -> None:
 
 @pytest.mark.parametrize("version", range(10))
 def test_join_answers_can_be_written_in_every_version(version: int) -> None:
-    group = Group("g", 0, 4, Room(1 << 20))
+    group = Group("g", 0, 4, CoordinatorMemory(1 << 20))
     member = GroupMember("m", "i", Client("c", "h"), 1, 1, {"range": b"x"})
     group.add(member, "consumer")
     group.move(GroupState.PREPARING, 0)
@@ -99,7 +99,7 @@ def test_join_answers_can_be_written_in_every_version(version: int) -> None:
 
 @pytest.mark.parametrize("version", range(6))
 def test_sync_answers_can_be_written_in_every_version(version: int) -> None:
-    group = Group("g", 0, 4, Room(1 << 20))
+    group = Group("g", 0, 4, CoordinatorMemory(1 << 20))
     member = GroupMember("m", None, Client("c", "h"), 1, 1, {"range": b"x"})
     group.add(member, "consumer")
     for body in (synced(group, member), sync_error(ErrorCode.NOT_COORDINATOR)):

@@ -6,7 +6,7 @@ import pytest
 from odradek.core.coordinator.out import Budget, ShardOut
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.groups.config import GroupConfig
-from odradek.core.features.groups.memory_budget import Room
+from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.features.groups.shard import Shard
 from odradek.core.limits import Limits
 from odradek.core.types import MS, Now
@@ -113,7 +113,7 @@ def test_a_group_loaded_with_too_many_members_rebalances(make_lab: Any) -> None:
 
 
 def test_a_shard_without_groups_wakes_only_to_look_for_expired_offsets() -> None:
-    shard = Shard(0, GroupConfig(), Limits(), Random(1), Room(1 << 20))
+    shard = Shard(0, GroupConfig(), Limits(), Random(1), CoordinatorMemory(1 << 20))
     assert shard.deadline is None
     shard.loaded(Budget(1), Now(5 * MS, 0), ShardOut())
     assert shard.deadline == 600_005 * MS

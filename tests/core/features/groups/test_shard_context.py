@@ -7,9 +7,9 @@ from odradek.core.coordinator.out import Reply, ShardAppend, ShardOut
 from odradek.core.features.groups.cluster_view import ClusterView
 from odradek.core.features.groups.config import GroupConfig
 from odradek.core.features.groups.ledger import GroupLedger
-from odradek.core.features.groups.memory_budget import Room
+from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.features.groups.schema import LedgerChange, OffsetCommitValue, OffsetKey, offset_change
-from odradek.core.features.groups.shard_context import BATCH_OVERHEAD, SESSION, Timer, Turn, record_bytes
+from odradek.core.features.groups.shard_context import BATCH_OVERHEAD, SESSION, ShardContext, Timer, record_bytes
 from odradek.core.features.groups.table import GroupTable
 from odradek.core.features.groups.uncommitted import UncommittedChanges
 from odradek.core.limits import Limits
@@ -18,18 +18,18 @@ from odradek.core.types import MS, Now
 from tests.support.ledgers import restated
 
 
-def turn(batch_bytes_max: int = 10_000) -> Turn:
+def turn(batch_bytes_max: int = 10_000) -> ShardContext:
     config = GroupConfig(batch_bytes_max=batch_bytes_max)
-    return Turn(
+    return ShardContext(
         config,
         Limits(),
         Random(1),
-        GroupLedger(10, Room(1 << 20)),
+        GroupLedger(10, CoordinatorMemory(1 << 20)),
         UncommittedChanges(),
         Timers(),
         Now(7 * MS, 1_000),
         ShardOut(),
-        GroupTable(10, Room(1 << 20)),
+        GroupTable(10, CoordinatorMemory(1 << 20)),
         ClusterView(),
     )
 

@@ -7,7 +7,7 @@ from odradek.core.features.groups.classic import rules as classic
 def test_a_group_that_replaces_another_continues_its_history_and_nothing_else(lab):
     lab.stable()
     parked, timers = lab.join(), len(lab.shard.timers)
-    t = lab.shard.turn(lab.now, ShardOut())
+    t = lab.shard.context(lab.now, ShardOut())
 
     lab.shard.table.enter(t, new := classic.blank(t, "g"))
     lab.take(t.out)
@@ -15,4 +15,4 @@ def test_a_group_that_replaces_another_continues_its_history_and_nothing_else(la
     assert lab.answers[parked].error_code == ErrorCode.REBALANCE_IN_PROGRESS
     assert (timers, len(lab.shard.timers)) == (4, 1)
     assert [one.text for one in new.history][:: len(new.history.events) - 1] == [events.JOINED, events.CONVERTED]
-    assert lab.shard.room.used == new.weight + lab.shard.ledger.weights["g"]
+    assert lab.shard.memory_budget.used == new.weight + lab.shard.ledger.weights["g"]

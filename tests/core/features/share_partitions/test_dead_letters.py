@@ -6,9 +6,9 @@ from odradek.core.base.work import finished
 from odradek.core.records.batch import ZSTD
 from odradek.core.records.build import Record, build
 from odradek.core.records.read import keys_and_values
+from tests.support.exchanges import batch, create, fetch, fetched_records, produce
 from tests.support.lab import Lab
 from tests.support.sharing import ACCEPT, REJECT, RELEASE, SMALL, Sharer, positions, queue
-from tests.support.talk import batch, create, fetch, produce, told
 from tests.support.transacting import hold_appends
 
 LETTERS = {"errors_deadletterqueue_topic_name": "dlq.t", "share_delivery_count_limit": "2"}
@@ -19,7 +19,7 @@ ENABLED = {"errors_deadletterqueue_group_enable": "true"}
 def letters(client):
     return [
         (it.value, {name[13:].decode(): text.decode() for name, text in it.headers})
-        for it in told(fetch(client, "dlq.t", 0))
+        for it in fetched_records(fetch(client, "dlq.t", 0))
     ]
 
 
@@ -78,10 +78,10 @@ def test_a_letter_that_is_refused_for_a_while_is_sent_again():
     create(client, "dlq.t", **ENABLED)
     leader = lab.node.broker.leader_of("dlq.t", 0)
     a.take()
-    leader.short = True
+    leader.under_min_isr = True
     a.ack((0, 0, REJECT))
     assert lab.noted("dead letters wait for their topic")
-    leader.short = False
+    leader.under_min_isr = False
     lab.sleep(500)
     assert len(letters(client)) == 1
 

@@ -13,6 +13,17 @@ from odradek.core.limits import Limits
 from odradek.core.node import Node
 from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.wire.share import ForgottenTopic, ShareGroupHeartbeatRequest
+from tests.support.exchanges import (
+    altering,
+    batch,
+    coordinating,
+    create,
+    creation,
+    delete_records,
+    deletion,
+    produce,
+    production,
+)
 from tests.support.lab import Client, Lab
 from tests.support.secured import as_user, limit
 from tests.support.sharing import (
@@ -30,18 +41,7 @@ from tests.support.sharing import (
     positions,
     queue,
 )
-from tests.support.talk import (
-    altering,
-    batch,
-    coordinating,
-    create,
-    creation,
-    delete_records,
-    deletion,
-    produce,
-    production,
-)
-from tests.support.two_towns import ready_town
+from tests.support.two_clusters import ready_cluster
 
 EXACT = {"share_acquire_mode": 1}
 
@@ -106,7 +106,7 @@ def test_an_expired_lock_gives_the_records_to_a_member_that_waits():
     a.take()
     b.client.send(b.fetching(max_wait_ms=40_000), 2)
     lab.sleep(29_999)
-    assert not b.client.answers()
+    assert not b.client.responses_waiting()
 
     lab.sleep(1)
 
@@ -162,13 +162,13 @@ def test_a_session_takes_its_requests_in_order():
     lab, _, a = queue(1, config={"group.share.max.share.sessions": "1"})
     assert a.ack(epoch=1) == ErrorCode.SHARE_SESSION_NOT_FOUND
     assert a.ack(epoch=0) == ErrorCode.INVALID_SHARE_SESSION_EPOCH
-    assert a.client.ask(a.fetching((0, 0, ACCEPT), epoch=0), 2).error_code == ErrorCode.INVALID_REQUEST
+    assert a.client.request(a.fetching((0, 0, ACCEPT), epoch=0), 2).error_code == ErrorCode.INVALID_REQUEST
     a.take(epoch=0)
     assert a.ack(epoch=2) == ErrorCode.INVALID_SHARE_SESSION_EPOCH
     assert a.ack((0, 0, ACCEPT), epoch=1) == 0
     b = other(a)
     b.client.send(b.fetching(max_wait_ms=300), 2)
-    assert not b.client.answers()
+    assert not b.client.responses_waiting()
     lab.sleep(300)
     assert b.client.take().error_code == ErrorCode.SHARE_SESSION_LIMIT_REACHED
 
@@ -194,7 +194,7 @@ def test_waiting_members_get_new_records_in_turns():
 def test_a_fetch_waits_for_min_bytes():
     _, client, a = queue(1)
     a.client.send(a.fetching(max_wait_ms=500, min_bytes=200), 2)
-    assert not a.client.answers()
+    assert not a.client.responses_waiting()
     fill(client, 20)
     assert acquired(a.client.take().responses[0].partitions[0]) == [(0, 20, 1)]
 
@@ -205,7 +205,7 @@ def test_no_partition_of_a_session_is_starved():
     for index in (0, 0, 1, 1):
         produce(client, "u", batch(b"v"), index)
     member = Sharer(lab, topic_id, "b", indexes=(0, 1)).join("u")
-    answers = [member.client.ask(member.fetching(max_records=1), 2).responses[0] for _ in range(4)]
+    answers = [member.client.request(member.fetching(max_records=1), 2).responses[0] for _ in range(4)]
     assert [it.partition_index for one in answers for it in one.partitions if it.acquired_records] == [0, 1, 0, 1]
 
 
@@ -222,7 +222,7 @@ def test_a_node_without_room_delivers_a_few_records_and_gets_its_memory_back():
     assert a.take((0, 15, ACCEPT)) == [(16, 31, 1)]
     a.leave()
     shares = SHARE_PARTITIONS.of(lab.node.broker)
-    assert (shares.room.used, shares.partitions, shares.sessions.entries) == (0, {}, 0)
+    assert (shares.memory_budget.used, shares.partitions, shares.sessions.entries) == (0, {}, 0)
 
 
 def test_acknowledgements_and_delivery_counts_survive_a_kill():
@@ -238,7 +238,7 @@ def test_an_acknowledgement_is_answered_only_when_it_is_synced():
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     a.client.send(a.acking((0, 1, ACCEPT)), 2)
     lab.sleep(100)
-    assert not a.client.answers()
+    assert not a.client.responses_waiting()
     lab.hold = lambda effect: False
     lab.release()
     assert a.client.take().responses[0].partitions[0].error_code == 0
@@ -271,7 +271,7 @@ def test_deleted_records_are_skipped_and_their_holder_may_still_accept_them():
 def test_a_fetch_that_waits_is_told_when_its_topic_is_deleted():
     _, client, a = queue()
     a.client.send(a.fetching(max_wait_ms=500), 2)
-    client.ask(deletion("t"))
+    client.request(deletion("t"))
     assert a.client.take().responses[0].partitions[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     assert a.fetch().error_code == ErrorCode.UNKNOWN_TOPIC_ID
 
@@ -295,7 +295,7 @@ def test_a_member_is_held_to_its_consumer_byte_rate():
     limit(client, {"user": "app"}, consumer_byte_rate=10)
     as_user(a.client)
 
-    answer = a.client.ask(a.fetching(), 2)
+    answer = a.client.request(a.fetching(), 2)
 
     assert acquired(answer.responses[0].partitions[0]) == [(0, 99, 1)]
     assert answer.throttle_time_ms > 0
@@ -371,7 +371,7 @@ def test_a_fetch_that_waits_gets_a_record_of_its_last_page(monkeypatch):
     monkeypatch.setattr(fetch_handlers, "PAGE_MAX", 10)
     _, client, a = wide(35)
     a.client.send(a.fetching(max_wait_ms=500, min_bytes=10_000), 2)
-    assert not a.client.answers()
+    assert not a.client.responses_waiting()
     produce(client, "wide", batch(b"v"), 34)
     assert acquired(a.client.take().responses[0].partitions[34]) == [(0, 0, 1)]
 
@@ -394,7 +394,7 @@ def test_pipelined_requests_take_effect_in_their_order_although_the_first_waits(
     lab, client, a = queue()
     for request in (a.fetching(max_wait_ms=500), a.acking((0, 0, RELEASE)), a.fetching(), a.acking((0, 0, ACCEPT))):
         a.client.send(request, 2)
-    assert not a.client.answers()
+    assert not a.client.responses_waiting()
 
     fill(client, 1)
     lab.sleep(100)
@@ -421,7 +421,7 @@ def test_a_pipelined_acknowledgement_does_not_overtake_one_that_takes_turns():
     long = a.fetching((0, 0, ACCEPT))
     long.topics[0].partitions = long.topics[0].partitions[::-1]
     a.client.send(long, 2)
-    assert not a.client.answers()
+    assert not a.client.responses_waiting()
     lab.mono += 1
 
     a.client.send(a.acking((0, 0, RELEASE)), 2)
@@ -488,7 +488,7 @@ def test_an_idle_session_of_a_group_without_state_causes_no_work():
     stranger = Sharer(lab, a.topic_id, group="other")
     stranger.fetch()
     lab.sleep(10_000)
-    assert [one.begun <= 2 for one in SHARE_PARTITIONS.of(lab.node.broker).partitions.values()] == [True]
+    assert [one.last_request_sent <= 2 for one in SHARE_PARTITIONS.of(lab.node.broker).partitions.values()] == [True]
     stranger.join().fetch()
     lab.sleep(100)
     assert stranger.take() == []
@@ -551,18 +551,18 @@ def joining(member: Sharer) -> ShareGroupHeartbeatRequest:
 
 
 def test_a_partition_with_an_error_does_not_starve_one_that_needs_a_proof():
-    town, request = ready_town(3), creation("t")
+    town, request = ready_cluster(3), creation("t")
     request.topics[0].replication_factor = 3
-    topic_id = town.ask(1, request).topics[0].topic_id
-    town.ask(1, altering(GROUP_RESOURCE, "g", share_auto_offset_reset="earliest"))
-    town.ask(1, coordinating("g", 4))
+    topic_id = town.request(1, request).topics[0].topic_id
+    town.request(1, altering(GROUP_RESOURCE, "g", share_auto_offset_reset="earliest"))
+    town.request(1, coordinating("g", 4))
     town.run(1_000)
     leader = town.labs[1].node.broker.metadata.image.topics["t"].partitions[0].leader
     a, client = Sharer(town.labs[leader], topic_id, indexes=(0, 7)), town.client(leader)
     for node in town.labs:
-        town.ask(node, joining(a))
+        town.request(node, joining(a))
     town.run(2_000)
-    written = town.ask(leader, production("t", batch(b"v"), topic_id=topic_id))
+    written = town.request(leader, production("t", batch(b"v"), topic_id=topic_id))
     assert written.responses[0].partition_responses[0].error_code == 0
     found = []
 

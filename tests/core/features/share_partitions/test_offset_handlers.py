@@ -8,13 +8,13 @@ from tests.support.sharing import ACCEPT, Sharer, fill, positions, queue
 def reset(client, *starts, group="g", topic="t"):
     partitions = [wire.AlterShareGroupOffsetsRequestPartition(partition_index=at, start_offset=to) for at, to in starts]
     topics = (wire.AlterShareGroupOffsetsRequestTopic(topic_name=topic, partitions=tuple(partitions)),)
-    answer = client.ask(wire.AlterShareGroupOffsetsRequest(group_id=group, topics=topics), 0)
+    answer = client.request(wire.AlterShareGroupOffsetsRequest(group_id=group, topics=topics), 0)
     return answer.error_code or [one.error_code for one in answer.responses[0].partitions]
 
 
 def forget(client, *names, group="g"):
     topics = tuple(wire.DeleteShareGroupOffsetsRequestTopic(topic_name=name) for name in names)
-    answer = client.ask(wire.DeleteShareGroupOffsetsRequest(group_id=group, topics=topics), 0)
+    answer = client.request(wire.DeleteShareGroupOffsetsRequest(group_id=group, topics=topics), 0)
     return answer.error_code or [one.error_code for one in answer.responses]
 
 

@@ -4,8 +4,8 @@ import pytest
 
 from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from tests.support.compacting import Compacted
+from tests.support.exchanges import coordinating, find
 from tests.support.sharing import ACCEPT, SMALL, Sharer, acquired, configure, delivered, positions, queue
-from tests.support.talk import coordinating, find
 from tests.support.transacting import ONE_SHARD, another
 
 
@@ -23,7 +23,7 @@ def drained(member, **fields):
 )
 def test_markers_are_never_acquired_and_aborted_records_only_if_uncommitted_ones_are_read(level, expected, lag, most):
     lab, client, a = queue(config=ONE_SHARD, share_isolation_level=level)
-    client.ask(coordinating("x", 6, 1))
+    client.request(coordinating("x", 6, 1))
     x, y = another(lab, "x"), another(lab, "y")
     x.write(b"a")
     y.write(b"b")

@@ -12,7 +12,7 @@ from tests.support.sharing import SMALL, queue
 
 def ask(client, topic_id, entry):
     request, topic = _REQUESTS[type(entry)]
-    answer = client.ask(request(group_id="s", topics=(topic(topic_id=topic_id, partitions=(entry,)),)))
+    answer = client.request(request(group_id="s", topics=(topic(topic_id=topic_id, partitions=(entry,)),)))
     return answer.results[0].partitions[0]
 
 

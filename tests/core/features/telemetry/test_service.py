@@ -11,9 +11,9 @@ from odradek.core.limits import Limits
 from odradek.core.records.compress import pack
 from odradek.core.wire.versions import ApiVersionsRequest
 from odradek.io.broker.metrics.exposition import Exposition
+from tests.support.exchanges import booted
 from tests.support.pushing import metric, metrics_data, push, subscribe, subscribed
 from tests.support.secured import as_user
-from tests.support.talk import booted
 
 SENT = "org.apache.kafka.producer.sent"
 
@@ -116,7 +116,7 @@ def test_series_instances_and_the_fields_of_a_push_are_bounded(monkeypatch):
 
 def test_the_apis_are_advertised_with_a_page_for_metrics_or_with_a_subscription():
     def advertised(client):
-        return {one.api_key for one in client.ask(ApiVersionsRequest(), 2).api_keys} & {71, 72}
+        return {one.api_key for one in client.request(ApiVersionsRequest(), 2).api_keys} & {71, 72}
 
     _, client = booted()
     assert not advertised(client)

@@ -15,14 +15,14 @@ from odradek.io.tools.offline.durable import DurableFiles
 from odradek.io.tools.offline.quorum import QuorumRecovery
 from odradek.io.tools.offline.survey import Survey
 from odradek.sim.world.bucket import Objects
-from tests.support.talk import batch, creation, production
-from tests.support.tiers import TIERED, TieredTown, stored, value
-from tests.support.town import settings
+from tests.support.exchanges import batch, creation, production
+from tests.support.lab_cluster import settings
+from tests.support.tiers import TIERED, TieredCluster, stored, value
 
 
 def recover(town, files, root):
     """The controller goes on with these files, after `log recover-quorum`."""
-    node = town.decider
+    node = town.controller_id
     town.kill(node)
     for name, data in files.items():
         (root / name).parent.mkdir(parents=True, exist_ok=True)
@@ -37,9 +37,9 @@ def recover(town, files, root):
 
 def forgetful(before=20, after=40):
     """A town, and the files that its controller had after the first records."""
-    town = TieredTown(1)
+    town = TieredCluster(1)
     town.fill(before)
-    files = deepcopy(town.files[town.decider])
+    files = deepcopy(town.files[town.controller_id])
     for _ in range(2):
         town.fill(after // 2)
     return town, files
@@ -104,11 +104,11 @@ def test_nothing_is_deleted_if_the_bucket_does_not_reach_the_log_until_a_person_
 
 @pytest.mark.parametrize("is_behind", [False, True])
 def test_a_follower_keeps_the_records_before_the_start_of_a_stranded_leader_until_they_are_deleted(tmp_path, is_behind):
-    town = TieredTown(2)
+    town = TieredCluster(2)
     leader, (follower,) = town.leader, town.followers
     town.labs[follower].objects = Objects()  # So it keeps all its records.
     town.fill(10)
-    files = deepcopy(town.files[town.decider])
+    files = deepcopy(town.files[town.controller_id])
     town.fill(10)
     if is_behind:
         town.kill(follower)
@@ -131,10 +131,10 @@ def test_a_follower_keeps_the_records_before_the_start_of_a_stranded_leader_unti
 
 def test_the_objects_of_a_forgotten_topic_stay(tmp_path):
     town, files = forgetful(0, 0)
-    town.ask(1, creation("u", **TIERED))
+    town.request(1, creation("u", **TIERED))
     town.run(2000)
     for offset in range(12):
-        town.ask(1, production("u", batch(value(offset))), 12)
+        town.request(1, production("u", batch(value(offset))), 12)
     scanned(town)
     kept = set(town.objects)
     recover(town, files, tmp_path)
@@ -146,9 +146,9 @@ def test_the_objects_of_a_forgotten_topic_stay(tmp_path):
 
 
 def test_all_replicas_serve_adopted_records_and_know_their_producer(tmp_path):
-    town = TieredTown(2)
+    town = TieredCluster(2)
     town.fill(5)
-    files = deepcopy(town.files[town.decider])
+    files = deepcopy(town.files[town.controller_id])
     for offset in range(5, 30):
         data = batch(value(offset), producer_id=7, producer_epoch=0, base_sequence=offset - 5)
         assert town.produce(data).error_code == 0

@@ -8,11 +8,11 @@ from odradek.core.events import SpaceMeasured
 from odradek.core.features.tiering.downloads import RETRY_MS
 from odradek.core.features.tiering.feature import TIERING
 from odradek.core.log.tier import CACHE
-from tests.support.talk import (
+from tests.support.exchanges import (
     batch,
+    fetched_records,
     fetching,
     produce,
-    told,
     values,
 )
 from tests.support.tiers import (
@@ -66,9 +66,9 @@ def test_the_cache_is_bounded_and_filled_ahead_of_a_reader():
     offset, waits = 0, 0
     while offset < 195:
         client.send(fetching("t", (0, offset), wait_ms=500), 12)
-        waits += not client.answers()
+        waits += not client.responses_waiting()
         lab.sleep(1)
-        offset = told(client.take().responses[0].partitions[0])[-1].offset + 1
+        offset = fetched_records(client.take().responses[0].partitions[0])[-1].offset + 1
         sizes.append(sum(len(data) for file, data in lab.files.items() if file.startswith(CACHE)))
     assert waits <= 2
     assert max(sizes) <= 5000
@@ -119,10 +119,10 @@ def test_a_fetch_whose_download_is_rejected_over_the_limit_is_woken_to_try_again
     downloads.known.update(crowd)
     client.send(fetching("t", (0, 0), wait_ms=20_000), 12)
     lab.sleep(3 * RETRY_MS)
-    assert not client.answers()
+    assert not client.responses_waiting()
 
     downloads.known.clear()
     lab.sleep(2 * RETRY_MS)
 
-    assert client.answers()
-    assert told(client.take().responses[0].partitions[0])[0].offset == 0
+    assert client.responses_waiting()
+    assert fetched_records(client.take().responses[0].partitions[0])[0].offset == 0

@@ -9,7 +9,7 @@ from odradek.core.features.tiering.description import CopiedPiece
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from tests.support.compacting import LARGE, Compacted
 from tests.support.described import DESCRIBING, ROUND_MS, names, saved
-from tests.support.talk import alter, delete_records
+from tests.support.exchanges import alter, delete_records
 from tests.support.tiers import STORE
 
 

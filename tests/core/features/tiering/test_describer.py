@@ -4,9 +4,9 @@ from odradek.core import effects as ef
 from odradek.core.events import DENIED, UNAVAILABLE
 from tests.support.compacting import keyed
 from tests.support.described import DESCRIBING, ROUND_MS, lost, names, saved
-from tests.support.talk import commit, create, creation, deletion, find, produced, production
+from tests.support.exchanges import commit, create, creation, deletion, find, produced, production
+from tests.support.lab_cluster import LabCluster
 from tests.support.tiers import STORE, fill, filled, tiered_lab
-from tests.support.town import Town
 
 
 def describing(**more):
@@ -75,16 +75,16 @@ def test_with_interval_0_nothing_is_described():
 
 
 def test_other_brokers_take_over_and_clear_away_what_the_first_one_left():
-    town = Town(own=dict.fromkeys((1, 2, 3), STORE | DESCRIBING))
+    town = LabCluster(own=dict.fromkeys((1, 2, 3), STORE | DESCRIBING))
     assert town.run(20_000, lambda: town.ready)
     request = creation("t", cleanup_policy="compact")
     request.topics[0].replication_factor = 3
-    town.ask(1, request)
+    town.request(1, request)
 
     def write(word):
         town.run(15_000)
-        leader = next(node for node, lab in town.labs.items() if lab.node.broker.led("t", 0))
-        assert produced(town.ask(leader, production("t", bytes(keyed(word))), 12)).error_code == 0
+        leader = next(node for node, lab in town.labs.items() if lab.node.broker.local_leader("t", 0))
+        assert produced(town.request(leader, production("t", bytes(keyed(word))), 12)).error_code == 0
         town.run(4 * ROUND_MS)
         return leader
 
@@ -98,7 +98,7 @@ def test_other_brokers_take_over_and_clear_away_what_the_first_one_left():
     town.run(15_000)
     town.kill(1)
     town.run(15_000)
-    town.ask(2, deletion("t"))
+    town.request(2, deletion("t"))
     town.run(4 * ROUND_MS)
     assert (lost(town.objects).image.topics, names(town.objects, "log")) == ({}, [])
     assert len(names(town.objects, "cluster")) == 1

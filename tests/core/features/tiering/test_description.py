@@ -7,19 +7,19 @@ import pytest
 
 from odradek.core.base.work import finished
 from odradek.core.features.tiering import description as d
-from odradek.core.features.tiering.formats import DamagedObject, sealed
+from odradek.core.features.tiering.formats import DamagedObject, with_crc
 from odradek.core.quorum import records as r
 from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.security.sasl.records import DelegationTokenRecord
 from odradek.core.types import TopicPartition
-from tests.support.clusters import PaperCluster
+from tests.support.clusters import FakeCluster
 
 PARTITION = TopicPartition(bytes(range(16)), 3)
 COPY = d.CopiedLog(5, 2, (d.CopiedPiece(d.WriterStamp(1, 2, 3), 0, 7, 99),))
 
 
 def described(*records):
-    paper = PaperCluster()
+    paper = FakeCluster()
     paper.topic("t", 2)
     for record in records:
         paper.image.apply(record)
@@ -49,7 +49,7 @@ def test_changed_bytes_are_damage_and_with_a_new_checksum_no_other_error(decode)
         with pytest.raises(DamagedObject):
             decode(changed)
         with suppress(DamagedObject):
-            decode(sealed(bytes(changed[:-4])))
+            decode(with_crc(bytes(changed[:-4])))
 
 
 def test_secret_settings_and_tokens_are_left_out():

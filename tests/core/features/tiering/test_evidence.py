@@ -8,11 +8,11 @@ from odradek.core.features.tiering import names
 from odradek.core.features.tiering.feature import TIERING
 from odradek.sim.world.bucket import Objects
 from tests.support.bucket_findings import expire_locally, findings, named
-from tests.support.talk import batch, produce
+from tests.support.exchanges import batch, produce
 from tests.support.tiers import (
     CHECK_MS,
     GARBAGE_MS,
-    TieredTown,
+    TieredCluster,
     fails,
     fill,
     filled,
@@ -65,7 +65,7 @@ def test_the_janitor_keeps_older_manifests_if_the_newest_is_lost():
 
 
 def test_followers_keep_what_their_leader_has_uploaded_to_another_bucket():
-    town = TieredTown()
+    town = TieredCluster()
     old, followers = town.leader, town.followers
     town.labs[old].objects = elsewhere = Objects()
     town.fill(30)
@@ -82,7 +82,7 @@ def test_followers_keep_what_their_leader_has_uploaded_to_another_bucket():
 
 @pytest.mark.parametrize("is_elected", [False, True])
 def test_a_short_log_is_emptied_only_after_its_records_were_read_from_the_bucket(is_elected):
-    town = TieredTown(replicas=2, unclean_leader_election_enable="true")
+    town = TieredCluster(replicas=2, unclean_leader_election_enable="true")
     old, (short,) = town.leader, town.followers
     town.fill(3)
     town.kill(short)
@@ -103,7 +103,7 @@ def test_a_short_log_is_emptied_only_after_its_records_were_read_from_the_bucket
 
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_damaged_log_is_emptied_only_after_its_records_were_read_from_the_bucket(restarts):
-    town = TieredTown(replicas=2, local_retention_bytes="2000")
+    town = TieredCluster(replicas=2, local_retention_bytes="2000")
     (node,) = town.followers
     town.fill(32)
     log = town.log(node)

@@ -8,8 +8,8 @@ from odradek.core.features.tiering import forgotten
 from odradek.core.log.tier import local_range
 from odradek.sim.world.bucket import Objects
 from tests.core.features.tiering.test_adoption import recover, stranded
-from tests.support.talk import TOPIC, altering
-from tests.support.tiers import TieredTown, value
+from tests.support.exchanges import TOPIC, altering
+from tests.support.tiers import TieredCluster, value
 
 
 def enable_tiering(town):
@@ -19,11 +19,11 @@ def enable_tiering(town):
 def with_a_forgotten_tier(root, follower_state="in sync"):
     """Returns a town whose quorum has forgotten that `t` is tiered, its leader, and its follower.  The follower has
     the wrong bucket, so it still has records that the leader has deleted from its disk."""
-    town = TieredTown(2, remote_storage_enable="false")
+    town = TieredCluster(2, remote_storage_enable="false")
     leader, (follower,) = town.leader, town.followers
     town.labs[follower].objects = Objects()
     town.fill(10)
-    files = deepcopy(town.files[town.decider])
+    files = deepcopy(town.files[town.controller_id])
     enable_tiering(town)
     town.fill(10)
     if follower_state == "behind":
@@ -67,12 +67,12 @@ def test_a_new_tier_does_not_give_up_the_records_of_a_forgotten_one_until_they_a
 
 
 def test_a_topic_that_was_never_tiered_only_waits_for_one_listing_after_a_recovery(tmp_path):
-    town = TieredTown(2, remote_storage_enable="false")
+    town = TieredCluster(2, remote_storage_enable="false")
     leader, (follower,) = town.leader, town.followers
     town.fill(20)
     town.kill(follower)
     town.labs[leader].act(lambda now, out: town.log(leader).advance_start(7, 20, now, out))
-    recover(town, deepcopy(town.files[town.decider]), tmp_path)
+    recover(town, deepcopy(town.files[town.controller_id]), tmp_path)
     town.run(30_000)
     town.up(follower)
     town.settle()

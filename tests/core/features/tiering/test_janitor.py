@@ -4,7 +4,7 @@ from random import Random
 
 from odradek.core import effects as ef
 from odradek.core.events import UNAVAILABLE
-from tests.support.talk import (
+from tests.support.exchanges import (
     deletion,
 )
 from tests.support.tiers import (
@@ -27,7 +27,7 @@ def test_a_deleted_topic_leaves_the_store_although_most_deletes_fail():
     lab.objects.update(foreign)
     rng = Random(1)
     lab.fail = lambda effect: UNAVAILABLE if isinstance(effect, ef.DeleteObject) and rng.random() < 0.2 else None
-    client.ask(deletion("t"))
+    client.request(deletion("t"))
     lab.sleep(3 * GARBAGE_MS)
     assert [name.text for name in stored(lab)] == ["f" * 32 + ours.text[32:]]
     assert foreign.items() <= lab.objects.items()

@@ -7,7 +7,7 @@ from odradek.core import effects as ef
 from odradek.core.features.tiering import names
 from odradek.core.features.tiering.feature import TIERING
 from odradek.core.requests.offsets import LATEST_TIERED
-from tests.support.talk import (
+from tests.support.exchanges import (
     MAX_TIMESTAMP,
     TOPIC,
     alter,
@@ -98,7 +98,7 @@ def test_retention_needs_no_object_while_the_oldest_segment_stays():
 def test_retention_waits_for_the_high_watermark_of_a_new_leader():
     lab, _ = filled(12, local_retention_bytes="-1")
     led = next(iter(TIERING.if_loaded(lab.node.broker).led.values()))
-    high, led.leader.high = led.leader.high, 0
+    high, led.leader.high_watermark = led.leader.high_watermark, 0
     led.log.config = attrs.evolve(led.log.config, retention_ms=1)
 
     lab.act(led.visit)
@@ -106,6 +106,6 @@ def test_retention_waits_for_the_high_watermark_of_a_new_leader():
     assert led.log.earliest == led.start == 0
     assert lab.noted("tiered retention waits for the high watermark")
 
-    led.leader.high = high
+    led.leader.high_watermark = high
     lab.sleep(2 * CHECK_MS)
     assert led.log.earliest == 12

@@ -7,7 +7,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.events import UNAVAILABLE
-from tests.support.talk import (
+from tests.support.exchanges import (
     MAX_TIMESTAMP,
     batch,
     create,
@@ -59,7 +59,7 @@ def test_a_search_by_time_reads_one_path_and_times_out_alone(monkeypatch):
     lab, client = restarted(lab, config={"remote.list.offsets.request.timeout.ms": "1500"})
     lab.fail = fails(UNAVAILABLE)
     assert offset_for(lab, client, target, version=9).error_code == ErrorCode.REQUEST_TIMED_OUT
-    assert client.ask(listing("t", target + 100_000)).topics[0].partitions[0].offset == -1
+    assert client.request(listing("t", target + 100_000)).topics[0].partitions[0].offset == -1
     lab.fail = lambda effect: gets.append(effect) if isinstance(effect, ef.GetObject) else None
     assert offset_for(lab, client, target).offset == 200
     assert len(gets) <= 7

@@ -7,19 +7,19 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.tiering import controller
 from odradek.core.log.producer_txns import TxnMarker, marker_batch
 from odradek.core.records.batch import scan
-from tests.support.mirrored import ScriptedMirror, source_batch
-from tests.support.sharing import ACCEPT, REJECT, Sharer, acquired, configure, delivered
-from tests.support.sharing import SMALL as SHARES
-from tests.support.talk import (
+from tests.support.exchanges import (
     batch,
     create,
     fetch,
+    fetched_records,
     fetching,
     find,
     produce,
-    told,
     values,
 )
+from tests.support.mirrored import ScriptedMirror, source_batch
+from tests.support.sharing import ACCEPT, REJECT, Sharer, acquired, configure, delivered
+from tests.support.sharing import SMALL as SHARES
 from tests.support.tiers import (
     CHECK_MS,
     STORE,
@@ -45,12 +45,12 @@ def test_a_slow_store_delays_no_local_partition_and_a_waiting_fetch_gets_its_rec
     lab.sleep(2 * CHECK_MS)
     lab.hold = lambda effect: isinstance(effect, ef.GetObject)
 
-    far, near = client.ask(fetching("t", (0, 0), (1, 0), wait_ms=5000), 12).responses[0].partitions
+    far, near = client.request(fetching("t", (0, 0), (1, 0), wait_ms=5000), 12).responses[0].partitions
     assert (far.error_code, values(far), values(near)) == (0, [], [b"near"])
     client.send(fetching("t", (0, 0), wait_ms=5000), 12)
     lab.sleep(100)
     fill(lab, lab.connect(), range(30, 32))
-    assert not client.answers()
+    assert not client.responses_waiting()
     lab.hold = lambda effect: False
     lab.release()
     lab.sleep(1)
@@ -141,7 +141,7 @@ def offsets_in(mirror, at):
     found = []
     while (data := mirror.fetch(at, wait_ms=500)).high_watermark > at:
         assert all(header.count for _, header in scan(data.records)) or len(list(scan(data.records))) == 1
-        found += [record.offset for record in told(data) if record.offset >= at]
+        found += [record.offset for record in fetched_records(data) if record.offset >= at]
         at = [header.next_offset for _, header in scan(data.records)][-1]
     return found
 
@@ -150,25 +150,25 @@ def test_a_reader_in_a_gap_of_uploaded_records_gets_the_next_record():
     """KAFKA-15388: the gap is at the end of a segment."""
     mirror = mirrored()
     mirror.append(0, source_batch(0, 1), source_batch(5, 7), fill_to=20)
-    mirror.town.run(3 * CHECK_MS)
+    mirror.cluster.run(3 * CHECK_MS)
     mirror.append(20, source_batch(30), fill_to=40)
-    mirror.town.run(3 * CHECK_MS)
+    mirror.cluster.run(3 * CHECK_MS)
     assert (mirror.log().start, mirror.log().tier.segments) == (40, 2)
     assert offsets_in(mirror, 0) == [0, 1, 5, 7, 30]
-    assert [record.offset for record in told(mirror.fetch(10, wait_ms=500))] == [30]
+    assert [record.offset for record in fetched_records(mirror.fetch(10, wait_ms=500))] == [30]
 
 
 def test_a_tiered_mirror_follows_the_start_of_its_source_and_a_reset_voids_its_tier():
     mirror = mirrored()
     mirror.append(0, *map(source_batch, range(30)))
-    mirror.town.run(3 * CHECK_MS)
+    mirror.cluster.run(3 * CHECK_MS)
     mirror.append(30, source_start=12)
-    mirror.town.run(CHECK_MS)
+    mirror.cluster.run(CHECK_MS)
     assert (mirror.append(30).log_start_offset, mirror.log().start) == (12, 30)
 
     mirror.reset(3)
     assert mirror.append(3, source_batch(3, 4)).error_code == 0
-    mirror.town.run(3 * CHECK_MS)
+    mirror.cluster.run(3 * CHECK_MS)
     assert [(mirror.log(node).earliest, mirror.log(node).start) for node in (1, 2, 3)] == [(3, 5)] * 3
     assert offsets_in(mirror, 3) == [3, 4]
 

@@ -10,7 +10,7 @@ from odradek.core.features.tiering import rivals
 from odradek.core.requests.node_state import _state
 from odradek.io.tools.health.evidence import parse_state
 from tests.support.described import DESCRIBING, ROUND_MS
-from tests.support.talk import deletion
+from tests.support.exchanges import deletion
 from tests.support.tiers import fill, filled, read_from, restarted, stored, tiered_lab, value
 
 
@@ -34,7 +34,7 @@ def test_a_copy_deletes_nothing_of_the_original_until_the_description_is_removed
     run(5, lab)
     kept = set(stored(lab))
     copy = tiered_lab(DESCRIBING, files=files, objects=lab.objects)
-    copy.connect().ask(deletion("t"))
+    copy.connect().request(deletion("t"))
     run(20, lab, copy)
 
     assert kept <= set(stored(lab))
@@ -45,7 +45,7 @@ def test_a_copy_deletes_nothing_of_the_original_until_the_description_is_removed
         del lab.objects[name]
     lab, client = restarted(lab, config=DESCRIBING)
     run(3, lab)
-    client.ask(deletion("t"))
+    client.request(deletion("t"))
     run(20, lab)
     assert (is_disputed(lab), stored(lab)) == (False, [])
 

@@ -6,8 +6,8 @@ from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.events import UNAVAILABLE
 from odradek.core.wire.offsets import OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic
-from tests.support.talk import TOPIC, altering, batch
-from tests.support.tiers import CHECK_MS, TieredTown, fails, value
+from tests.support.exchanges import TOPIC, altering, batch
+from tests.support.tiers import CHECK_MS, TieredCluster, fails, value
 
 
 def by_producer(sequence):
@@ -15,7 +15,7 @@ def by_producer(sequence):
 
 
 def test_a_new_follower_copies_only_what_is_not_uploaded_and_needs_no_store_for_that():
-    town = TieredTown(local_retention_bytes="-1")
+    town = TieredCluster(local_retention_bytes="-1")
     town.fill(62)
     node = town.followers[0]
     town.kill(node)
@@ -26,7 +26,7 @@ def test_a_new_follower_copies_only_what_is_not_uploaded_and_needs_no_store_for_
 
 
 def test_a_follower_that_was_away_begins_at_the_tiered_end_and_serves_all_records():
-    town = TieredTown()
+    town = TieredCluster()
     town.fill(12)
     node = town.followers[0]
     town.kill(node)
@@ -40,7 +40,7 @@ def test_a_follower_that_was_away_begins_at_the_tiered_end_and_serves_all_record
 
 def test_a_replica_that_is_elected_with_a_short_log_keeps_the_uploaded_offsets():
     """KAFKA-15241, KAFKA-15351.  A consumer learns from the store where the lost records began."""
-    town = TieredTown(replicas=2, unclean_leader_election_enable="true")
+    town = TieredCluster(replicas=2, unclean_leader_election_enable="true")
     town.fill(12)
     old, (new,) = town.leader, town.followers
     epoch = town.log().latest_epoch
@@ -57,12 +57,12 @@ def test_a_replica_that_is_elected_with_a_short_log_keeps_the_uploaded_offsets()
     town.settle()
     assert town.read(old, 17) == town.read(new, 17) == list(map(value, range(17, 70)))
     asked = OffsetForLeaderTopic(topic="t", partitions=(OffsetForLeaderPartition(leader_epoch=epoch),))
-    ends = [town.ask(new, OffsetForLeaderEpochRequest(topics=(asked,))).topics[0].partitions[0] for _ in range(2)]
+    ends = [town.request(new, OffsetForLeaderEpochRequest(topics=(asked,))).topics[0].partitions[0] for _ in range(2)]
     assert (ends[-1].error_code, ends[-1].end_offset, town.log().start) == (0, 40, 65)
 
 
 def test_a_follower_with_other_records_before_the_local_start_of_its_leader_is_emptied():
-    town = TieredTown(replicas=2, unclean_leader_election_enable="true", local_retention_bytes="-1")
+    town = TieredCluster(replicas=2, unclean_leader_election_enable="true", local_retention_bytes="-1")
     town.fill(3)
     old, (new,) = town.leader, town.followers
     town.kill(new)
@@ -73,7 +73,7 @@ def test_a_follower_with_other_records_before_the_local_start_of_its_leader_is_e
     town.up(new)
     assert town.run(400_000, lambda: town.leader == new)
     town.fill(29)
-    town.ask(new, altering(TOPIC, "t", local_retention_bytes="1500"))
+    town.request(new, altering(TOPIC, "t", local_retention_bytes="1500"))
     town.run(2 * CHECK_MS)
     assert town.log().start == 20
 
@@ -84,7 +84,7 @@ def test_a_follower_with_other_records_before_the_local_start_of_its_leader_is_e
 
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_leader_that_lacks_the_uploaded_producers_holds_them_back_until_it_has_them(restarts):
-    town = TieredTown(replicas=2)
+    town = TieredCluster(replicas=2)
     old, (new,) = town.leader, town.followers
     town.kill(new)
     for sequence in range(3):
@@ -104,18 +104,18 @@ def test_a_leader_that_lacks_the_uploaded_producers_holds_them_back_until_it_has
 
 
 def test_records_that_are_deleted_are_served_by_no_follower():
-    town = TieredTown()
+    town = TieredCluster()
     town.fill(40)
     assert town.delete_before(21).low_watermark == 21
     assert [town.log(node).earliest for node in (1, 2, 3)] == [21, 21, 21]
 
 
 def test_settings_that_change_while_a_node_is_down_reach_its_logs():
-    town = TieredTown(remote_storage_enable="false")
+    town = TieredCluster(remote_storage_enable="false")
     node = town.followers[0]
     town.fill(40)
     town.kill(node)
-    town.ask(town.leader, altering(TOPIC, "t", remote_storage_enable="true"))
+    town.request(town.leader, altering(TOPIC, "t", remote_storage_enable="true"))
     town.run(3 * CHECK_MS)
     town.up(node)
     town.settle()

@@ -6,12 +6,12 @@ import pytest
 
 from odradek.core.errors import ErrorCode
 from odradek.core.features.tiering.feature import TIERING
-from tests.support.lab import Lab
-from tests.support.talk import (
+from tests.support.exchanges import (
     EARLIEST,
     TOPIC,
     alter,
 )
+from tests.support.lab import Lab
 from tests.support.tiers import (
     CHECK_MS,
     GARBAGE_MS,

@@ -9,7 +9,7 @@ from odradek.core.features.tiering import names
 from odradek.core.features.tiering.feature import TIERING
 from odradek.core.log.tier import untiered_bytes
 from odradek.core.requests.offsets import EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST_TIERED
-from tests.support.talk import (
+from tests.support.exchanges import (
     EARLIEST,
     batch,
     produce,

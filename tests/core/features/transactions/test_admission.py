@@ -3,13 +3,13 @@
 import pytest
 
 from odradek.core.errors import ErrorCode as E
-from tests.support.talk import produced
-from tests.support.transacting import spread, visible
+from tests.support.exchanges import produced
+from tests.support.transacting import visible, with_remote_leader
 
 
 @pytest.mark.parametrize("v2", [False, True])
 def test_batches_that_wait_for_the_coordinator_keep_their_order(v2: bool) -> None:
-    town, p = spread(v2)
+    town, p = with_remote_leader(v2)
     leader, values = town.client(2), [b"%d" % n for n in range(9)]
     assert v2 or p.add(0) == [0]
     for value in values:
@@ -20,7 +20,7 @@ def test_batches_that_wait_for_the_coordinator_keep_their_order(v2: bool) -> Non
 
 
 def test_a_marker_between_the_check_and_the_append_makes_the_check_void() -> None:
-    town, p = spread()
+    town, p = with_remote_leader()
     leader = town.client(2)
     p.add(0)
     leader.send(*p.producing(b"a"))
@@ -30,14 +30,14 @@ def test_a_marker_between_the_check_and_the_append_makes_the_check_void() -> Non
 
 
 def test_without_a_coordinator_the_producer_is_told_to_try_again() -> None:
-    town, p = spread()
+    town, p = with_remote_leader()
     p.add(0)
     town.kill(1)
     assert p.produce(b"a", at=town.client(2)) == E.NOT_ENOUGH_REPLICAS
 
 
 def test_a_coordinator_that_cannot_prove_that_it_leads_confirms_nothing() -> None:
-    town, p = spread()
+    town, p = with_remote_leader()
     p.add(0)
     town.cut |= {(1, 3), (3, 1)}
     town.client(2).send(*p.producing(b"a"))

@@ -7,14 +7,14 @@ import pytest
 from odradek.core.errors import ErrorCode as E
 from odradek.core.limits import Limits
 from odradek.core.wire import transactions as wire
-from tests.support.transacting import STATE, Transactor, another, begun, restarted, visible
+from tests.support.transacting import STATE, Transactor, another, restarted, visible, with_producer
 
 BOTH = pytest.mark.parametrize("v2", [False, True])
 
 
 @BOTH
 def test_a_transaction_is_visible_in_all_its_partitions_or_in_none(v2: bool) -> None:
-    _, p = begun(v2)
+    _, p = with_producer(v2)
     for value, commit in ((b"a", True), (b"b", False), (b"c", True)):
         p.write(value, 0)
         p.write(value, 1)
@@ -26,7 +26,7 @@ def test_a_transaction_is_visible_in_all_its_partitions_or_in_none(v2: bool) -> 
 
 @BOTH
 def test_a_new_instance_aborts_the_open_transaction_and_fences_the_old_one(v2: bool) -> None:
-    lab, old = begun(v2)
+    lab, old = with_producer(v2)
     old.write(b"old")
     new = another(lab, "x", v2)
     new.write(b"new")
@@ -39,11 +39,11 @@ def test_a_new_instance_aborts_the_open_transaction_and_fences_the_old_one(v2: b
 
 @pytest.mark.parametrize(("version", "code"), [(1, E.INVALID_PRODUCER_EPOCH), (2, E.PRODUCER_FENCED)])
 def test_old_versions_get_the_old_code_for_fenced(version: int, code: E) -> None:
-    lab, old = begun()
+    lab, old = with_producer()
     another(lab, "x")
     assert old.add(0, version=version) == [code]
-    assert old.ask(old.ending()[0], version).error_code == code
-    assert old.ask(wire.AddOffsetsToTxnRequest(group_id="g", **old.who), version).error_code == code
+    assert old.request(old.ending()[0], version).error_code == code
+    assert old.request(wire.AddOffsetsToTxnRequest(group_id="g", **old.identity), version).error_code == code
     assert old.init(version + 2) == code
 
 
@@ -58,7 +58,7 @@ def test_old_versions_get_the_old_code_for_fenced(version: int, code: E) -> None
     ],
 )
 def test_an_invalid_init_fences_no_producer(name: str, pair: tuple[int, int], timeout_ms: int, code: E) -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     wrong = Transactor(lab.connect(), name)
     wrong.pair = pair
     assert wrong.init(timeout_ms=timeout_ms) == code
@@ -66,14 +66,14 @@ def test_an_invalid_init_fences_no_producer(name: str, pair: tuple[int, int], ti
 
 
 def test_id_0_with_epoch_0_is_a_new_instance_every_time() -> None:
-    _, p = begun()
+    _, p = with_producer()
     for epoch in (1, 2):
         p.pair = (0, 0)
         assert (p.init(), p.pair) == (0, (1, epoch))
 
 
 def test_one_wrong_partition_adds_none() -> None:
-    _, p = begun()
+    _, p = with_producer()
     assert p.add(0, 2) == [E.OPERATION_NOT_ATTEMPTED, E.UNKNOWN_TOPIC_OR_PARTITION]
     assert p.add(0, topic=STATE) == [E.TOPIC_AUTHORIZATION_FAILED]
     assert p.described().transaction_state == "Empty"
@@ -81,12 +81,12 @@ def test_one_wrong_partition_adds_none() -> None:
 
 @pytest.mark.parametrize(("version", "absent"), [(4, E.INVALID_TXN_STATE), (5, E.TRANSACTION_ABORTABLE)])
 def test_a_broker_verifies_and_adds_for_many_producers_at_once(version: int, absent: E) -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     p.add(0)
     topics = (wire.AddPartitionsToTxnTopic(name="t", partitions=(0, 1)),)
     asked = [(p, True), (another(lab, "y"), False), (Transactor(p.client, "z"), True)]
-    many = [wire.AddPartitionsToTxnTransaction(verify_only=only, topics=topics, **one.who) for one, only in asked]
-    results = p.ask(wire.AddPartitionsToTxnRequest(transactions=many), version).results_by_transaction
+    many = [wire.AddPartitionsToTxnTransaction(verify_only=only, topics=topics, **one.identity) for one, only in asked]
+    results = p.request(wire.AddPartitionsToTxnRequest(transactions=many), version).results_by_transaction
 
     assert {
         result.transactional_id: [one.partition_error_code for one in result.topic_results[0].results_by_partition]
@@ -95,14 +95,14 @@ def test_a_broker_verifies_and_adds_for_many_producers_at_once(version: int, abs
 
 
 def test_a_producer_gets_new_ids_as_its_epochs_run_out_and_retries_survive_a_restart() -> None:
-    lab, p = begun(v2=True, limits=Limits(producer_epoch_max=1))
+    lab, p = with_producer(v2=True, limits=Limits(producer_epoch_max=1))
     pairs = []
     for value in (b"a", b"b", b"c", b"d"):
         p.write(value)
         retry = p.ending()
         assert p.end() == 0
         lab = restarted(lab, p)
-        again = p.ask(*retry)
+        again = p.request(*retry)
         assert (again.producer_id, again.producer_epoch) == p.pair
         pairs.append(p.pair)
     assert [epoch for _, epoch in pairs] == [1, 0, 1, 0]
@@ -112,7 +112,7 @@ def test_a_producer_gets_new_ids_as_its_epochs_run_out_and_retries_survive_a_res
 
 @pytest.mark.parametrize("name", ["x" * 32_767, "größe \0 😀"], ids=["longest", "odd"])
 def test_any_text_is_a_transactional_id(name: str) -> None:
-    lab, _ = begun()
+    lab, _ = with_producer()
     p = another(lab, name)
     p.write(b"a")
     restarted(lab, p)
@@ -121,6 +121,6 @@ def test_any_text_is_a_transactional_id(name: str) -> None:
 
 @pytest.mark.parametrize("name", [b"\x81\x80\x02" + b"x" * 32_768, b"\x02\xff"], ids=["too long", "no UTF-8"])
 def test_an_id_that_cannot_be_stored_closes_the_connection(name: bytes) -> None:
-    _, p = begun()
+    _, p = with_producer()
     p.client.raw(struct.pack(">hhihb", 22, 2, 1, -1, 0) + name + struct.pack(">ib", 1000, 0))
     assert p.client.is_closed

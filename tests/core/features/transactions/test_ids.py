@@ -7,18 +7,18 @@ from random import Random
 import pytest
 
 from odradek.core.config.totals import NEARLY_FULL
-from odradek.core.features.groups.memory_budget import Room, family_of
+from odradek.core.features.groups.memory_budget import CoordinatorMemory, family_of
 from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.ids import TxnIds, idle_weight, is_idle
 from odradek.core.features.transactions.schema import TxnEntry, TxnState
 from odradek.core.limits import Limits
-from tests.support.transacting import Transactor, begun, restarted, shard, visible, with_idle_ids
+from tests.support.transacting import Transactor, restarted, shard, visible, with_idle_ids, with_producer
 
 FLINK = "orders-enrichment-7-60480"
 
 
 def test_the_table_behaves_as_a_dictionary_and_gives_its_bytes_back() -> None:
-    rng, rooms = Random(1), (Room(1), Room(1))
+    rng, rooms = Random(1), (CoordinatorMemory(1), CoordinatorMemory(1))
     ids, model = TxnIds(*rooms), {}
     for _ in range(2_000):
         name = rng.choice(("a-", "x-", "é-")) + str(rng.randrange(9))
@@ -37,8 +37,8 @@ def test_the_table_behaves_as_a_dictionary_and_gives_its_bytes_back() -> None:
 @pytest.mark.extended
 def test_a_million_idle_ids_fit_and_take_no_more_than_is_counted() -> None:
     assert 1_000_000 * idle_weight(f"{FLINK}-{uuid.UUID(int=0)}") < Limits().txn_bytes_total
-    room = Room(1)
-    ids = TxnIds(room, Room(1))
+    room = CoordinatorMemory(1)
+    ids = TxnIds(room, CoordinatorMemory(1))
     tracemalloc.start()
     for n in range(20_000):
         ids.put(f"orders-enrichment-{n % 8}-{n // 8}", TxnEntry(n, 0, 60_000, updated=n))
@@ -53,7 +53,7 @@ def test_names_that_differ_in_numbers_or_uuids_are_one_family() -> None:
 
 
 def test_the_oldest_are_found_although_a_replay_put_newer_ones_first() -> None:
-    ids = TxnIds(Room(1), Room(1))
+    ids = TxnIds(CoordinatorMemory(1), CoordinatorMemory(1))
     for n, updated in enumerate((90, 10, 30, 20)):
         ids.put(f"job-{n}", TxnEntry(n, 0, 1, updated=updated))
     assert ids.families[family_of("job-0")].oldest(2) == ["job-1", "job-3"]
@@ -62,7 +62,7 @@ def test_the_oldest_are_found_although_a_replay_put_newer_ones_first() -> None:
 @pytest.mark.parametrize("shards", [1, 5])
 def test_an_application_that_fills_the_table_loses_its_own_oldest_ids_and_no_other(shards: int) -> None:
     config = {"limits.transactional.ids.bytes": "20000", "transaction.state.log.num.partitions": str(shards)}
-    lab, billing = begun(config=config)
+    lab, billing = with_producer(config=config)
     transactions, names = TRANSACTIONS.of(lab.node.broker), [f"orders-{n % 8}-{n // 8}" for n in range(400)]
     with_idle_ids(lab, names[:95])
     assert ([note.text for note in lab.notes].count(NEARLY_FULL), transactions.forgotten) == (1, 0)
@@ -71,7 +71,7 @@ def test_an_application_that_fills_the_table_loses_its_own_oldest_ids_and_no_oth
     kept = {name for host in transactions.shards.hosts.values() for name in host.shard.entries}
     assert set(names[-40:]) < kept
     assert not kept & set(names[:200])
-    assert transactions.context.room.used <= 20_000
+    assert transactions.context.idle_budget.used <= 20_000
     assert transactions.forgotten == 401 - len(kept)
     assert [note.text for note in lab.notes].count("idle transactional ids are forgotten early") == 1
     billing.write(b"a")
@@ -79,7 +79,7 @@ def test_an_application_that_fills_the_table_loses_its_own_oldest_ids_and_no_oth
 
 
 def test_forgotten_ids_stay_forgotten_after_a_restart_and_can_be_initialised_again() -> None:
-    lab, p = begun(limits=Limits(txn_bytes_total=2_000))
+    lab, p = with_producer(limits=Limits(txn_bytes_total=2_000))
     with_idle_ids(lab, [f"job-{n}" for n in range(30)])
     before = dict(shard(lab).entries)
     again = restarted(lab, p)

@@ -7,7 +7,7 @@ from odradek.core.errors import ErrorCode as E
 from odradek.core.features.transactions import listing, shard
 from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.wire.transactions import ListTransactionsRequest
-from tests.support.transacting import Transactor, begun, with_idle_ids
+from tests.support.transacting import Transactor, with_idle_ids, with_producer
 
 NAMES = [f"job-{n}" for n in range(200)]
 
@@ -26,7 +26,7 @@ def read(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
 @pytest.mark.parametrize("shards", [1, 50])
 def test_a_step_reads_less_than_two_slices_however_many_requests_wait(shards: int, read: list[str]) -> None:
-    lab, _ = begun(config={"transaction.state.log.num.partitions": str(shards)})
+    lab, _ = with_producer(config={"transaction.state.log.num.partitions": str(shards)})
     with_idle_ids(lab, NAMES)
     clients = [lab.connect() for _ in range(3)]
     for client in clients:
@@ -41,7 +41,7 @@ def test_a_step_reads_less_than_two_slices_however_many_requests_wait(shards: in
 
 
 def test_an_id_that_changes_during_the_listing_is_listed_once() -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     with_idle_ids(lab, NAMES)
     client = lab.connect()
     client.send(ListTransactionsRequest(), 0)
@@ -53,7 +53,7 @@ def test_an_id_that_changes_during_the_listing_is_listed_once() -> None:
 
 
 def test_a_shard_that_is_loaded_again_meanwhile_makes_the_client_ask_again() -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     with_idle_ids(lab, NAMES)
     p.client.send(ListTransactionsRequest(), 0)
     lab.act(TRANSACTIONS.of(lab.node.broker).shards.hosts[0].load)
@@ -62,7 +62,7 @@ def test_a_shard_that_is_loaded_again_meanwhile_makes_the_client_ask_again() -> 
 
 
 def test_a_listing_ends_with_its_connection(read: list[str]) -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     with_idle_ids(lab, NAMES)
     p.client.send(ListTransactionsRequest(), 0)
     lab.feed(ev.Closed(p.client.conn))

@@ -16,8 +16,8 @@ from odradek.core.wire.transactions import (
     WritableTxnMarkerTopic,
     WriteTxnMarkersRequest,
 )
-from tests.support.talk import booted, create, fetch
-from tests.support.transacting import STATE, begun, hold_appends, let_go, visible
+from tests.support.exchanges import booted, create, fetch
+from tests.support.transacting import STATE, hold_appends, release_appends, visible, with_producer
 
 
 def code(response: Any) -> int:
@@ -25,40 +25,40 @@ def code(response: Any) -> int:
 
 
 def test_a_marker_may_be_repeated_but_not_by_an_earlier_coordinator() -> None:
-    _, p = begun(v2=True)
+    _, p = with_producer(v2=True)
     p.write(b"a")
     p.pair = (p.pair[0], 1)
-    codes = [code(p.ask(p.marking(coordinator_epoch=epoch, transaction_version=2), 2)) for epoch in (5, 5, 4)]
+    codes = [code(p.request(p.marking(coordinator_epoch=epoch, transaction_version=2), 2)) for epoch in (5, 5, 4)]
     assert codes == [0, 0, E.TRANSACTION_COORDINATOR_FENCED]
     assert (visible(p.client), fetch(p.client, "t", 0).last_stable_offset) == ([], 3)
 
 
 def test_markers_that_make_no_sense_are_refused() -> None:
-    _, p = begun()
-    assert code(p.ask(p.marking("absent"), 1)) == E.UNKNOWN_TOPIC_OR_PARTITION
-    assert code(p.ask(p.marking(STATE), 1)) == E.INVALID_TOPIC_EXCEPTION
+    _, p = with_producer()
+    assert code(p.request(p.marking("absent"), 1)) == E.UNKNOWN_TOPIC_OR_PARTITION
+    assert code(p.request(p.marking(STATE), 1)) == E.INVALID_TOPIC_EXCEPTION
     p.pair = (-1, 0)
-    assert code(p.ask(p.marking(), 1)) == E.INVALID_REQUEST
+    assert code(p.request(p.marking(), 1)) == E.INVALID_REQUEST
 
 
 @pytest.mark.parametrize("durability", ["sync", "replicated", "interval"])
 def test_the_only_replica_syncs_a_marker_before_it_acknowledges_it(durability: str) -> None:
-    lab, p = begun(config={"durability": durability})
+    lab, p = with_producer(config={"durability": durability})
     p.write(b"a")
     lab.hold = lambda effect: isinstance(effect, ef.Sync)
     p.client.send(p.marking())
-    assert p.client.answers() == 0
-    let_go(lab)
+    assert p.client.responses_waiting() == 0
+    release_appends(lab)
     assert code(p.client.take()) == 0
 
 
 def test_a_marker_that_is_not_committed_in_time_is_answered_once() -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     hold_appends(lab, "t")
     p.client.send(p.marking())
     lab.sleep(COMMIT_MS)
-    let_go(lab)
-    assert (code(p.client.take()), p.client.answers()) == (E.REQUEST_TIMED_OUT, 0)
+    release_appends(lab)
+    assert (code(p.client.take()), p.client.responses_waiting()) == (E.REQUEST_TIMED_OUT, 0)
 
 
 def test_more_transactions_than_a_broker_sends_in_one_request_are_refused():
@@ -68,11 +68,11 @@ def test_more_transactions_than_a_broker_sends_in_one_request_are_refused():
     adding = AddPartitionsToTxnTransaction(transactional_id="x")
 
     def marked(count):
-        told = client.ask(WriteTxnMarkersRequest(markers=(marker,) * count)).markers
+        told = client.request(WriteTxnMarkersRequest(markers=(marker,) * count)).markers
         return [one.topics[0].partitions[0].error_code for one in told]
 
     def added(count):
-        return client.ask(AddPartitionsToTxnRequest(transactions=(adding,) * count)).error_code
+        return client.request(AddPartitionsToTxnRequest(transactions=(adding,) * count)).error_code
 
     assert (marked(3), added(3)) == ([ErrorCode.INVALID_REQUEST] * 3, ErrorCode.INVALID_REQUEST)
     assert (marked(2), added(2)) == ([0, 0], 0)

@@ -3,14 +3,14 @@
 import pytest
 
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic
-from tests.support.town import Town
-from tests.support.transacting import STATE, spread, visible
+from tests.support.lab_cluster import LabCluster
+from tests.support.transacting import STATE, visible, with_remote_leader
 
 
 @pytest.mark.parametrize("v2", [False, True])
 @pytest.mark.parametrize("dead", [1, 2])
 def test_a_commit_outlives_its_coordinator_and_its_leader(dead: int, v2: bool) -> None:
-    town, p = spread(v2)
+    town, p = with_remote_leader(v2)
     p.write(b"aborted", at=town.client(2))
     p.end(False)
     p.write(b"kept", at=town.client(2))
@@ -23,15 +23,15 @@ def test_a_commit_outlives_its_coordinator_and_its_leader(dead: int, v2: bool) -
     assert [visible(town.client(node)) for node in town.labs] == [[b"kept"]] * 2
 
 
-def move(town: Town, *nodes: int, name: str = "t") -> None:
+def move(town: LabCluster, *nodes: int, name: str = "t") -> None:
     for node in nodes:
         topic = ReassignableTopic(name=name, partitions=(ReassignablePartition(partition_index=0, replicas=(node,)),))
-        town.ask(1, AlterPartitionReassignmentsRequest(topics=(topic,)))
+        town.request(1, AlterPartitionReassignmentsRequest(topics=(topic,)))
         town.run(5_000)
 
 
 def test_a_marker_for_an_earlier_leadership_of_the_same_node_ends_nothing() -> None:
-    town, p = spread()
+    town, p = with_remote_leader()
     old = town.client(2)
     move(town, 3, 2)
     p.write(b"a", at=town.client(2))
@@ -40,7 +40,7 @@ def test_a_marker_for_an_earlier_leadership_of_the_same_node_ends_nothing() -> N
 
 
 def test_a_commit_for_an_earlier_time_as_the_coordinator_ends_nothing() -> None:
-    town, p = spread()
+    town, p = with_remote_leader()
     move(town, 3, name=STATE)
     old, p.client = p.client, town.client(3)
     p.write(b"half", at=town.client(2))
@@ -51,7 +51,7 @@ def test_a_commit_for_an_earlier_time_as_the_coordinator_ends_nothing() -> None:
 
 
 def test_a_partition_moves_with_its_open_and_aborted_transactions() -> None:
-    town, p = spread()
+    town, p = with_remote_leader()
     p.write(b"aborted", at=town.client(2))
     p.end(False)
     p.write(b"open", at=town.client(2))

@@ -6,21 +6,21 @@ from odradek.core.quorum.names import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from odradek.core.requests.committing import COMMIT_WAIT_MS
 from odradek.core.types import MS
 from odradek.core.wire.transactions import DescribeTransactionsRequest
+from tests.support.exchanges import offset_fetching
 from tests.support.lab import Client
-from tests.support.talk import offset_fetching
-from tests.support.town import Town
-from tests.support.transacting import Transactor, begun, hold_appends, let_go, place
+from tests.support.lab_cluster import LabCluster
+from tests.support.transacting import Transactor, create_assigned, hold_appends, release_appends, with_producer
 
 
 def offset_in(reader: Client) -> int:
     return reader.take().groups[0].topics[0].partitions[0].committed_offset
 
 
-def apart(v2: bool = False) -> tuple[Town, Transactor]:
+def apart(v2: bool = False) -> tuple[LabCluster, Transactor]:
     """Node 1 coordinates a transaction with the offset 5 of a group that node 2 coordinates."""
-    town = Town()
+    town = LabCluster()
     assert town.run(20_000, lambda: town.ready)
-    place(town, {TRANSACTIONS_TOPIC: (1, 3), OFFSETS_TOPIC: (2, 3), "t": (3,)})
+    create_assigned(town, {TRANSACTIONS_TOPIC: (1, 3), OFFSETS_TOPIC: (2, 3), "t": (3,)})
     p = Transactor(town.client(1), "x", v2, town)
     assert (p.init(), p.offset(5, at=town.client(2))) == (0, 0)
     return town, p
@@ -33,9 +33,9 @@ def test_an_offset_fetch_waits_for_a_marker_from_another_node(v2: bool) -> None:
     assert p.end() == 0
     reader = town.client(2)
     reader.send(offset_fetching("g", "t"), 9)
-    assert not town.run(20, reader.answers)
+    assert not town.run(20, reader.responses_waiting)
     town.cut.clear()
-    assert town.run(COMMIT_WAIT_MS - 21, reader.answers)
+    assert town.run(COMMIT_WAIT_MS - 21, reader.responses_waiting)
     assert offset_in(reader) == 5
 
 
@@ -43,7 +43,7 @@ def test_it_does_not_wait_for_an_open_transaction() -> None:
     town, _ = apart()
     reader = town.client(2)
     reader.send(offset_fetching("g", "t"), 9)
-    assert town.run(0, reader.answers)
+    assert town.run(0, reader.responses_waiting)
     assert offset_in(reader) == -1
 
 
@@ -52,19 +52,19 @@ def test_it_does_not_wait_long_for_a_coordinator_that_is_silent() -> None:
     town.cut.add((1, 2))
     reader, began = town.client(2), town.mono
     reader.send(offset_fetching("g", "t"), 9)
-    assert town.run(5_000, reader.answers)
+    assert town.run(5_000, reader.responses_waiting)
     assert (offset_in(reader), town.mono - began) == (-1, COMMIT_WAIT_MS * MS)
 
 
 def test_a_description_waits_for_the_markers() -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     p.add(0)
     hold_appends(lab, "t")
     assert p.end() == 0
     p.client.send(DescribeTransactionsRequest(transactional_ids=("x",)), 0)
     lab.sleep(10)
-    assert p.client.answers() == 0
-    let_go(lab)
+    assert p.client.responses_waiting() == 0
+    release_appends(lab)
     lab.sleep(10)
     assert p.client.take().transaction_states[0].transaction_state == "CompleteCommit"
     assert not lab.node.broker.parked

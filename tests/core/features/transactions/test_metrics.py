@@ -2,11 +2,11 @@
 
 from odradek.core.features.transactions.metrics import TABLES
 from tests.support.readings import readings
-from tests.support.transacting import another, begun, hold_appends
+from tests.support.transacting import another, hold_appends, with_producer
 
 
 def test_outcomes_open_transactions_and_their_lag_are_shown() -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     another(lab, "idle")
     for commit in (True, False):
         p.write(b"a")

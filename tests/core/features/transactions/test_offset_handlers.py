@@ -8,21 +8,21 @@ from odradek.core.errors import ErrorCode as E
 from odradek.core.features.groups.feature import GROUPS
 from odradek.core.limits import Limits
 from odradek.core.wire.transactions import TxnOffsetCommitRequestTopic
-from tests.support.talk import commit, committed, coordinating, create, deletion, find, join_alone, offset_fetching
-from tests.support.transacting import Transactor, another, begun, restarted
+from tests.support.exchanges import commit, committed, coordinating, create, deletion, find, join_alone, offset_fetching
+from tests.support.transacting import Transactor, another, restarted, with_producer
 
 
 def stable(p: Transactor) -> tuple[int, int]:
     request = offset_fetching("g", "t")
     request.require_stable = True
-    found = p.ask(request, 9).groups[0].topics[0].partitions[0]
+    found = p.request(request, 9).groups[0].topics[0].partitions[0]
     return found.error_code, found.committed_offset
 
 
 @pytest.mark.parametrize("v2", [False, True])
 @pytest.mark.parametrize(("outcome", "offset"), [(True, 7), (False, 3)])
 def test_an_offset_is_unstable_until_its_transaction_ends(v2: bool, outcome: bool, offset: int) -> None:
-    lab, p = begun(v2)
+    lab, p = with_producer(v2)
     find(p.client, "g")
     commit(p.client, "g", "t", 3)
     assert p.offset(7) == 0
@@ -35,7 +35,7 @@ def test_an_offset_is_unstable_until_its_transaction_ends(v2: bool, outcome: boo
 
 
 def test_the_offsets_of_a_member_that_lost_its_partitions_are_rejected() -> None:
-    _, p = begun()
+    _, p = with_producer()
     assert p.offset(1, member_id="m", generation_id=1) == E.ILLEGAL_GENERATION
     member, generation = join_alone(p.client, "g")
     assert p.offset(1, member_id=member, generation_id=generation - 1) == E.ILLEGAL_GENERATION
@@ -45,7 +45,7 @@ def test_the_offsets_of_a_member_that_lost_its_partitions_are_rejected() -> None
 
 
 def test_offsets_outside_of_the_transaction_are_rejected() -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     assert p.offset(1, add=False) == E.COORDINATOR_NOT_AVAILABLE
     find(p.client, "g")
     assert p.offset(1, add=False) == E.INVALID_TXN_STATE
@@ -57,16 +57,16 @@ def test_offsets_outside_of_the_transaction_are_rejected() -> None:
 
 
 def test_a_new_topic_does_not_get_the_open_offsets_of_a_deleted_one() -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     p.offset(5)
-    p.client.ask(deletion("t"))
+    p.client.request(deletion("t"))
     create(p.client, "t")
     p.end()
     assert (stable(p), GROUPS.of(lab.node.broker).room.used) == ((0, -1), 0)
 
 
 def test_an_offset_does_not_expire_under_an_open_transaction() -> None:
-    lab, p = begun(config={"offsets.retention.minutes": "1", "offsets.retention.check.interval.ms": "1000"})
+    lab, p = with_producer(config={"offsets.retention.minutes": "1", "offsets.retention.check.interval.ms": "1000"})
     p.init(timeout_ms=200_000)
     find(p.client, "g")
     commit(p.client, "g", "t", 3)
@@ -77,7 +77,7 @@ def test_an_offset_does_not_expire_under_an_open_transaction() -> None:
 
 
 def test_refused_records_leave_the_open_offset_as_it_was() -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     p.offset(5)
     log = GROUPS.of(lab.node.broker).hosts[0].leader.log
     log.cutting += 1
@@ -89,7 +89,7 @@ def test_refused_records_leave_the_open_offset_as_it_was() -> None:
 
 @pytest.mark.parametrize("seed", range(3))
 def test_the_last_written_offset_that_took_effect_wins_through_restatements(seed: int) -> None:
-    rng, (lab, first) = Random(seed), begun(limits=Limits(shard_history_min=5))
+    rng, (lab, first) = Random(seed), with_producer(limits=Limits(shard_history_min=5))
     offered = {first: {}, another(lab, "y"): {}}
     find(first.client, "g")
     expected = [-1, -1]
@@ -114,15 +114,15 @@ def test_the_last_written_offset_that_took_effect_wins_through_restatements(seed
 
 
 def test_version_6_names_topics_by_id_and_an_unknown_group_by_its_own_code() -> None:
-    lab, p = begun(v2=True)
-    assert p.client.ask(coordinating("g", 6, 0)).coordinators[0].error_code == 0
+    lab, p = with_producer(v2=True)
+    assert p.client.request(coordinating("g", 6, 0)).coordinators[0].error_code == 0
     known, unknown = lab.node.broker.topics["t"].id, b"u" * 16
 
     def commit(*ids: bytes, **member: int) -> list[tuple[bytes, int]]:
         request, _ = p.committing(5, **member)
         parts = request.topics[0].partitions
         request.topics = tuple(TxnOffsetCommitRequestTopic(topic_id=one, partitions=parts) for one in ids)
-        return [(bytes(one.topic_id), one.partitions[0].error_code) for one in p.ask(request, 6).topics]
+        return [(bytes(one.topic_id), one.partitions[0].error_code) for one in p.request(request, 6).topics]
 
     assert commit(known, generation_id=3) == [(known, E.GROUP_ID_NOT_FOUND)]
     assert p.offset(5, generation_id=3) == E.ILLEGAL_GENERATION

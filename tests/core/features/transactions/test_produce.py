@@ -6,7 +6,7 @@ from odradek.core.errors import ErrorCode as E
 from odradek.core.limits import Limits
 from odradek.core.requests.committing import COMMIT_WAIT_MS
 from tests.support.compacting import LARGE, Compacted
-from tests.support.talk import (
+from tests.support.exchanges import (
     LATEST,
     MAX_TIMESTAMP,
     TS,
@@ -20,51 +20,59 @@ from tests.support.talk import (
     produce,
     produced,
 )
-from tests.support.transacting import ONE_SHARD, another, begun, hold_appends, let_go, restarted, visible
+from tests.support.transacting import (
+    ONE_SHARD,
+    another,
+    hold_appends,
+    release_appends,
+    restarted,
+    visible,
+    with_producer,
+)
 
 
 @pytest.mark.parametrize(("version", "code"), [(10, E.INVALID_TXN_STATE), (11, E.TRANSACTION_ABORTABLE)])
 def test_a_batch_after_its_marker_opens_no_transaction(version: int, code: E) -> None:
-    _, p = begun()
+    _, p = with_producer()
     p.write(b"a")
     p.end(False)
-    assert produced(p.ask(p.producing(b"late")[0], version)).error_code == code
+    assert produced(p.request(p.producing(b"late")[0], version)).error_code == code
     assert fetch(p.client, "t", 0).last_stable_offset == 2
 
 
 def test_in_version_2_a_late_batch_does_not_join_the_next_transaction() -> None:
-    _, p = begun(v2=True)
+    _, p = with_producer(v2=True)
     late = p.producing(b"late")
     p.end(False)
     p.write(b"next", 1)
-    assert produced(p.ask(*late)).error_code == E.INVALID_PRODUCER_EPOCH
+    assert produced(p.request(*late)).error_code == E.INVALID_PRODUCER_EPOCH
 
 
 def test_a_second_batch_does_not_overtake_a_first_one_that_was_refused() -> None:
-    _, p = begun()
+    _, p = with_producer()
     first, second = p.producing(b"a"), p.producing(b"b")
-    assert produced(p.ask(*first)).error_code != 0
+    assert produced(p.request(*first)).error_code != 0
     p.add(0)
-    codes = [produced(p.ask(*one)).error_code for one in (second, first, second)]
+    codes = [produced(p.request(*one)).error_code for one in (second, first, second)]
     assert codes == [E.OUT_OF_ORDER_SEQUENCE_NUMBER, 0, 0]
 
 
 def test_a_plain_batch_is_refused_inside_a_transaction() -> None:
-    _, p = begun()
+    _, p = with_producer()
     p.write(b"a")
     plain = batch(b"b", producer_id=p.pair[0], producer_epoch=0, base_sequence=1)
     assert produce(p.client, "t", plain).error_code == E.INVALID_TXN_STATE
 
 
 def test_a_request_cannot_carry_the_batch_of_another_producer() -> None:
-    lab, p = begun(v2=True)
+    lab, p = with_producer(v2=True)
     request, version = p.producing(b"a")
     request.topic_data = another(lab, "y").producing(b"b", 1)[0].topic_data + request.topic_data
-    assert produced(p.ask(request, version)).error_code == E.INVALID_PRODUCER_ID_MAPPING
+    assert produced(p.request(request, version)).error_code == E.INVALID_PRODUCER_ID_MAPPING
 
 
 def test_a_reader_waits_until_the_marker_is_committed() -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     reader = lab.connect()
     reader.send(fetching("t", (0, 0), wait_ms=9_000, isolation=1), 12)
     p.write(b"a")
@@ -73,26 +81,26 @@ def test_a_reader_waits_until_the_marker_is_committed() -> None:
     p.end()
     p.client.send(fetching("t", (0, 0), isolation=1), 12)
     lab.sleep(COMMIT_WAIT_MS)
-    assert (reader.answers(), fetched(p.client.take()).records) == (0, b"")
-    let_go(lab)
+    assert (reader.responses_waiting(), fetched(p.client.take()).records) == (0, b"")
+    release_appends(lab)
     assert fetched(reader.take()).last_stable_offset == 3
 
 
 @pytest.mark.parametrize(("timestamp", "offsets"), [(LATEST, [2, 1]), (TS, [1, -1]), (MAX_TIMESTAMP, [1, 0])])
 def test_offsets_end_at_the_open_transaction_for_read_committed(timestamp: int, offsets: list[int]) -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     produce(p.client, "t", batch(b"plain", ts=TS - 1))
     p.write(b"open")
     restarted(lab, p)
     request = listing("t", timestamp)
     for request.isolation_level, offset in enumerate(offsets):
-        found = p.ask(request, 9).topics[0].partitions[0]
+        found = p.request(request, 9).topics[0].partitions[0]
         assert (found.error_code, found.offset) == (0, offset)
 
 
 @pytest.mark.parametrize("clean", [False, True])
 def test_open_and_aborted_transactions_outlive_restarts(clean: bool) -> None:
-    lab, p = begun(config={"log.segment.bytes": "1024"})
+    lab, p = with_producer(config={"log.segment.bytes": "1024"})
     q = another(lab, "y")
     for _ in range(12):
         p.write(b"aborted")
@@ -108,20 +116,20 @@ def test_open_and_aborted_transactions_outlive_restarts(clean: bool) -> None:
 
 @pytest.mark.parametrize("read_bytes", [100, 210, 4096])
 def test_a_deep_truncation_opens_the_transaction_again(read_bytes: int) -> None:
-    lab, p = begun(limits=Limits(recovery_read_bytes=read_bytes))
+    lab, p = with_producer(limits=Limits(recovery_read_bytes=read_bytes))
     for _ in range(5):
         p.write(b"a")
         p.end(False)
     log = lab.node.broker.leader_of("t", 0).log
     lab.act(lambda now, out: log.truncate(5, now, out))
     assert lab.noted("producer state read again after a truncation")
-    assert (log.stable(5), [one[1:] for one in log.producers.txns.aborted(0, 9)]) == (4, [(0, 1), (2, 3)])
+    assert (log.last_stable_offset(5), [one[1:] for one in log.producers.txns.aborted(0, 9)]) == (4, [(0, 1), (2, 3)])
 
 
 @pytest.mark.parametrize("commit", [True, False])
 def test_only_a_committed_record_replaces_an_older_one_in_compaction(commit: bool) -> None:
     topic = Compacted(ONE_SHARD)
-    topic.client.ask(coordinating("x", 6, 1))
+    topic.client.request(coordinating("x", 6, 1))
     p = another(topic.lab, "x")
 
     def left() -> list[bytes]:
@@ -140,7 +148,7 @@ def test_only_a_committed_record_replaces_an_older_one_in_compaction(commit: boo
 
 
 def test_records_of_an_open_transaction_are_not_deleted() -> None:
-    lab, p = begun(config={"log.retention.ms": "1", "log.retention.check.interval.ms": "100"})
+    lab, p = with_producer(config={"log.retention.ms": "1", "log.retention.check.interval.ms": "100"})
     produce(p.client, "t", batch(b"plain"))
     p.write(b"a")
     assert delete_records(p.client, "t", 2).error_code == E.OFFSET_OUT_OF_RANGE
@@ -153,7 +161,7 @@ def test_records_of_an_open_transaction_are_not_deleted() -> None:
 
 
 def test_the_rest_of_an_aborted_transaction_stays_hidden_when_its_start_is_deleted() -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     p.write(b"a")
     p.write(b"b")
     p.end(False)

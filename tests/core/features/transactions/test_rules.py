@@ -5,7 +5,15 @@ from random import Random
 import pytest
 
 from odradek.core.errors import Refused
-from odradek.core.features.transactions.rules import AddAsk, EndAsk, InitAsk, TxnAsk, completed, decide, fenced
+from odradek.core.features.transactions.rules import (
+    TxnAddRequest,
+    TxnEndRequest,
+    TxnInitRequest,
+    TxnRequest,
+    completed,
+    decide,
+    fenced,
+)
 from odradek.core.features.transactions.schema import PREPARED, TxnEntry, TxnState
 
 WAITS = None
@@ -19,9 +27,9 @@ ENDS = {  # Commit and abort: in version 1, in version 2, and as retries of vers
 }
 
 
-def code(entry: TxnEntry, ask: TxnAsk) -> int | None:
+def code(entry: TxnEntry, ask: TxnRequest) -> int | None:
     try:
-        answer = decide(entry, ask, 0, 100).answer
+        answer = decide(entry, ask, 0, 100).response
     except Refused as refused:
         return refused.code
     return WAITS if answer is None else answer.code
@@ -31,14 +39,14 @@ def code(entry: TxnEntry, ask: TxnAsk) -> int | None:
 def test_the_answers_to_end_txn(state: TxnState) -> None:
     entry = TxnEntry(7, 5, 1, state, last_epoch=-1 if state is TxnState.ONGOING else 4)
     kinds = ((5, False), (5, True), (4, True))
-    asks = [EndAsk(7, epoch, commit, bumps) for epoch, bumps in kinds for commit in (True, False)]
+    asks = [TxnEndRequest(7, epoch, commit, bumps) for epoch, bumps in kinds for commit in (True, False)]
     assert tuple(code(entry, ask) for ask in asks) == ENDS[state]
 
 
 def test_a_new_producer_id_after_a_time_out_in_the_last_epoch_postpones_the_expiry() -> None:
     timed_out = completed(fenced(TxnEntry(7, 100, 1, TxnState.ONGOING), 100, 1000), 1000)
 
-    ruling = decide(timed_out, EndAsk(7, 100, False, True)._replace(fresh_id=8), 5000, 100)
+    ruling = decide(timed_out, TxnEndRequest(7, 100, False, True)._replace(fresh_id=8), 5000, 100)
 
     assert (ruling.entry.producer_id, ruling.entry.updated) == (8, 5000)
 
@@ -47,10 +55,10 @@ def test_a_new_producer_id_after_a_time_out_in_the_last_epoch_postpones_the_expi
 def test_a_repeated_init_gets_the_same_answer_until_a_new_instance_begins(epoch: int, given: tuple[int, int]) -> None:
     entry = TxnEntry(7, epoch, 1)
     for fresh_id in (8, 9):
-        entry, answer = decide(entry, InitAsk(7, epoch, 1, fresh_id), 0, 100)
+        entry, answer = decide(entry, TxnInitRequest(7, epoch, 1, fresh_id), 0, 100)
         assert answer[1:3] == given
-    entry, _ = decide(entry, InitAsk(-1, -1, 1), 0, 100)
-    assert code(entry, InitAsk(7, epoch, 1)) == code(entry, InitAsk(*given, 1)) == 90
+    entry, _ = decide(entry, TxnInitRequest(-1, -1, 1), 0, 100)
+    assert code(entry, TxnInitRequest(7, epoch, 1)) == code(entry, TxnInitRequest(*given, 1)) == 90
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -62,10 +70,10 @@ def test_two_instances_never_get_the_same_epoch_and_none_overflows(seed: int) ->
         elif entry.state is TxnState.ONGOING and rng.random() < 0.2:
             entry = fenced(entry, entry.epoch, 0)
         pair = (-1, -1) if rng.random() < 0.1 else rng.choice(list(owners)[-3:])
-        ending = EndAsk(*pair, rng.random() < 0.5, rng.random() < 0.5, step)
+        ending = TxnEndRequest(*pair, rng.random() < 0.5, rng.random() < 0.5, step)
         try:
             after, answer = decide(
-                entry, rng.choice((InitAsk(*pair, 1, step), AddAsk(*pair, (("t", 0),)), ending)), 0, 2
+                entry, rng.choice((TxnInitRequest(*pair, 1, step), TxnAddRequest(*pair, (("t", 0),)), ending)), 0, 2
             )
         except Refused:
             continue

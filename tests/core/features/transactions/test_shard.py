@@ -8,28 +8,28 @@ from odradek.core.errors import ErrorCode as E
 from odradek.core.features.transactions import shard as shard_module
 from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.features.transactions.schema import TxnState
-from odradek.core.features.transactions.service import PATIENCE_MS
+from odradek.core.features.transactions.service import MARKER_WAIT_MS
 from odradek.core.features.transactions.shard import SMALL_PARTITIONS
 from odradek.core.limits import Limits
-from tests.support.talk import coordinating, create, deletion, produced
+from tests.support.exchanges import coordinating, create, deletion, produced
 from tests.support.transacting import (
     STATE,
     TIMEOUT_MS,
     Transactor,
     added,
     another,
-    begun,
     hold_appends,
-    let_go,
+    release_appends,
     restarted,
     shard,
     visible,
     with_idle_ids,
+    with_producer,
 )
 
 
 def test_an_outcome_that_is_committed_late_is_neither_told_nor_marked_before() -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     p.write(b"a")
     hold_appends(lab, STATE)
     for _ in range(2):
@@ -37,26 +37,26 @@ def test_an_outcome_that_is_committed_late_is_neither_told_nor_marked_before() -
         lab.sleep(5_000)
         assert (p.client.take().error_code, visible(p.client)) == (E.COORDINATOR_NOT_AVAILABLE, [])
         assert shard(lab).shown("x", committed=True).state is TxnState.ONGOING
-    let_go(lab)
+    release_appends(lab)
     assert (visible(p.client), p.end()) == ([b"a"], 0)
 
 
 def test_the_next_transaction_waits_for_the_markers_for_a_while() -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     p.write(b"a")
     hold_appends(lab, "t")
     p.end()
     p.client.send(*p.adding(1))
-    lab.sleep(PATIENCE_MS)
+    lab.sleep(MARKER_WAIT_MS)
     assert added(p.client.take()) == [E.CONCURRENT_TRANSACTIONS]
     p.client.send(*p.adding(1))
-    assert p.client.answers() == 0
-    let_go(lab)
+    assert p.client.responses_waiting() == 0
+    release_appends(lab)
     assert (added(p.client.take()), shard(lab).entries["x"].partitions) == ([0], (("t", 1),))
 
 
 def test_a_transaction_after_another_takes_four_syncs() -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     for _ in range(2):
         lab.syncs.clear()
         p.write(b"a")
@@ -65,7 +65,7 @@ def test_a_transaction_after_another_takes_four_syncs() -> None:
 
 
 def test_the_next_coordinator_sends_the_markers() -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     p.write(b"a")
     hold_appends(lab, STATE)
     p.client.send(*p.ending())
@@ -75,7 +75,7 @@ def test_the_next_coordinator_sends_the_markers() -> None:
 
 
 def test_the_next_coordinator_sends_no_marker_before_it_has_committed_a_record() -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     p.write(b"a")
     p.end()
     host, data = TRANSACTIONS.of(lab.node.broker).shards.hosts[0], lab.node.broker.leader_of("t", 0).log
@@ -90,7 +90,7 @@ def test_the_next_coordinator_sends_no_marker_before_it_has_committed_a_record()
 
 @pytest.mark.parametrize("v2", [False, True])
 def test_a_transaction_times_out_from_its_start_and_its_producer_may_begin_again(v2: bool) -> None:
-    lab, p = begun(v2)
+    lab, p = with_producer(v2)
     p.write(b"a")
     lab = restarted(lab, p)
     lab.sleep(TIMEOUT_MS - 1)
@@ -105,12 +105,12 @@ def test_a_transaction_times_out_from_its_start_and_its_producer_may_begin_again
 
 
 def test_an_idle_id_expires_and_returns_with_another_producer_id() -> None:
-    lab, p = begun(config={"transactional.id.expiration.ms": "1000"})
+    lab, p = with_producer(config={"transactional.id.expiration.ms": "1000"})
     p.write(b"a")
     lab.sleep(2_000)
     assert p.end() == 0
     lab.sleep(2_000)
-    assert shard(lab).context.room.used == 0
+    assert shard(lab).context.idle_budget.used == 0
     restarted(lab, p)
     before = p.pair
     assert p.add(0) == [E.INVALID_PRODUCER_ID_MAPPING]
@@ -120,7 +120,7 @@ def test_an_idle_id_expires_and_returns_with_another_producer_id() -> None:
 
 def test_many_ids_expire_in_slices_and_each_in_its_time(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(shard_module, "SLICE_IDS", 10)
-    lab, _ = begun(config={"transactional.id.expiration.ms": "10000"})
+    lab, _ = with_producer(config={"transactional.id.expiration.ms": "10000"})
     with_idle_ids(lab, [f"job-{n}" for n in range(45)])
     lab.sleep(5_000)
     with_idle_ids(lab, ["job-0", "job-45"])
@@ -133,7 +133,7 @@ def test_many_ids_expire_in_slices_and_each_in_its_time(monkeypatch: pytest.Monk
 
 
 def test_ids_whose_removal_the_log_refuses_expire_later() -> None:
-    lab, _ = begun(config={"transactional.id.expiration.ms": "1000"})
+    lab, _ = with_producer(config={"transactional.id.expiration.ms": "1000"})
     log = lab.node.broker.leader_of(STATE, 0).log
     log.cutting += 1
     lab.sleep(2_000)
@@ -145,7 +145,7 @@ def test_ids_whose_removal_the_log_refuses_expire_later() -> None:
 
 def test_ids_are_restated_in_slices(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(shard_module, "SLICE_IDS", 4)
-    lab, _ = begun()
+    lab, _ = with_producer()
     with_idle_ids(lab, [f"job-{n}" for n in range(9)])
     slices = [shard(lab).restate(first, Budget(100)) for first in (True, False, False)]
     assert [(len(records), whole) for records, whole in slices] == [(4, False), (4, False), (2, True)]
@@ -153,7 +153,7 @@ def test_ids_are_restated_in_slices(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_refused_records_change_nothing_and_the_id_goes_on() -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     log = lab.node.broker.leader_of(STATE, 0).log
     p.write(b"a")
     for refused, then in ((p.end, p.end), (lambda: p.add(1)[0], lambda: lab.sleep(1_000))):
@@ -168,14 +168,14 @@ def test_refused_records_change_nothing_and_the_id_goes_on() -> None:
 
 
 def test_a_deleted_topic_needs_no_marker() -> None:
-    _, p = begun()
+    _, p = with_producer()
     p.write(b"a")
-    p.client.ask(deletion("t"))
+    p.client.request(deletion("t"))
     assert (p.end(), p.described().transaction_state) == (0, "CompleteCommit")
 
 
 def test_open_transactions_at_their_bound_hold_up_new_ids_but_not_small_ones_of_known_ids() -> None:
-    lab, p = begun(limits=Limits(txn_open_bytes_total=1_100))
+    lab, p = with_producer(limits=Limits(txn_open_bytes_total=1_100))
     create(p.client, "wide", SMALL_PARTITIONS + 1)
     known = another(lab, "y")
     p.write(b"a")
@@ -190,7 +190,7 @@ def test_open_transactions_at_their_bound_hold_up_new_ids_but_not_small_ones_of_
 
 @pytest.mark.parametrize("prepared", [False, True])
 def test_a_coordinator_rests_while_a_full_disk_refuses_its_own_records(prepared: bool) -> None:
-    lab, p = begun()
+    lab, p = with_producer()
     p.write(b"a")
     if prepared:
         p.end()
@@ -217,20 +217,20 @@ def test_a_coordinator_rests_while_a_full_disk_refuses_its_own_records(prepared:
 @pytest.mark.parametrize("v2", [False, True])
 @pytest.mark.parametrize("commit", [False, True])
 def test_the_other_outcome_of_an_ended_transaction_is_an_invalid_state(v2: bool, commit: bool) -> None:
-    _, p = begun(v2)
+    _, p = with_producer(v2)
     p.write(b"a")
     other = p.ending(not commit)
-    assert (p.end(commit), p.ask(*other).error_code) == (0, E.INVALID_TXN_STATE)
+    assert (p.end(commit), p.request(*other).error_code) == (0, E.INVALID_TXN_STATE)
 
 
 @pytest.mark.parametrize("offsets", [False, True])
 def test_a_writer_of_version_2_is_told_that_the_last_transaction_has_not_ended(offsets: bool) -> None:
-    lab, p = begun(v2=True)
-    assert p.client.ask(coordinating("g", 6, 0)).coordinators[0].error_code == 0
+    lab, p = with_producer(v2=True)
+    assert p.client.request(coordinating("g", 6, 0)).coordinators[0].error_code == 0
     p.write(b"a")
     hold_appends(lab, "t")
     assert p.end() == 0
     p.client.send(*(p.committing(1) if offsets else p.producing(b"b", 1)))
-    lab.sleep(PATIENCE_MS)
+    lab.sleep(MARKER_WAIT_MS)
     answer = p.client.take()
     assert (answer.topics[0].partitions[0] if offsets else produced(answer)).error_code == E.CONCURRENT_TRANSACTIONS

@@ -39,5 +39,5 @@ def test_the_tombstones_of_an_idle_log_expire_in_one_more_pass() -> None:
 
 def test_nothing_above_the_high_watermark_is_compacted() -> None:
     topic = Compacted().write("a=1", LARGE, "a=2", LARGE)
-    topic.lab.node.broker.leader_of("t", 0).high = 2
+    topic.lab.node.broker.leader_of("t", 0).high_watermark = 2
     assert topic.wait().log.cleaned.end == 2

@@ -6,7 +6,7 @@ import pytest
 
 from odradek.core.effects import Clean, StopCleaning
 from tests.support.compacting import EAGER, LARGE, Compacted, read_through
-from tests.support.talk import BROKER, TOPIC, alter, commit, committed, create, delete_records, deletion, find
+from tests.support.exchanges import BROKER, TOPIC, alter, commit, committed, create, delete_records, deletion, find
 
 
 def copies(topic: Compacted) -> list[str]:
@@ -44,7 +44,7 @@ def test_the_policy_changes_on_a_live_topic() -> None:
     "change",
     [
         lambda client: alter(client, TOPIC, "t", cleanup_policy="delete"),
-        lambda client: client.ask(deletion("t")),
+        lambda client: client.request(deletion("t")),
         lambda client: delete_records(client, "t", 2),
     ],
 )
@@ -68,7 +68,7 @@ def test_a_failing_log_is_tried_ever_less_often_and_delays_no_other() -> None:
     assert [one.fields["after_ms"] for one in topic.lab.notes if "after_ms" in one.fields] == [100, 200, 400, 800]
     topic.lab.fail = lambda effect: None
     assert topic.wait(1000).read() == "1:a=2"
-    assert not topic.cleaner.setbacks
+    assert not topic.cleaner.backoffs
 
 
 def test_a_damaged_input_quarantines_its_log() -> None:

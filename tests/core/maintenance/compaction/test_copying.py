@@ -8,8 +8,8 @@ from odradek.core.log.producer_txns import Aborted, TxnMarker, marker_batch, rea
 from odradek.core.log.producers import Producers
 from odradek.core.records import thin
 from odradek.core.records.batch import GZIP, scan, seal
-from tests.support.compacting import Passes, keyed, spelled
-from tests.support.talk import TS
+from tests.support.compacting import Passes, keyed, records_text
+from tests.support.exchanges import TS
 
 LATER = TS + 1000
 
@@ -37,7 +37,7 @@ def replayed(log: Passes) -> Producers:
 def test_the_newest_record_of_each_key_stays_at_its_offset() -> None:
     log = Passes([keyed("a=1 b=1 =x c=1")], [keyed("a=2"), keyed("b a=3")])
     result = log.run()
-    assert spelled(log.records) == "3:c=1 5:b 6:a=3"
+    assert records_text(log.records) == "3:c=1 5:b 6:a=3"
     assert (result.records, result.removed, result.clean_end) == (7, 4, 7)
 
 
@@ -54,17 +54,17 @@ def test_a_tombstone_stays_until_the_horizon_of_its_first_pass() -> None:
     assert log.run(now=LATER).horizon == LATER
     assert log.run(now=LATER - 1, horizon=LATER + 5).horizon == LATER
     log.run(now=LATER, purge_end=2)
-    assert spelled(log.records) == "1:a 2:b=1"
+    assert records_text(log.records) == "1:a 2:b=1"
     assert log.run(now=LATER).horizon == -1
     log.run()
-    assert spelled(log.records) == "2:b=1"
+    assert records_text(log.records) == "2:b=1"
     assert [thin.is_purged(log.data[at:], one, 1 << 20) for at, one in scan(log.data)] == [False, True]
 
 
 def test_a_tombstone_that_expired_at_the_leader_outlives_the_value_by_a_pass() -> None:
     log = Passes([keyed("a=1"), keyed("a", delete_horizon=5)])
     log.run()
-    assert spelled(log.records) == "1:a"
+    assert records_text(log.records) == "1:a"
 
 
 def test_a_replaced_tombstone_does_not_count_as_purged() -> None:
@@ -78,7 +78,7 @@ def test_the_newest_record_of_a_partition_always_stays(last: str) -> None:
     log = Passes([keyed(last)])
     for _ in range(3):
         assert log.run(now=LATER, keeps_last=True).horizon == -1
-    assert spelled(log.records) == f"0:{last}"
+    assert records_text(log.records) == f"0:{last}"
 
 
 def test_a_live_producer_keeps_the_headers_that_recognise_its_retries() -> None:
@@ -94,7 +94,7 @@ def test_a_live_producer_keeps_the_headers_that_recognise_its_retries() -> None:
 def test_aborted_records_go_and_replace_nothing_and_their_marker_goes_two_passes_later() -> None:
     log = Passes([keyed("a=1"), in_txn("a=2")], [marker(False), in_txn("b=1"), marker(True)])
     log.run(aborted=(Aborted(1, 1, 2),), now=LATER)
-    assert spelled(log.records) == "0:a=1 3:b=1"
+    assert records_text(log.records) == "0:a=1 3:b=1"
     log.run(now=LATER)
     assert markers(log) == [2, 4]
     log.run(now=LATER)

@@ -4,7 +4,7 @@ from base64 import b64decode, b64encode
 
 import pytest
 
-from odradek.core.security.sasl.exchange import LoginFailed, Proven
+from odradek.core.security.sasl.exchange import AuthenticatedIdentity, LoginFailed
 from odradek.core.security.sasl.scram import SCRAMS, ScramProver, ScramVerifier
 
 SCRAM = SCRAMS["SCRAM-SHA-256"]
@@ -18,7 +18,7 @@ KEYS = SCRAM.keys(SALTED, b64decode(SALT), 4096)
 
 
 def verified(*messages, nonce=SERVER):
-    verifier = ScramVerifier(SCRAM, nonce, lambda name, is_token, wall: (KEYS, Proven(name)))
+    verifier = ScramVerifier(SCRAM, nonce, lambda name, is_token, wall: (KEYS, AuthenticatedIdentity(name)))
     return [verifier.step(one.encode(), 0) for one in messages]
 
 
@@ -36,7 +36,7 @@ def proved(final):
 def test_both_sides_say_what_the_standard_says():
     one = prover()
     assert (one.first(), one.step(CHALLENGE.encode()), one.step(SIGNATURE)) == (FIRST.encode(), FINAL.encode(), None)
-    assert verified(FIRST, FINAL) == [(CHALLENGE.encode(), None), (SIGNATURE, Proven("user"))]
+    assert verified(FIRST, FINAL) == [(CHALLENGE.encode(), None), (SIGNATURE, AuthenticatedIdentity("user"))]
 
 
 def test_the_nonce_as_old_librdkafka_sends_it_is_accepted():

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from odradek.core.config.authentication import ListenerSettings
 from odradek.core.security.sasl.bearer import unsigned_token
-from odradek.core.security.sasl.exchange import LoginFailed, Proven
+from odradek.core.security.sasl.exchange import AuthenticatedIdentity, LoginFailed
 from odradek.core.security.sasl.web_tokens import WebTokens, signing_keys
 from tests.support.logins import Issuer
 
@@ -32,7 +32,7 @@ def with_header(text):
 @pytest.mark.parametrize("algorithm", ["ES256", "RS256"])
 def test_a_signed_token_names_its_user_and_its_end(algorithm):
     issuer = Issuer(algorithm=algorithm)
-    assert check(issuer.token(**GOOD), issuer) == Proven("User:alice", 2_000_000)
+    assert check(issuer.token(**GOOD), issuer) == AuthenticatedIdentity("User:alice", 2_000_000)
 
 
 def test_the_clock_of_the_issuer_may_differ_a_little():
@@ -96,7 +96,7 @@ def test_without_an_expected_audience_a_token_that_names_one_counts_only_if_that
     )
     for tokens in (open_, strict, expecting):
         tokens.trust(ISSUER.key_set)
-    assert open_.check(ISSUER.token(**GOOD), 1_000_000) == Proven("User:alice", 2_000_000)
+    assert open_.check(ISSUER.token(**GOOD), 1_000_000) == AuthenticatedIdentity("User:alice", 2_000_000)
     for tokens in (strict, expecting):
         with pytest.raises(LoginFailed, match="audience"):
             tokens.check(ISSUER.token(**GOOD), 1_000_000)

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from odradek.core.metrics.durations import Durations
-from odradek.core.metrics.metric import Figure, Kind, Table
+from odradek.core.metrics.metric import Kind, Metric, Table
 from odradek.io.broker.metrics import process
 from odradek.io.broker.metrics.exposition import LINES_AT_ONCE, SECOND, Exposition
 from tests.support.scraping import parsed
@@ -15,7 +15,7 @@ from tests.support.scraping import parsed
 
 def of_values(kind, flat=False):
     """Its source is a dictionary from labels to values."""
-    figure = Figure("n_total" if kind is Kind.COUNTER else "n", "Help.", lambda one: one[1], kind, "npersec")
+    figure = Metric("n_total" if kind is Kind.COUNTER else "n", "Help.", lambda one: one[1], kind, "npersec")
     return Exposition([Table(dict.items, ("clientId",), lambda one: (one[0],), each=(figure,))], flat)
 
 

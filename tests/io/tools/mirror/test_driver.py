@@ -76,4 +76,4 @@ def test_a_batch_is_fetched_and_appended_over_slow_links(odradek, monkeypatch):
         drive(mirror, *(stack.enter_context(Client(link.address)) for link in (source, target)), tick)
 
         assert odradek.ok("consume", "large", "-e", "-b", target.address).out == line
-    assert any(queue.patience_ms for queue in mirror.queues.values()), "the first append must have timed out"
+    assert any(queue.extra_timeout_ms for queue in mirror.queues.values()), "the first append must have timed out"

@@ -9,8 +9,8 @@ from odradek.io.base.system import system
 from odradek.io.tools.offline.durable import DurableFiles
 from odradek.io.tools.offline.quorum import QuorumRecovery
 from odradek.io.tools.offline.survey import Survey
-from tests.support.talk import batch, production
-from tests.support.town import BOTH, Town, settings
+from tests.support.exchanges import batch, production
+from tests.support.lab_cluster import BOTH, LabCluster, settings
 
 
 def recover(town, node, root):
@@ -34,12 +34,12 @@ def partitions(town):
 @pytest.mark.parametrize(("power_cut", "others_wiped"), [(False, True), (True, True), (False, False)])
 def test_the_survivor_leads_all_that_it_had_in_sync(tmp_path, power_cut, others_wiped):
     boot_id = "an earlier boot" if power_cut else system.boot_id()
-    town = Town(boot_id=boot_id, min_insync_replicas="2", durability="replicated")
+    town = LabCluster(boot_id=boot_id, min_insync_replicas="2", durability="replicated")
     assert town.run(20_000, lambda: town.ready)
     topic = CreatableTopic(name="t", num_partitions=3, replication_factor=3)
-    town.ask(1, CreateTopicsRequest(topics=(topic,), timeout_ms=5_000))
+    town.request(1, CreateTopicsRequest(topics=(topic,), timeout_ms=5_000))
     for number, partition in enumerate(partitions(town)):
-        town.ask(partition.leader, production("t", batch(b"record"), number), 9)
+        town.request(partition.leader, production("t", batch(b"record"), number), 9)
     for node in (1, 2, 3):
         town.kill(node)
 
@@ -67,14 +67,14 @@ def test_the_survivor_leads_all_that_it_had_in_sync(tmp_path, power_cut, others_
 )
 @pytest.mark.parametrize("power_cut", [False, True])
 def test_the_other_survivors_start_as_they_are_and_serve_all_records(tmp_path, roles, lost, power_cut):
-    town = Town(5, roles, boot_id="an earlier boot" if power_cut else system.boot_id(), durability="replicated")
+    town = LabCluster(5, roles, boot_id="an earlier boot" if power_cut else system.boot_id(), durability="replicated")
     assert town.run(20_000, lambda: town.ready)
     brokers = [node for node, role in roles.items() if "broker" in role]
     topic = CreatableTopic(name="t", num_partitions=len(brokers), replication_factor=len(brokers))
-    town.ask(brokers[0], CreateTopicsRequest(topics=(topic,), timeout_ms=5_000))
+    town.request(brokers[0], CreateTopicsRequest(topics=(topic,), timeout_ms=5_000))
     town.run(1_000)
     for number, partition in enumerate(partitions(town)):
-        town.ask(partition.leader, production("t", batch(b"record"), number), 9)
+        town.request(partition.leader, production("t", batch(b"record"), number), 9)
     for node in roles:
         town.kill(node)
 

@@ -19,7 +19,7 @@ def grant(kind, name, pattern, operation):
 def restrict(t, grants):
     """Allow only these, and what the nodes and the twin itself need."""
     needed = [grant(CLUSTER, "kafka-cluster", LITERAL, one) for one in (ALTER, CLUSTER_ACTION, ALTER_CONFIGS)]
-    t.ask("CreateAcls", creations=needed + grants)
+    t.request("CreateAcls", creations=needed + grants)
 
 
 @story(seeds=14)
@@ -81,7 +81,7 @@ def create_acl(t):
         two_phase={"operation": TWO_PHASE_COMMIT},
         twice={},
     )
-    t.ask("CreateAcls", label, creations=[some_acl(t) | wrong] * (1 + (label == "twice")))
+    t.request("CreateAcls", label, creations=[some_acl(t) | wrong] * (1 + (label == "twice")))
 
 
 def find_acls(t):
@@ -95,7 +95,7 @@ def find_acls(t):
         "operation": t.pick(ANY, ANY, acl["operation"]),
         "permission_type": t.pick(ANY, ANY, ALLOW),
     }
-    t.ask(t.pick("DescribeAcls", "DescribeAcls", "DeleteAcls"), filters=[wanted] * t.pick(1, 1, 2), **wanted)
+    t.request(t.pick("DescribeAcls", "DescribeAcls", "DeleteAcls"), filters=[wanted] * t.pick(1, 1, 2), **wanted)
 
 
 @story(seeds=4)
@@ -120,7 +120,7 @@ def quotas(t):
                 one | {"match_type": int(one["entity_name"] is None), "match": one["entity_name"]} for one in entity
             ]
             components = [t.pick(one, one | {"match_type": 2, "match": None}) for one in exact]
-            t.ask("DescribeClientQuotas", label, components=components, strict=t.chance(0.5))
+            t.request("DescribeClientQuotas", label, components=components, strict=t.chance(0.5))
 
 
 def alter_quota(t, label, entity, key):
@@ -139,7 +139,7 @@ def alter_quota(t, label, entity, key):
     )
     changes = [{"key": key, "value": t.pick(1e9, 2e9)} | wrong] * {"twice": 2, "no_change": 0}.get(mistake, 1)
     entries = [{"entity": entity, "ops": changes}]
-    t.ask("AlterClientQuotas", label or mistake, entries=entries, validate_only=t.chance(0.1))
+    t.request("AlterClientQuotas", label or mistake, entries=entries, validate_only=t.chance(0.1))
 
 
 @story(seeds=4)
@@ -152,7 +152,7 @@ def scram_users(t):
             label, names = t.pick(
                 ("", [user]), ("all", None), ("none", []), ("twice", [user] * 2), ("empty_name", [""])
             )
-            t.ask("DescribeUserScramCredentials", label, users=names and [{"name": name} for name in names])
+            t.request("DescribeUserScramCredentials", label, users=names and [{"name": name} for name in names])
 
 
 def credential(user, mechanism):
@@ -181,4 +181,4 @@ def alter_user(t, user):
     lists = (
         ("upsertions", "deletions") if label == "add_and_delete" else [t.pick("upsertions", "upsertions", "deletions")]
     )
-    t.ask("AlterUserScramCredentials", label, **dict.fromkeys(lists, entries))
+    t.request("AlterUserScramCredentials", label, **dict.fromkeys(lists, entries))

@@ -83,4 +83,4 @@ def batches(t):
             with contextlib.suppress(Diverged):
                 if produce(t, f"{name} {label}", t.name(name), partition, batch, t.version("Produce", 8)):
                     entry = {"partition": partition, "partition_max_bytes": MIB}
-                    t.ask("Fetch", f"{name} {label}", topics=[t.about(t.name(name)) | {"partitions": [entry]}])
+                    t.request("Fetch", f"{name} {label}", topics=[t.about(t.name(name)) | {"partitions": [entry]}])

@@ -25,7 +25,7 @@ class ClassicGroup:
         self.id = prepare(t, t.name("g"))
         self.type = t.pick("consumer", "consumer", "consumer", "connect")
         self.producer = {"transactional_id": t.name("x"), "transaction_timeout_ms": 600_000}
-        self.producer |= t.ask("InitProducerId", **self.producer)
+        self.producer |= t.request("InitProducerId", **self.producer)
         self.members = {
             name: {"member_id": "", "generation_id": -1, "group_instance_id": name if t.chance(0.3) else None}
             for name in ("m1", "m2", "m3")[: t.pick(1, 2, 3)]
@@ -95,7 +95,7 @@ class ClassicGroup:
         self.t.park(name, "SyncGroup", mistake, self._version("SyncGroup", me, 3), lambda _: None, **me, **values)
 
     def heartbeat(self, name, mistake, me):
-        self.t.ask("Heartbeat", mistake, self._version("Heartbeat", me, 3), **me)
+        self.t.request("Heartbeat", mistake, self._version("Heartbeat", me, 3), **me)
 
     def manage(self, name, mistake, me):
         member = me | {"generation_id_or_member_epoch": me["generation_id"]}
@@ -105,11 +105,13 @@ class ClassicGroup:
         if mistake != "absent_group":
             topics = [self.t.about(self.t.name("b")) | {"partitions": [{"committed_offset": 1}]}]
             values = self.producer | me | {"generation_id_or_member_epoch": me["generation_id"], "topics": topics}
-            self.t.ask("TxnOffsetCommit", f"member {mistake}".strip(), self.t.version("TxnOffsetCommit", 5), **values)
+            self.t.request(
+                "TxnOffsetCommit", f"member {mistake}".strip(), self.t.version("TxnOffsetCommit", 5), **values
+            )
             self.t.remark("OffsetFetch", "overwritten")  # A plain commit may follow.
 
     def leave(self, name, mistake, me):
         if self.members[name]["generation_id"] > 0:
             self.t.remark("JoinGroup", "after_leave")
             by_instance = {"member_id": ""} if me["group_instance_id"] and self.t.chance(0.5) else {}
-            self.t.ask("LeaveGroup", mistake, members=[me | by_instance], **me)
+            self.t.request("LeaveGroup", mistake, members=[me | by_instance], **me)

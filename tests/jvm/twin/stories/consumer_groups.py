@@ -44,7 +44,7 @@ class ConsumerGroup:
         return [name for name in wanted if name not in taken] or [self.t.name("absent")]
 
     def _send(self, member, label, values):
-        answer = self.t.ask("ConsumerGroupHeartbeat", label, 1, **{"group_id": self.id} | member | values)
+        answer = self.t.request("ConsumerGroupHeartbeat", label, 1, **{"group_id": self.id} | member | values)
         if answer["error_code"] == OK:
             member["member_epoch"] = answer["member_epoch"]
             member["topics"] = values.get("subscribed_topic_names") or member.get("topics", ())
@@ -93,7 +93,7 @@ class ConsumerGroup:
 
     def describe(self, member):
         groups = [self.t.pick(self.id, self.id, self.t.name("h"), "")]
-        self.t.ask("ConsumerGroupDescribe", group_ids=groups, include_authorized_operations=self.t.chance(0.5))
+        self.t.request("ConsumerGroupDescribe", group_ids=groups, include_authorized_operations=self.t.chance(0.5))
 
     def manage(self, member):
         epoch = member["member_epoch"] + self.t.pick(0, 0, 0, -1, 1)
@@ -108,7 +108,7 @@ def group_settings(t):
         for value in values:
             with contextlib.suppress(Diverged):
                 change = entry | {"configs": [{"name": name, "value": value}]}
-                t.ask("IncrementalAlterConfigs", f"group {name}={value}", resources=[change])
-                t.ask("DescribeConfigs", "group", resources=[entry], include_synonyms=True)
-    t.ask("ListConfigResources", "group", 1, resource_types=[GROUP])
-    t.ask("AlterConfigs", "group", resources=[entry])
+                t.request("IncrementalAlterConfigs", f"group {name}={value}", resources=[change])
+                t.request("DescribeConfigs", "group", resources=[entry], include_synonyms=True)
+    t.request("ListConfigResources", "group", 1, resource_types=[GROUP])
+    t.request("AlterConfigs", "group", resources=[entry])

@@ -14,7 +14,7 @@ from tests.jvm.twin.twin import Diverged
 def attempt(t, api, label, version=None, **values):
     """A request on whose effect no later one depends."""
     with contextlib.suppress(Diverged):
-        t.ask(api, label, version, **values)
+        t.request(api, label, version, **values)
 
 
 def one_record(ms=0, **header):
@@ -23,7 +23,7 @@ def one_record(ms=0, **header):
 
 def largest_timestamp(t, label, topic):
     asked = [{"name": topic, "partitions": [{"timestamp": -3}]}]
-    t.ask("ListOffsets", f"-3 {label}", 7, topics=asked, replica_id=-1, isolation_level=1)
+    t.request("ListOffsets", f"-3 {label}", 7, topics=asked, replica_id=-1, isolation_level=1)
 
 
 @story()
@@ -50,19 +50,19 @@ def examples_of_topics(t):
 def examples_of_records(t):
     t.create("a")
     topic = t.name("a")
-    first = {"producer_id": t.ask("InitProducerId", transactional_id=None)["producer_id"], "producer_epoch": 0}
+    first = {"producer_id": t.request("InitProducerId", transactional_id=None)["producer_id"], "producer_epoch": 0}
     for sequence, ms in ((0, 9), (0, 9), (1, 1), (5, 1)):
         produce(t, "idempotent", topic, 0, one_record(ms, base_sequence=sequence, **first), 9)
     produce(t, "acks_2", topic, 0, one_record(compression=4), 3, acks=2)
-    t.ask("DeleteRecords", topics=[{"name": topic, "partitions": [{"offset": 1}]}], timeout_ms=30_000)
+    t.request("DeleteRecords", topics=[{"name": topic, "partitions": [{"offset": 1}]}], timeout_ms=30_000)
     largest_timestamp(t, "after_deletion", topic)
 
     topics = [t.about(topic) | {"partitions": [{"fetch_offset": 0, "partition_max_bytes": MIB}]}]
-    emptied, kept = (t.ask("Fetch", "session", 13, topics=topics, session_epoch=0)["session_id"] for _ in range(2))
+    emptied, kept = (t.request("Fetch", "session", 13, topics=topics, session_epoch=0)["session_id"] for _ in range(2))
     forgotten = [t.about(topic) | {"partitions": [0]}]
-    t.ask("Fetch", "session", 13, forgotten_topics_data=forgotten, session_id=emptied, session_epoch=1)
+    t.request("Fetch", "session", 13, forgotten_topics_data=forgotten, session_id=emptied, session_epoch=1)
     t.create_again("a")
-    t.ask("Fetch", "session", 13, session_id=kept, session_epoch=1)
+    t.request("Fetch", "session", 13, session_id=kept, session_epoch=1)
 
 
 @story()
@@ -71,7 +71,7 @@ def example_of_a_cut_batch(t):
     for partition, size in ((0, 1), (0, 1000), (1, 1)):
         produce(t, "", t.name("a"), partition, Batch([Record(0, PAST_MS, b"k", bytes(size), ())], {}))
     partitions = [{"partition": index, "partition_max_bytes": MIB} for index in (0, 1)]
-    t.ask("Fetch", "mixed max_bytes", topics=[t.about(t.name("a")) | {"partitions": partitions}], max_bytes=400)
+    t.request("Fetch", "mixed max_bytes", topics=[t.about(t.name("a")) | {"partitions": partitions}], max_bytes=400)
 
 
 @story()
@@ -85,19 +85,19 @@ def examples_of_transactions(t):
     largest_timestamp(t, "in_transaction", topic)
 
     group = {"group_id": producer.group, "topics": [{"name": topic, "partitions": [{"committed_offset": 1}]}]}
-    t.ask("TxnOffsetCommit", "tv2", 5, **group, **me)
-    t.ask("OffsetFetch", "all", 7, group_id=producer.group, topics=None, require_stable=True)
-    t.ask("OffsetCommit", version=9, **group)
-    t.ask("OffsetFetch", "all overwritten", 7, group_id=producer.group, topics=None, require_stable=True)
-    producer.follow(t.ask("EndTxn", "tv2", 5, committed=False, **me))
-    t.ask("OffsetDelete", **group)
+    t.request("TxnOffsetCommit", "tv2", 5, **group, **me)
+    t.request("OffsetFetch", "all", 7, group_id=producer.group, topics=None, require_stable=True)
+    t.request("OffsetCommit", version=9, **group)
+    t.request("OffsetFetch", "all overwritten", 7, group_id=producer.group, topics=None, require_stable=True)
+    producer.follow(t.request("EndTxn", "tv2", 5, committed=False, **me))
+    t.request("OffsetDelete", **group)
     attempt(t, "OffsetDelete", "void", **group)
 
 
 @story()
 def examples_of_consumer_groups(t):
     def heartbeat(member, epoch, **values):
-        return t.ask(
+        return t.request(
             "ConsumerGroupHeartbeat", "", 1, group_id=t.name("g"), member_id=member, member_epoch=epoch, **values
         )
 
@@ -108,7 +108,7 @@ def examples_of_consumer_groups(t):
     heartbeat("m1", first)
     topics = [{"name": t.name("a"), "partitions": [{"committed_metadata": "m" * 4097}]}]
     stale = {"member_id": "m2", "generation_id_or_member_epoch": first}
-    t.ask("OffsetCommit", "long_metadata", 9, group_id=t.name("g"), topics=topics, **stale)
+    t.request("OffsetCommit", "long_metadata", 9, group_id=t.name("g"), topics=topics, **stale)
     heartbeat("m1", first + 1, subscribed_topic_names=[t.name("absent")])
     heartbeat("m3", 0, **joining)
 

@@ -26,7 +26,7 @@ WITHOUT_DELAYS = {
 
 def configure(t, group, settings):
     configs = [{"name": name, "value": value} for name, value in settings.items()]
-    t.ask("IncrementalAlterConfigs", resources=[resource(GROUP, group, configs=configs)])
+    t.request("IncrementalAlterConfigs", resources=[resource(GROUP, group, configs=configs)])
 
 
 def first_heartbeat(t, kind):
@@ -63,11 +63,11 @@ def make_group(t, kind, name):
     if kind not in ("share", "unknown"):
         anchor(t, group)
     if kind == "classic":
-        joined = t.ask("JoinGroup", "setup", 3, group_id=group, **classic_join(t))
+        joined = t.request("JoinGroup", "setup", 3, group_id=group, **classic_join(t))
         assignments = [{"member_id": joined["member_id"], "assignment": b""}]
-        t.ask("SyncGroup", "setup", 2, group_id=group, assignments=assignments, **joined)
+        t.request("SyncGroup", "setup", 2, group_id=group, assignments=assignments, **joined)
     elif kind in HEARTBEATS:
-        t.ask(HEARTBEATS[kind], "first", 1, group_id=group, member_id="m", **first_heartbeat(t, kind))
+        t.request(HEARTBEATS[kind], "first", 1, group_id=group, member_id="m", **first_heartbeat(t, kind))
     if kind == "share":
         wait_for_share_state(t, group, 2)
     return group
@@ -123,12 +123,12 @@ def every_api_to_every_type_of_group(t):
                 group = t.name(f"unknown-{number}")
                 fields = list(requests_of_a_stranger(t, group))[number][2]
             with contextlib.suppress(Diverged):
-                t.ask(api, f"to_{kind} {label}".strip(), NAMES[api].highest, **{"group_id": group} | fields)
+                t.request(api, f"to_{kind} {label}".strip(), NAMES[api].highest, **{"group_id": group} | fields)
         for other, api in HEARTBEATS.items():
             if other != kind:
                 group = make_group(t, kind, f"{kind}-{other}")
                 with contextlib.suppress(Diverged):
-                    t.ask(api, f"first to_{kind}", 1, group_id=group, member_id="new", **first_heartbeat(t, other))
+                    t.request(api, f"first to_{kind}", 1, group_id=group, member_id="new", **first_heartbeat(t, other))
 
 
 class RunningMember:
@@ -142,7 +142,7 @@ class RunningMember:
         self.fields = {name: self.fields.get(name) for name in ("group_id", "member_id", "member_epoch", "instance_id")}
 
     def heartbeat(self, label, **changes):
-        answer = self.t.ask(HEARTBEATS[self.kind], label, 1, **self.fields | changes)
+        answer = self.t.request(HEARTBEATS[self.kind], label, 1, **self.fields | changes)
         if answer["error_code"] != OK:
             return
         self.fields["member_epoch"] = answer["member_epoch"]
@@ -155,7 +155,7 @@ class RunningMember:
         """Acknowledge what the last response has changed, and describe the group."""
         self.heartbeat(label)
         self.heartbeat(label)
-        self.t.ask(f"{self.kind.title()}GroupDescribe", label, 1, group_ids=[self.fields["group_id"]])
+        self.t.request(f"{self.kind.title()}GroupDescribe", label, 1, group_ids=[self.fields["group_id"]])
 
 
 @story()
@@ -170,13 +170,13 @@ def topics_change_under_running_groups(t):
             if member.kind == "share":
                 member.heartbeat(f"first {label}")
                 wait_for_share_state(t, t.name("share"), partitions)
-                t.ask("DescribeShareGroupOffsets", label, 1, groups=[{"group_id": t.name("share"), "topics": None}])
+                t.request("DescribeShareGroupOffsets", label, 1, groups=[{"group_id": t.name("share"), "topics": None}])
             member.settle(label)
 
     wait_for_share_state(t, t.name("share"), 2)
     for member in members:
         member.settle("")
-    t.ask("CreatePartitions", topics=[{"name": t.name("a"), "count": 3, "assignments": None}], timeout_ms=30_000)
+    t.request("CreatePartitions", topics=[{"name": t.name("a"), "count": 3, "assignments": None}], timeout_ms=30_000)
     follow("added_partition", 3)
     t.create_again("a")
     follow("created_again", 2)

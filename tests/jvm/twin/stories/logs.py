@@ -28,7 +28,7 @@ def some_records(t, **changes):
 def produce(t, label, topic, partition, batch, version=None, **values):
     """True if Kafka has accepted the batch."""
     data = [t.about(topic) | {"partition_data": [{"index": partition, "records": batch}]}]
-    answer = t.ask("Produce", label, version, **{"acks": -1, "timeout_ms": 30_000, "topic_data": data} | values)
+    answer = t.request("Produce", label, version, **{"acks": -1, "timeout_ms": 30_000, "topic_data": data} | values)
     return error_codes(answer) == [OK]
 
 
@@ -47,24 +47,28 @@ def read(t):
         case "fetch":
             offset, size = t.pick(0, 0, 0, 1, 2, 3, 5, 8, 99, -1), t.pick(MIB, MIB, 400, 1)
             asked = topics(fetch_offset=offset, partition_max_bytes=size)
-            t.ask("Fetch", label, topics=asked, isolation_level=t.pick(0, 1), max_bytes=t.pick(MIB, MIB, 300, 0))
+            t.request("Fetch", label, topics=asked, isolation_level=t.pick(0, 1), max_bytes=t.pick(MIB, MIB, 300, 0))
         case "offsets":
             when = t.pick(-1, -1, -2, -2, -3, -3, -4, -5, -6, -7, 0, *(PAST_MS + ms for ms in (10, 25, 40, 99)))
             label = label or ("time" if when > 0 else str(when))
             asked = topics(timestamp=when)
-            t.ask("ListOffsets", label, topics=asked, replica_id=-1, isolation_level=t.pick(0, 1), timeout_ms=30_000)
+            t.request(
+                "ListOffsets", label, topics=asked, replica_id=-1, isolation_level=t.pick(0, 1), timeout_ms=30_000
+            )
         case "epoch":
             wanted = 0 if label else t.pick(-1, 0, 0, 3)
-            t.ask("OffsetForLeaderEpoch", label or f"epoch {wanted}", topics=topics(leader_epoch=wanted), replica_id=-1)
+            t.request(
+                "OffsetForLeaderEpoch", label or f"epoch {wanted}", topics=topics(leader_epoch=wanted), replica_id=-1
+            )
         case "producers":
-            t.ask("DescribeProducers", label, topics=topics())
+            t.request("DescribeProducers", label, topics=topics())
 
 
 def delete_records(t):
     label, topic, partition = t.place()
     entry = {"partition_index": partition, "offset": t.pick(0, 1, 2, 4, 99, -1, -2)}
     t.remark("ListOffsets", "after_deletion")
-    t.ask("DeleteRecords", label, topics=[{"name": topic, "partitions": [entry]}], timeout_ms=30_000)
+    t.request("DeleteRecords", label, topics=[{"name": topic, "partitions": [entry]}], timeout_ms=30_000)
 
 
 @story(seeds=8)
@@ -126,7 +130,7 @@ def fetch_sessions(t):
         added = {"topics": [t.about(topic) | {"partitions": [entry]}]}
         forgotten = {"forgotten_topics_data": [t.about(topic) | {"partitions": [partition]}]}
         values = {"session_id": session, "session_epoch": epoch} | (t.pick({}, added, forgotten) if epoch else added)
-        answer = t.ask("Fetch", f"session {mistake or label}".strip(), version, **values | wrong)
+        answer = t.request("Fetch", f"session {mistake or label}".strip(), version, **values | wrong)
         if answer["error_code"] == OK:
             epoch = 0 if not answer["session_id"] else epoch + 1 if answer["session_id"] == session else 1
             session = answer["session_id"]
@@ -136,7 +140,7 @@ def fetch_sessions(t):
 def idempotence(t):
     t.create("a")
     t.create("b")
-    producer = {"producer_id": t.ask("InitProducerId", transactional_id=None)["producer_id"], "producer_epoch": 0}
+    producer = {"producer_id": t.request("InitProducerId", transactional_id=None)["producer_id"], "producer_epoch": 0}
     accepted = {}
     for _ in range(60 if producer["producer_id"] >= 0 else 0):
         if t.chance(0.3):

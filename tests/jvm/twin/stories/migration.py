@@ -18,20 +18,20 @@ def migration(t):
         protocols = [{"name": "range", "metadata": topics + NO_USER_DATA}]
         timeouts = {"session_timeout_ms": 60_000, "rebalance_timeout_ms": 60_000}
         version = t.version("JoinGroup", 0, 99 if classic["member_id"] else 3)
-        answer = t.ask("JoinGroup", "migration", version, protocols=protocols, **timeouts, **classic)
+        answer = t.request("JoinGroup", "migration", version, protocols=protocols, **timeouts, **classic)
         classic.update(member_id=answer["member_id"], generation_id=answer["generation_id"])
         everything = topics + struct.pack(">iii", 2, 0, 1) + NO_USER_DATA
-        t.ask("SyncGroup", "migration", assignments=[classic | {"assignment": everything}], **classic)
+        t.request("SyncGroup", "migration", assignments=[classic | {"assignment": everything}], **classic)
 
     def look():
-        t.ask("Heartbeat", "migration", **classic)
-        t.ask("DescribeGroups", "migration", groups=[group["group_id"]])
-        t.ask("ConsumerGroupDescribe", "migration", group_ids=[group["group_id"]])
-        t.ask("ListGroups", "migration")
+        t.request("Heartbeat", "migration", **classic)
+        t.request("DescribeGroups", "migration", groups=[group["group_id"]])
+        t.request("ConsumerGroupDescribe", "migration", group_ids=[group["group_id"]])
+        t.request("ListGroups", "migration")
         commit(t, group["group_id"], classic | {"generation_id_or_member_epoch": classic["generation_id"]})
 
     def heartbeat(epoch, **values):
-        t.ask("ConsumerGroupHeartbeat", "migration", 1, member_id="new", member_epoch=epoch, **group, **values)
+        t.request("ConsumerGroupHeartbeat", "migration", 1, member_id="new", member_epoch=epoch, **group, **values)
 
     def join():
         heartbeat(0, rebalance_timeout_ms=60_000, topic_partitions=[], subscribed_topic_names=[t.name("b")])
@@ -42,7 +42,7 @@ def migration(t):
         rejoin,
         lambda: heartbeat(-1),
         rejoin,
-        lambda: t.ask("LeaveGroup", members=[classic], **classic),
+        lambda: t.request("LeaveGroup", members=[classic], **classic),
     ):
         step()
         look()

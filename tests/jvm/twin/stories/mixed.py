@@ -19,7 +19,7 @@ def mixed(t):
         requests = about_partitions(t, places, producer) | about_names(t, list(places))
         api = t.pick(*requests, *["Produce"] * 3, *["Fetch"] * 2)
         label = "mixed" + " max_bytes" * (requests[api].get("max_bytes", MIB) < MIB)
-        t.ask(api, label, t.version(api, *VERSIONS.get(api, ())), timeout_ms=30_000, **requests[api])
+        t.request(api, label, t.version(api, *VERSIONS.get(api, ())), timeout_ms=30_000, **requests[api])
 
 
 def about_partitions(t, places, producer):

@@ -22,7 +22,7 @@ def prepare(t, group):
 def anchor(t, group):
     """Give the group an offset that stays, because only Kafka keeps a group without members and offsets."""
     topics = [{"name": t.name("anchor"), "partitions": [{"committed_offset": 1}]}]
-    t.ask("OffsetCommit", version=9, group_id=group, topics=topics)
+    t.request("OffsetCommit", version=9, group_id=group, topics=topics)
 
 
 def manage(t, group, member):
@@ -33,16 +33,18 @@ def manage(t, group, member):
         case "fetch":
             fetch_offsets(t, group)
         case "describe":
-            t.ask("DescribeGroups", groups=[group], include_authorized_operations=t.chance(0.5))
+            t.request("DescribeGroups", groups=[group], include_authorized_operations=t.chance(0.5))
         case "list":
             states = t.pick([], [], ["Stable"], ["empty"], ["Odd"])
-            t.ask("ListGroups", states_filter=states, types_filter=t.pick([], [], ["Classic"], ["consumer"], ["odd"]))
+            t.request(
+                "ListGroups", states_filter=states, types_filter=t.pick([], [], ["Classic"], ["consumer"], ["odd"])
+            )
         case "forget":
             label, topic, partition = t.place()
             topics = [{"name": topic, "partitions": [{"partition_index": partition}]}]
-            t.ask("OffsetDelete", label, group_id=group, topics=topics)
+            t.request("OffsetDelete", label, group_id=group, topics=topics)
         case "delete":
-            t.ask("DeleteGroups", groups_names=[group])
+            t.request("DeleteGroups", groups_names=[group])
             anchor(t, group)
 
 
@@ -61,11 +63,13 @@ def commit(t, group, member):
         "committed_metadata": t.pick("", "m"),
     }
     topics = [t.about(topic) | {"partitions": [entry | wrong]}]
-    t.ask("OffsetCommit", label or mistake, topics=topics, **member | {"group_id": group})
+    t.request("OffsetCommit", label or mistake, topics=topics, **member | {"group_id": group})
 
 
 def fetch_offsets(t, group):
     label, topic, partition = t.place()
     asked = {"group_id": group, "topics": t.pick(None, [t.about(topic) | {"partition_indexes": [partition]}])}
     label, lowest = (label, 1) if asked["topics"] else ("all", 2)
-    t.ask("OffsetFetch", label, t.version("OffsetFetch", lowest), groups=[asked], require_stable=t.chance(0.5), **asked)
+    t.request(
+        "OffsetFetch", label, t.version("OffsetFetch", lowest), groups=[asked], require_stable=t.chance(0.5), **asked
+    )

@@ -75,12 +75,12 @@ def topic_settings(t):
         with contextlib.suppress(Diverged):
             t.pick(create_with, alter, alter)(t, f"t{step}", {"name": key, "value": t.pick(*OF_TOPICS[key])})
             asked = resource(TOPIC, t.name(f"t{step}"), configuration_keys=t.pick([key, "flush.ms"], [key], None, []))
-            t.ask("DescribeConfigs", resources=[asked], include_synonyms=t.chance(0.5))
+            t.request("DescribeConfigs", resources=[asked], include_synonyms=t.chance(0.5))
 
 
 def create_with(t, name, setting):
     topic = {"name": t.name(name), "num_partitions": 1, "replication_factor": 1, "configs": [setting]}
-    t.ask("CreateTopics", "{name}={value}".format(**setting), topics=[topic])
+    t.request("CreateTopics", "{name}={value}".format(**setting), topics=[topic])
 
 
 def alter(t, name, setting):
@@ -93,7 +93,7 @@ def alter(t, name, setting):
         null={"value": None},
         twice={},
     )
-    t.ask(
+    t.request(
         t.pick("AlterConfigs", "IncrementalAlterConfigs"),
         "{} {name}={value}".format(mistake, **setting).lstrip(),
         resources=[resource(TOPIC, t.name(name), configs=[setting | wrong] * (1 + (mistake == "twice")))],
@@ -107,8 +107,8 @@ def broker_settings(t):
         value, node = t.pick(*OF_BROKERS[key]), t.pick("1", "")
         entry = resource(BROKER, node, configs=[{"name": key, "value": value}], configuration_keys=[key])
         with contextlib.suppress(Diverged):
-            t.ask("IncrementalAlterConfigs", f"broker '{node}' {key}={value}", resources=[entry])
-            t.ask("DescribeConfigs", "broker", resources=[entry], include_synonyms=t.chance(0.8))
+            t.request("IncrementalAlterConfigs", f"broker '{node}' {key}={value}", resources=[entry])
+            t.request("DescribeConfigs", "broker", resources=[entry], include_synonyms=t.chance(0.8))
 
 
 @story()
@@ -125,10 +125,10 @@ def kinds_of_resources(t):
         "client_metrics": resource(CLIENT_METRICS, t.name("m")),
         "unknown_type": resource(0, "x"),
     }.items():
-        t.ask("DescribeConfigs", label, resources=[entry | {"configuration_keys": ["x"]}])
-        t.ask("AlterConfigs", label, resources=[entry], validate_only=True)
-        t.ask("IncrementalAlterConfigs", label, resources=[entry], validate_only=True)
+        t.request("DescribeConfigs", label, resources=[entry | {"configuration_keys": ["x"]}])
+        t.request("AlterConfigs", label, resources=[entry], validate_only=True)
+        t.request("IncrementalAlterConfigs", label, resources=[entry], validate_only=True)
     t.create("a")
     for kinds in ([], [TOPIC], [BROKER], [LOGGERS], [CLIENT_METRICS], [GROUP], [0]):
-        t.ask("ListConfigResources", f"types {kinds}", 1, resource_types=kinds)
-    t.ask("ListConfigResources", version=0)
+        t.request("ListConfigResources", f"types {kinds}", 1, resource_types=kinds)
+    t.request("ListConfigResources", version=0)

@@ -32,20 +32,20 @@ def prepare(t, **settings):
     t.create("b")
     settings |= {"share_assignment_interval_ms": 0, "share_assignor_offload_enable": "false"}
     configs = [{"name": name.replace("_", "."), "value": str(value)} for name, value in settings.items()]
-    t.ask("IncrementalAlterConfigs", resources=[resource(GROUP, group, configs=configs)])
+    t.request("IncrementalAlterConfigs", resources=[resource(GROUP, group, configs=configs)])
     return group
 
 
 def begin_at_zero(t, group):
     starts = [{"partition_index": number, "start_offset": 0} for number in (0, 1)]
     topics = [t.about(t.name(name)) | {"partitions": starts} for name in "ab"]
-    t.ask("AlterShareGroupOffsets", group_id=group, topics=topics)
+    t.request("AlterShareGroupOffsets", group_id=group, topics=topics)
     return group
 
 
 def describe_offsets(t, group, label="", everything=False):
     topics = None if everything else t.pick(None, [{"topic_name": t.name("a", "absent"), "partitions": [0, 1]}])
-    t.ask("DescribeShareGroupOffsets", label, groups=[{"group_id": group, "topics": topics}])
+    t.request("DescribeShareGroupOffsets", label, groups=[{"group_id": group, "topics": topics}])
 
 
 @story(seeds=3)
@@ -53,15 +53,15 @@ def share_members(t):
     """No two members subscribe to the same topic, so that there is only one right assignment."""
     group = prepare(t)
     first = {"group_id": group, "member_id": "first"}
-    t.ask("ShareGroupHeartbeat", "first", **first, subscribed_topic_names=[t.name("a"), t.name("b")])
+    t.request("ShareGroupHeartbeat", "first", **first, subscribed_topic_names=[t.name("a"), t.name("b")])
     for side in t.sides:  # The coordinators initialize the state in the background.
         asked = [{"group_id": group, "topics": None}]
         side.wait_for(
             lambda found: len(found["groups"][0]["topics"]) == 2, "DescribeShareGroupOffsets", 1, groups=asked
         )
-    t.ask("ShareGroupHeartbeat", "", **first, member_epoch=2)
-    t.ask("ShareGroupHeartbeat", "previous_epoch", **first, member_epoch=2)
-    t.ask("ShareGroupHeartbeat", "leave", **first, member_epoch=-1)
+    t.request("ShareGroupHeartbeat", "", **first, member_epoch=2)
+    t.request("ShareGroupHeartbeat", "previous_epoch", **first, member_epoch=2)
+    t.request("ShareGroupHeartbeat", "leave", **first, member_epoch=-1)
     members = [{"member_id": f"m-{name}", "member_epoch": 0, "topic": t.name(name)} for name in "ab"]
     for _ in range(40):
         member = t.pick(*members)
@@ -84,7 +84,7 @@ def share_members(t):
         values = {"subscribed_topic_names": [member["topic"]] if t.chance(0.3) or not member["member_epoch"] else None}
         if not label and member["member_epoch"] and t.chance(0.25):
             label, values = "leave", {"member_epoch": -1}
-        answer = t.ask("ShareGroupHeartbeat", label, **{"group_id": group} | member | values | wrong)
+        answer = t.request("ShareGroupHeartbeat", label, **{"group_id": group} | member | values | wrong)
         if answer["error_code"] == OK:
             member["member_epoch"] = max(0, answer["member_epoch"])
 
@@ -93,19 +93,21 @@ def describe_group(t, group):
     names = [t.pick(group, group, group, t.name("h"), "")]
     match t.pick("share", "share", "consumer", "classic", "list"):
         case "share":
-            t.ask("ShareGroupDescribe", group_ids=names, include_authorized_operations=t.chance(0.5))
+            t.request("ShareGroupDescribe", group_ids=names, include_authorized_operations=t.chance(0.5))
         case "consumer":
-            t.ask("ConsumerGroupDescribe", "share_group", group_ids=names)
+            t.request("ConsumerGroupDescribe", "share_group", group_ids=names)
         case "classic":
-            t.ask("DescribeGroups", "share_group", groups=[group])
+            t.request("DescribeGroups", "share_group", groups=[group])
         case "list":
-            t.ask("ListGroups", "share_group", 5, types_filter=t.pick([], ["share"], ["consumer"]))
+            t.request("ListGroups", "share_group", 5, types_filter=t.pick([], ["share"], ["consumer"]))
 
 
 def change_offsets(t, group):
     entry = t.about(t.name("a")) | {"partitions": [{"partition_index": 0, "start_offset": 0}]}
-    t.ask(t.pick("AlterShareGroupOffsets", "DeleteShareGroupOffsets"), "with_members", group_id=group, topics=[entry])
-    t.ask("DeleteGroups", "with_members", groups_names=[group])
+    t.request(
+        t.pick("AlterShareGroupOffsets", "DeleteShareGroupOffsets"), "with_members", group_id=group, topics=[entry]
+    )
+    t.request("DeleteGroups", "with_members", groups_names=[group])
 
 
 @story(seeds=2)
@@ -123,10 +125,10 @@ def share_offsets(t):
             case "alter":
                 start = t.pick(0, 2) if (topic, partition) == (t.name("a"), 0) else 0
                 entry = t.about(topic) | {"partitions": [{"partition_index": partition, "start_offset": start}]}
-                t.ask("AlterShareGroupOffsets", label or place, group_id=name, topics=[entry])
+                t.request("AlterShareGroupOffsets", label or place, group_id=name, topics=[entry])
             case "delete":
-                t.ask("DeleteShareGroupOffsets", label or place, group_id=name, topics=[t.about(topic)])
-    t.ask("DeleteGroups", "share_group", groups_names=[group])
+                t.request("DeleteShareGroupOffsets", label or place, group_id=name, topics=[t.about(topic)])
+    t.request("DeleteGroups", "share_group", groups_names=[group])
     describe_offsets(t, group, "deleted")
 
 
@@ -165,7 +167,7 @@ class SharedPartition:
         topics = [self.topic | {"partitions": [{"partition_index": 0, "acknowledgement_batches": batches or []}]}]
         usual = {"group_id": self.group, "member_id": member["member_id"], "share_session_epoch": member["epoch"]}
         usual["topics"] = topics if batches or (api, member["epoch"]) == ("ShareFetch", OPEN) else []
-        answer = self.t.ask(api, label, version, **usual | values)
+        answer = self.t.request(api, label, version, **usual | values)
         member["epoch"] += answer["error_code"] == OK
         return next((row for topic in answer["responses"] for row in topic["partitions"]), None)
 
@@ -258,11 +260,11 @@ def share_examples(t):
     describe_offsets(t, queue.group, "after_acknowledgements", everything=True)
     queue.fetch(member)
     accept("finished", 0, 0)
-    t.ask("ShareGroupDescribe", "after_reset", group_ids=[queue.group])
-    t.ask("DescribeShareGroupOffsets", "empty_group", groups=[{"group_id": "", "topics": None}])
+    t.request("ShareGroupDescribe", "after_reset", group_ids=[queue.group])
+    t.request("DescribeShareGroupOffsets", "empty_group", groups=[{"group_id": "", "topics": None}])
     entry = t.about(t.name("a")) | {"partitions": [{"partition_index": -1}]}
     with contextlib.suppress(Diverged):
-        t.ask("AlterShareGroupOffsets", "negative_partition", group_id=t.name("h"), topics=[entry])
+        t.request("AlterShareGroupOffsets", "negative_partition", group_id=t.name("h"), topics=[entry])
 
 
 @story()
@@ -272,9 +274,9 @@ def share_settings(t):
         for value in values:
             with contextlib.suppress(Diverged):
                 change = entry | {"configs": [{"name": name, "value": value}]}
-                t.ask("IncrementalAlterConfigs", f"group {name}={value}", resources=[change])
-        t.ask("DescribeConfigs", "group", resources=[entry | {"configuration_keys": [name]}], include_synonyms=True)
-    t.ask("AlterConfigs", "group", resources=[entry])
+                t.request("IncrementalAlterConfigs", f"group {name}={value}", resources=[change])
+        t.request("DescribeConfigs", "group", resources=[entry | {"configuration_keys": [name]}], include_synonyms=True)
+    t.request("AlterConfigs", "group", resources=[entry])
 
 
 @story(seeds=2)
@@ -283,12 +285,12 @@ def share_state(t):
     t.create("a")
     t.create("b")
     group = t.name("g")
-    t.ask("FindCoordinator", "share", 6, key_type=2, coordinator_keys=[f"{group}:AAAAAAAAAAAAAAAAAAAABw:0", group])
+    t.request("FindCoordinator", "share", 6, key_type=2, coordinator_keys=[f"{group}:AAAAAAAAAAAAAAAAAAAABw:0", group])
 
     def ask(api, label="", topic=None, **entry):
         topics = [t.about(topic or t.name("a")) | {"partitions": [{"partition": 0} | entry]}]
         name = "ReadShareGroupStateSummary" if api == "ReadSummary" else f"{api}ShareGroupState"
-        t.ask(name, label, group_id=group, topics=topics)
+        t.request(name, label, group_id=group, topics=topics)
 
     for api in ("Read", "ReadSummary", "Write", "Delete"):
         ask(api, "uninitialized")

@@ -23,7 +23,7 @@ def without_delays(t):
     group = prepare(t, t.name("g"))
     names = ("streams.initial.rebalance.delay.ms", "streams.assignment.interval.ms")
     change = resource(GROUP, group, configs=[{"name": name, "value": "0"} for name in names])
-    t.ask("IncrementalAlterConfigs", "streams", resources=[change])
+    t.request("IncrementalAlterConfigs", "streams", resources=[change])
     return group
 
 
@@ -57,7 +57,7 @@ class LoneMember:
         }
 
     def _send(self, label, values):
-        answer = self.t.ask("StreamsGroupHeartbeat", label, **self.fields | values)
+        answer = self.t.request("StreamsGroupHeartbeat", label, **self.fields | values)
         if answer["error_code"] == OK:
             self.fields.update({name: answer[name] for name in ("member_epoch", "endpoint_information_epoch")})
             if answer["active_tasks"] is not None:
@@ -97,7 +97,7 @@ class LoneMember:
 
     def describe(self):
         groups = [self.t.pick(self.id, self.id, self.id, self.t.name("h"), "")]
-        self.t.ask("StreamsGroupDescribe", group_ids=groups, include_authorized_operations=self.t.chance(0.5))
+        self.t.request("StreamsGroupDescribe", group_ids=groups, include_authorized_operations=self.t.chance(0.5))
 
     def manage(self):
         epoch = self.fields["member_epoch"] + self.t.pick(0, 0, 0, 1)
@@ -113,18 +113,18 @@ def internal_topics_of_streams(t):
     fields = joining({"source_topics": [t.name("a"), t.name("wide")], "repartition_sink_topics": [moved]}, counts)
     fields |= {"group_id": group, "member_id": "m", "user_endpoint": {"host": "h", "port": 80}}
 
-    t.ask("StreamsGroupHeartbeat", "join", **fields)
+    t.request("StreamsGroupHeartbeat", "join", **fields)
     asked = {"topics": [{"name": moved}, {"name": log}], "allow_auto_topic_creation": False}
     for _ in range(200):
-        if all(it["error_code"] == OK for side in t.sides for it in side.ask("Metadata", 9, **asked)["topics"]):
+        if all(it["error_code"] == OK for side in t.sides for it in side.request("Metadata", 9, **asked)["topics"]):
             break
         time.sleep(0.05)
     t.catch_up()
 
-    t.ask("DescribeConfigs", resources=[resource(2, log, configuration_keys=["cleanup.policy"])])
-    t.ask("StreamsGroupHeartbeat", "join", **fields | {"endpoint_information_epoch": -1})
-    t.ask("StreamsGroupDescribe", group_ids=[group])
-    t.ask("StreamsGroupHeartbeat", "leave", group_id=group, member_id="m", member_epoch=-1)
+    t.request("DescribeConfigs", resources=[resource(2, log, configuration_keys=["cleanup.policy"])])
+    t.request("StreamsGroupHeartbeat", "join", **fields | {"endpoint_information_epoch": -1})
+    t.request("StreamsGroupDescribe", group_ids=[group])
+    t.request("StreamsGroupHeartbeat", "leave", group_id=group, member_id="m", member_epoch=-1)
 
 
 @story()
@@ -134,6 +134,6 @@ def streams_group_settings(t):
         for value in values:
             with contextlib.suppress(Diverged):
                 change = entry | {"configs": [{"name": name, "value": value}]}
-                t.ask("IncrementalAlterConfigs", f"group {name}={value}", resources=[change])
-                t.ask("DescribeConfigs", "group", resources=[entry], include_synonyms=True)
-    t.ask("AlterConfigs", "group", resources=[entry])
+                t.request("IncrementalAlterConfigs", f"group {name}={value}", resources=[change])
+                t.request("DescribeConfigs", "group", resources=[entry], include_synonyms=True)
+    t.request("AlterConfigs", "group", resources=[entry])

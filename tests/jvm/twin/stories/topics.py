@@ -47,7 +47,7 @@ def create(t, name):
     )
     topic = {"name": name, "num_partitions": t.pick(1, 3, -1), "replication_factor": t.pick(1, -1)} | wrong
     entries = [topic] * (1 + (label == "twice"))
-    t.learn_ids(t.ask("CreateTopics", label, topics=entries, validate_only=t.chance(0.2), **TIMEOUT))
+    t.learn_ids(t.request("CreateTopics", label, topics=entries, validate_only=t.chance(0.2), **TIMEOUT))
 
 
 def grow(t, name):
@@ -60,7 +60,7 @@ def grow(t, name):
         twice={},
     )
     entries = [{"name": name, "count": t.pick(1, 2, 4, 5), "assignments": None} | wrong] * (1 + (label == "twice"))
-    t.ask("CreatePartitions", label, topics=entries, validate_only=t.chance(0.2), **TIMEOUT)
+    t.request("CreatePartitions", label, topics=entries, validate_only=t.chance(0.2), **TIMEOUT)
 
 
 def delete(t, name):
@@ -73,7 +73,7 @@ def delete(t, name):
         twice={},
     )
     entries = [{"name": name} | wrong] * (1 + (label == "twice"))
-    t.ask("DeleteTopics", label, topics=entries, topic_names=[one["name"] or name for one in entries], **TIMEOUT)
+    t.request("DeleteTopics", label, topics=entries, topic_names=[one["name"] or name for one in entries], **TIMEOUT)
 
 
 def metadata(t, name):
@@ -88,7 +88,7 @@ def metadata(t, name):
     )
     version, allowed = t.version("Metadata", 12 * (label == "by_id")), t.chance(0.3)
     may_create = (allowed or version < 4) and label in ("", "twice")
-    t.ask(
+    t.request(
         "Metadata",
         "may_create" if may_create else label,
         version,
@@ -100,7 +100,7 @@ def metadata(t, name):
     if may_create:
         time.sleep(0.1)  # Kafka asks its controller only after it has answered.
         t.catch_up()
-        t.learn_ids(t.ask("Metadata", version=12, topics=None))
+        t.learn_ids(t.request("Metadata", version=12, topics=None))
 
 
 def describe(t, name):
@@ -113,7 +113,7 @@ def describe(t, name):
         foreign_cursor={"cursor": {"topic_name": t.name("z")}},
         negative_cursor={"cursor": {"topic_name": name, "partition_index": -1}},
     )
-    t.ask("DescribeTopicPartitions", label, topics=[{"name": one} for one in names], **wrong)
+    t.request("DescribeTopicPartitions", label, topics=[{"name": one} for one in names], **wrong)
 
 
 def place(t, name):
@@ -123,8 +123,8 @@ def place(t, name):
         ("same", [1]), ("cancel", None), ("absent_broker", [7]), ("no_broker", []), ("broker_twice", [1, 1])
     )
     move = {"name": name, "partitions": [{"partition_index": index, "replicas": replicas}]}
-    t.ask("AlterPartitionReassignments", label, topics=[move], allow_replication_factor_change=t.chance(0.7))
-    t.ask("ListPartitionReassignments", topics=t.pick(None, named))
-    t.ask("ElectLeaders", election_type=t.pick(0, 1), topic_partitions=t.pick(None, named))
-    t.ask("DescribeLogDirs", topics=t.pick(None, [], named))
-    t.ask("AlterReplicaLogDirs", "absent_directory", dirs=[{"path": "/absent", "topics": named}])
+    t.request("AlterPartitionReassignments", label, topics=[move], allow_replication_factor_change=t.chance(0.7))
+    t.request("ListPartitionReassignments", topics=t.pick(None, named))
+    t.request("ElectLeaders", election_type=t.pick(0, 1), topic_partitions=t.pick(None, named))
+    t.request("DescribeLogDirs", topics=t.pick(None, [], named))
+    t.request("AlterReplicaLogDirs", "absent_directory", dirs=[{"path": "/absent", "topics": named}])

@@ -33,7 +33,7 @@ class Producer:
         self.t, self.is_tv2 = t, is_tv2
         self.name, self.group = t.name("x"), t.name("g")
         self.identity, self.sequences = {}, Counter()
-        self.follow(t.ask("InitProducerId", transactional_id=self.name, transaction_timeout_ms=600_000))
+        self.follow(t.request("InitProducerId", transactional_id=self.name, transaction_timeout_ms=600_000))
 
     def follow(self, answer):
         """Wait for the markers of a transaction that has ended, and take the new epoch."""
@@ -71,7 +71,7 @@ class Producer:
         where, topic, partition = t.place(0 if mistake else 0.06)
         if not self.is_tv2 and t.chance(0.85):
             values = for_old_versions(me | {"topics": [{"name": topic, "partitions": [partition]}]})
-            t.ask("AddPartitionsToTxn", self.label(mistake, where), t.version("AddPartitionsToTxn", 0, 3), **values)
+            t.request("AddPartitionsToTxn", self.label(mistake, where), t.version("AddPartitionsToTxn", 0, 3), **values)
         sequence = self.sequences[topic, partition]
         outside = bool(sequence) and not mistake and t.chance(0.1)
         header = {key: me[key] for key in ("producer_id", "producer_epoch")}
@@ -85,19 +85,19 @@ class Producer:
         t = self.t
         where, topic, partition = t.place(0 if mistake or self.is_tv2 else 0.06)
         if not self.is_tv2 and t.chance(0.85):
-            t.ask("AddOffsetsToTxn", self.label(mistake), group_id=self.group, **me)
+            t.request("AddOffsetsToTxn", self.label(mistake), group_id=self.group, **me)
         entry = {
             "partition_index": partition,
             "committed_offset": t.pick(1, 2),
             "committed_metadata": t.pick("m", None),
         }
         values = me | {"group_id": self.group, "topics": [t.about(topic) | {"partitions": [entry]}]}
-        t.ask("TxnOffsetCommit", self.label(mistake, where), self.version("TxnOffsetCommit"), **values)
+        t.request("TxnOffsetCommit", self.label(mistake, where), self.version("TxnOffsetCommit"), **values)
         fetch_offsets(t, self.group)
 
     def end(self, mistake, me):
         committed = self.t.chance(0.6)
-        self.follow(self.t.ask("EndTxn", self.label(mistake), self.version("EndTxn"), committed=committed, **me))
+        self.follow(self.t.request("EndTxn", self.label(mistake), self.version("EndTxn"), committed=committed, **me))
 
     def restart(self, mistake, me):
         if mistake == "newer_epoch":
@@ -110,14 +110,14 @@ class Producer:
         )
         resumes = self.t.chance(0.4) and mistake != "absent_id"
         values = (me if resumes else {"transactional_id": self.name}) | {"transaction_timeout_ms": 600_000} | wrong
-        self.follow(self.t.ask("InitProducerId", self.label(other, (mistake or "resume") * resumes), **values))
+        self.follow(self.t.request("InitProducerId", self.label(other, (mistake or "resume") * resumes), **values))
 
     def read(self, mistake, me):
         read(self.t)
 
     def describe(self, mistake, me):
         t = self.t
-        t.ask("DescribeTransactions", transactional_ids=[t.pick(self.name, self.name, t.name("y"), "")])
+        t.request("DescribeTransactions", transactional_ids=[t.pick(self.name, self.name, t.name("y"), "")])
         label, narrowed = t.mistake(
             0.6,
             state={"state_filters": [t.pick("Ongoing", "Empty", "CompleteCommit", "ongoing", "Dead")]},
@@ -125,7 +125,7 @@ class Producer:
             duration={"duration_filter": 10**7},
             pattern={"transactional_id_pattern": t.pick(".*-x", "x", "", "(", r".*\b(?P<name>[[:alpha:]])", r"(.)\1")},
         )
-        t.ask("ListTransactions", label, **narrowed)
+        t.request("ListTransactions", label, **narrowed)
         fetch_offsets(t, self.group)
 
 
@@ -140,6 +140,6 @@ def forced_abort(t):
     for _ in range(3):
         label, topic, partition = t.place(0.3)
         marker = producer.identity | {"topics": [{"name": topic, "partition_indexes": [partition]}]}
-        t.ask("WriteTxnMarkers", label, markers=[marker | {"transaction_result": False, "coordinator_epoch": 0}])
-        t.ask("DescribeProducers", label, **marker)
+        t.request("WriteTxnMarkers", label, markers=[marker | {"transaction_result": False, "coordinator_epoch": 0}])
+        t.request("DescribeProducers", label, **marker)
         read(t)

@@ -1,9 +1,9 @@
 import pytest
 
 from odradek.core.features.groups.classic.group import Group
-from odradek.core.features.groups.classic.member import Client, GroupMember, PendingAnswer
+from odradek.core.features.groups.classic.member import Client, GroupMember, ParkedRequest
 from odradek.core.features.groups.classic.states import GroupState
-from odradek.core.features.groups.memory_budget import Room
+from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.features.groups.schema import GroupMetadataValue, MemberMetadata
 
 
@@ -12,7 +12,7 @@ def member(name: str, *protocols: str, instance: str | None = None) -> GroupMemb
 
 
 def group(*members: GroupMember) -> Group:
-    made = Group("g", 0, 8, Room(1 << 20))
+    made = Group("g", 0, 8, CoordinatorMemory(1 << 20))
     for one in members:
         made.add(one, "consumer")
     return made
@@ -39,14 +39,14 @@ def test_when_the_leader_goes_the_member_that_joined_next_leads() -> None:
 def test_only_a_member_that_joined_again_can_lead_the_next_generation() -> None:
     made = group(member("a", "x"), member("b", "x"))
     assert not made.elect_joined_leader()
-    made.park_join(made.members["b"], PendingAnswer("ticket", 5))
+    made.park_join(made.members["b"], ParkedRequest("ticket", 5))
     assert made.elect_joined_leader()
     assert made.leader == "b"
 
 
 def test_a_member_cannot_go_while_a_request_of_it_waits() -> None:
     made = group(member("a", "x"))
-    made.park_join(made.members["a"], PendingAnswer("ticket", 5))
+    made.park_join(made.members["a"], ParkedRequest("ticket", 5))
     with pytest.raises(AssertionError):
         made.remove(made.members["a"])
 
@@ -76,14 +76,14 @@ def test_what_is_stored_restores_an_equal_group() -> None:
     made.next_generation(6)
     made.members["b"].assignment = b"b's"
     stored = made.stored()
-    other = Group("g", 0, 8, Room(1 << 20))
+    other = Group("g", 0, 8, CoordinatorMemory(1 << 20))
     other.restore(stored, 99)
     assert other.stored() == stored
     assert (other.state, other.static, other.supporters) == (GroupState.STABLE, {"i": "a"}, {"x": 2})
 
 
 def test_a_stored_leader_who_is_no_member_is_replaced() -> None:
-    other = Group("g", 0, 8, Room(1 << 20))
+    other = Group("g", 0, 8, CoordinatorMemory(1 << 20))
     stored = MemberMetadata(member_id="a")
     other.restore(GroupMetadataValue(protocol="x", leader="gone", members=(stored,)), 99)
     assert (other.leader, other.since) == ("a", 99)

@@ -204,7 +204,7 @@ class Life(RuleBasedStateMachine):
             held += ledger_weight(GroupKey(name), value)
         for name, offsets in shard.ledger.offsets.items():
             held += sum(ledger_weight(OffsetKey(name, *where), value) for where, value in offsets.items())
-        assert shard.room.used == held
+        assert shard.memory_budget.used == held
 
     @invariant()
     def whoever_waits_has_someone_who_will_answer(self) -> None:

@@ -8,10 +8,10 @@ def member(**protocols: bytes) -> GroupMember:
 
 def test_the_order_of_protocols_is_part_of_what_a_member_says() -> None:
     one = member(a=b"1", b=b"2")
-    assert one.says_the_same({"a": b"1", "b": b"2"})
-    assert not one.says_the_same({"b": b"2", "a": b"1"})
-    assert not one.says_the_same({"a": b"1", "b": b"3"})
-    assert not one.says_the_same({"a": b"1"})
+    assert one.has_protocols({"a": b"1", "b": b"2"})
+    assert not one.has_protocols({"b": b"2", "a": b"1"})
+    assert not one.has_protocols({"a": b"1", "b": b"3"})
+    assert not one.has_protocols({"a": b"1"})
 
 
 def test_a_member_says_nothing_for_a_protocol_it_does_not_support() -> None:

@@ -30,7 +30,7 @@ def test_a_join_that_does_not_fit_the_group_is_inconsistent(fields):
     scene = Scene()
     scene.settle(scene.joined("a"), ClassicConsumer(scene))
 
-    answer = scene.client.ask(ClassicConsumer(scene).joining(**fields))
+    answer = scene.client.request(ClassicConsumer(scene).joining(**fields))
 
     assert answer.error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
 
@@ -44,7 +44,7 @@ def test_a_classic_member_that_does_not_join_when_told_is_removed():
     scene.lab.sleep(10_000)
     new.beat()
 
-    assert len(new.owned) == 4 and events.LATE in scene.told()
+    assert len(new.owned) == 4 and events.LATE in scene.history_texts()
 
 
 def test_an_instance_changes_its_protocol_both_ways_without_a_pause():
@@ -64,7 +64,7 @@ def test_an_administrator_removes_a_member_of_the_consumer_protocol_by_its_insta
     scene.joined("a", instance_id="i")
     named = (MemberIdentity(group_instance_id="i"), MemberIdentity(member_id="x"))
 
-    answer = scene.client.ask(LeaveGroupRequest(group_id="g", members=named))
+    answer = scene.client.request(LeaveGroupRequest(group_id="g", members=named))
 
     assert [one.error_code for one in answer.members] == [0, ErrorCode.UNKNOWN_MEMBER_ID]
     assert scene.listed() == [("consumer", "Empty")]

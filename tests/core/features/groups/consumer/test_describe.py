@@ -26,7 +26,7 @@ def test_each_api_describes_only_its_own_type_and_lists_filter_by_type():
     assert scene.described().error_code == ErrorCode.GROUP_ID_NOT_FOUND
 
     scene.joined("a")
-    old = scene.client.ask(DescribeGroupsRequest(groups=("g",)), 6).groups[0]
+    old = scene.client.request(DescribeGroupsRequest(groups=("g",)), 6).groups[0]
 
     assert (old.error_code, old.group_state) == (ErrorCode.GROUP_ID_NOT_FOUND, "Dead")
     assert scene.listed(types_filter=("CONSUMER",), states_filter=("reconciling",)) == [("consumer", "Reconciling")]

@@ -1,7 +1,7 @@
 from random import Random
 
 from odradek.core.features.groups.consumer.group import ConsumerGroup
-from odradek.core.features.groups.drafts import take_row
+from odradek.core.features.groups.drafts import apply_record
 from tests.support.consumers import ClassicConsumer, Scene
 
 
@@ -13,12 +13,12 @@ def test_the_rows_make_the_same_group_in_any_order_and_their_tombstones_an_empty
     scene = Scene()
     scene.settle(scene.joined("a", instance_id="i", server_assignor="range"), ClassicConsumer(scene))
     scene.joined("b")
-    rows, group = list(scene.shard.ledger.rows["g"].items()), ConsumerGroup("g", 1)
+    rows, group = list(scene.shard.ledger.records["g"].items()), ConsumerGroup("g", 1)
     Random(1).shuffle(rows)
 
-    assert all(take_row(group, key, data) for key, data in rows)
+    assert all(apply_record(group, key, data) for key, data in rows)
     assert (indexes(group), group.state) == (indexes(scene.group), scene.group.state)
 
     for key, _ in rows:
-        take_row(group, key, None)
+        apply_record(group, key, None)
     assert (indexes(group), group.members) == (indexes(ConsumerGroup("g", 1)), {})

@@ -6,10 +6,10 @@ from odradek.core.features.groups.metrics import TABLES
 from odradek.core.limits import Limits
 from tests.support import consumers
 from tests.support.consumers import Consumer, Scene
+from tests.support.exchanges import alter, commit, coordinating, creation, deletion
 from tests.support.readings import readings
 from tests.support.secured import SETTINGS, as_user, grant
-from tests.support.talk import alter, commit, coordinating, creation, deletion
-from tests.support.two_towns import ready_town
+from tests.support.two_clusters import ready_cluster
 
 
 @pytest.mark.parametrize(
@@ -22,8 +22,8 @@ from tests.support.two_towns import ready_town
 def test_the_protocol_is_refused_with_advice_until_it_is_enabled(options, advice):
     member = Consumer(scene := Scene(**options), "a")
 
-    assert member.ask() == scene.described().error_code == ErrorCode.UNSUPPORTED_VERSION
-    assert advice in member.answer.error_message
+    assert member.send_heartbeat() == scene.described().error_code == ErrorCode.UNSUPPORTED_VERSION
+    assert advice in member.response.error_message
 
 
 def test_settings_of_groups_wait_for_level_3():
@@ -36,14 +36,14 @@ def test_a_topic_that_the_client_may_not_describe_fails_its_heartbeat_and_the_de
     scene = Scene(**SETTINGS)
     member, root = scene.joined("a"), scene.client
     scene.client = as_user(scene.lab.connect())
-    assert member.ask() == scene.described().error_code == ErrorCode.GROUP_AUTHORIZATION_FAILED
+    assert member.send_heartbeat() == scene.described().error_code == ErrorCode.GROUP_AUTHORIZATION_FAILED
 
     grant(root, "READ GROUP g")
-    assert member.ask() == scene.described().error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    assert member.send_heartbeat() == scene.described().error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED
     assert scene.described().members == ()
 
     grant(root, "DESCRIBE TOPIC t")
-    assert member.ask() == scene.described().error_code == ErrorCode.NONE
+    assert member.send_heartbeat() == scene.described().error_code == ErrorCode.NONE
 
 
 def test_the_metrics_count_groups_by_type_and_state():
@@ -80,9 +80,9 @@ class Travelling:
     """A `Scene` in a cluster of three nodes.  Each request takes a new connection to the coordinator."""
 
     def __init__(self):
-        self.town, self.client = ready_town(3, **consumers.SETTINGS), self
-        self.names = {bytes(self.town.ask(1, creation("t", 4)).topics[0].topic_id): "t"}
-        self.town.ask(1, coordinating("g", 4))
+        self.town, self.client = ready_cluster(3, **consumers.SETTINGS), self
+        self.names = {bytes(self.town.request(1, creation("t", 4)).topics[0].topic_id): "t"}
+        self.town.request(1, coordinating("g", 4))
         self.town.run(1_000)
 
     @property
@@ -90,7 +90,7 @@ class Travelling:
         return next(node for node, lab in self.town.labs.items() if GROUPS.of(lab.node.broker).hosts)
 
     def ask(self, body, version):
-        return self.town.ask(self.node, body, version)
+        return self.town.request(self.node, body, version)
 
     def elect_another(self):
         node = self.node
@@ -108,7 +108,7 @@ def test_a_heartbeat_from_before_a_fail_over_and_back_frees_no_partition():
     town.cut = {pair for node in town.labs for pair in ((home, node), (node, home))}
     town.run(20_000)
     town.cut.clear()
-    town.part(home)
+    town.disconnect(home)
     town.run(10_000)
     assert scene.node != home
     assert first.beat() == second.beat() == ErrorCode.NONE
@@ -172,7 +172,7 @@ def test_the_offsets_that_expire_or_lose_their_topic_are_logged():
     commit(scene.client, "g", "t", 17)
     commit(scene.client, "g", "u", 4)
 
-    scene.client.ask(deletion("u"))
+    scene.client.request(deletion("u"))
     scene.lab.sleep(700_000)
 
     dropped = [note.fields for note in scene.lab.notes if note.text == "committed offsets dropped"]

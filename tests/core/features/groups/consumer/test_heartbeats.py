@@ -6,7 +6,7 @@ import pytest
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups import events
 from odradek.core.features.groups.consumer.group import ConsumerGroup
-from odradek.core.features.groups.drafts import take_row
+from odradek.core.features.groups.drafts import apply_record
 from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.shard_context import SESSION, Timer
 from tests.support.consumers import Consumer, Scene
@@ -18,14 +18,17 @@ PARTIAL = {"rebalance_timeout_ms": -1, "subscribed_topic_names": None, "topic_pa
 def test_the_first_member_gets_all_partitions_with_its_first_response():
     member = Scene().joined("a")
 
-    assert (member.epoch, member.numbers, member.answer.heartbeat_interval_ms) == (2, [0, 1, 2, 3], 5_000)
+    assert (member.epoch, member.numbers, member.response.heartbeat_interval_ms) == (2, [0, 1, 2, 3], 5_000)
 
 
 def test_version_0_gets_its_member_id_from_the_coordinator():
     member = Consumer(Scene(), "")
 
-    assert (member.ask(version=1), member.ask(version=0)) == (ErrorCode.INVALID_REQUEST, ErrorCode.NONE)
-    assert len(member.answer.member_id) == 36
+    assert (member.send_heartbeat(version=1), member.send_heartbeat(version=0)) == (
+        ErrorCode.INVALID_REQUEST,
+        ErrorCode.NONE,
+    )
+    assert len(member.response.member_id) == 36
 
 
 def test_a_heartbeat_that_changes_nothing_writes_nothing_and_gets_an_assignment_only_if_it_is_full():
@@ -33,8 +36,8 @@ def test_a_heartbeat_that_changes_nothing_writes_nothing_and_gets_an_assignment_
     member, log = scene.joined("a"), GROUPS.of(scene.lab.node.broker).host_of("g").leader.log
     end = log.end
 
-    assert not member.ask(**PARTIAL) and member.answer.assignment is None
-    assert not member.ask() and member.answer.assignment is not None
+    assert not member.send_heartbeat(**PARTIAL) and member.response.assignment is None
+    assert not member.send_heartbeat() and member.response.assignment is not None
     assert log.end == end
 
 
@@ -54,18 +57,18 @@ def test_a_heartbeat_that_changes_nothing_writes_nothing_and_gets_an_assignment_
 def test_a_malformed_heartbeat_is_refused_with_a_reason(fields):
     member = Consumer(scene := Scene(), "a")
 
-    assert member.ask(**fields) == ErrorCode.INVALID_REQUEST
-    assert member.answer.error_message and scene.listed() == []
+    assert member.send_heartbeat(**fields) == ErrorCode.INVALID_REQUEST
+    assert member.response.error_message and scene.listed() == []
 
 
 def test_an_unknown_assignor_group_or_member_has_its_own_code():
     member = Consumer(scene := Scene(), "a")
-    assert member.ask(server_assignor="sticky") == ErrorCode.UNSUPPORTED_ASSIGNOR
-    assert member.ask(member_epoch=5) == member.leave() == ErrorCode.GROUP_ID_NOT_FOUND
+    assert member.send_heartbeat(server_assignor="sticky") == ErrorCode.UNSUPPORTED_ASSIGNOR
+    assert member.send_heartbeat(member_epoch=5) == member.leave() == ErrorCode.GROUP_ID_NOT_FOUND
 
     scene.joined("b")
 
-    assert member.ask(member_epoch=5) == member.leave() == ErrorCode.UNKNOWN_MEMBER_ID
+    assert member.send_heartbeat(member_epoch=5) == member.leave() == ErrorCode.UNKNOWN_MEMBER_ID
 
 
 def test_the_previous_epoch_is_accepted_only_from_a_member_that_owns_nothing_else():
@@ -74,12 +77,16 @@ def test_the_previous_epoch_is_accepted_only_from_a_member_that_owns_nothing_els
     everything = member.request().topic_partitions
     scene.joined("b")
     member.beat()
-    assert not member.ask() and member.answer.member_epoch == 3
+    assert not member.send_heartbeat() and member.response.member_epoch == 3
 
-    assert member.ask(topic_partitions=everything) == member.ask(**PARTIAL) == ErrorCode.FENCED_MEMBER_EPOCH
-    assert member.ask(member_epoch=4) == ErrorCode.FENCED_MEMBER_EPOCH
+    assert (
+        member.send_heartbeat(topic_partitions=everything)
+        == member.send_heartbeat(**PARTIAL)
+        == ErrorCode.FENCED_MEMBER_EPOCH
+    )
+    assert member.send_heartbeat(member_epoch=4) == ErrorCode.FENCED_MEMBER_EPOCH
     assert not member.beat(rebalance_timeout_ms=-1) and (member.epoch, len(member.numbers)) == (3, 2)
-    assert events.FENCED in scene.told()
+    assert events.FENCED in scene.history_texts()
 
 
 def test_a_fenced_member_joins_again_with_its_id():
@@ -93,11 +100,11 @@ def test_a_fenced_member_joins_again_with_its_id():
 def test_a_member_that_waits_for_partitions_is_asked_to_return_sooner():
     scene = Scene()
     first, second = scene.joined("a"), scene.joined("b")
-    assert second.answer.heartbeat_interval_ms == 500
+    assert second.response.heartbeat_interval_ms == 500
 
     scene.settle(first, second)
 
-    assert second.answer.heartbeat_interval_ms == 5_000
+    assert second.response.heartbeat_interval_ms == 5_000
 
 
 def test_a_static_member_that_pauses_leaves_its_partitions_to_its_successor_without_a_new_epoch():
@@ -105,14 +112,14 @@ def test_a_static_member_that_pauses_leaves_its_partitions_to_its_successor_with
     old, other = scene.joined("a", instance_id="i"), scene.joined("b")
     scene.settle(old, other)
     numbers = old.numbers
-    assert Consumer(scene, "c", instance_id="i").ask() == ErrorCode.UNRELEASED_INSTANCE_ID
+    assert Consumer(scene, "c", instance_id="i").send_heartbeat() == ErrorCode.UNRELEASED_INSTANCE_ID
 
-    assert not old.leave(-2) and old.answer.member_epoch == -2
+    assert not old.leave(-2) and old.response.member_epoch == -2
     scene.restart()
     new = scene.joined("c", instance_id="i")
 
     assert (new.numbers, new.epoch, scene.group.epoch) == (numbers, old.epoch, old.epoch)
-    assert old.ask() == ErrorCode.FENCED_INSTANCE_ID
+    assert old.send_heartbeat() == ErrorCode.FENCED_INSTANCE_ID
 
 
 def test_a_static_member_may_repeat_its_join():
@@ -139,12 +146,12 @@ def test_any_heartbeat_is_answered_and_leaves_the_group_as_its_rows_say(seed):
         fields = {name: rng.choice(values) for name, values in choices.items()}
         known = scene.group.members.get(fields["member_id"])
         epoch = rng.choice((0, 0, -1, -2, 1, *[known.epoch if known else 0] * 4))
-        Consumer(scene, "").ask(member_epoch=epoch, **fields)
+        Consumer(scene, "").send_heartbeat(member_epoch=epoch, **fields)
         scene.lab.sleep(rng.choice((0, 2, 900)))
 
         group, again = scene.group, ConsumerGroup("g", 1)
-        for key, data in scene.shard.ledger.rows["g"].items():
-            take_row(again, key, data)
+        for key, data in scene.shard.ledger.records["g"].items():
+            apply_record(again, key, data)
         held = [place for one in group.members.values() for place in (*one.assigned, *one.revoking)]
         assert sorted(held) == sorted(group.owners)
         assert DURABLE(group) == DURABLE(again)

@@ -6,7 +6,7 @@ from odradek.core.coordinator.host import ShardHost
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from tests.support.consumers import ClassicConsumer, Consumer, Scene, owned_by
-from tests.support.talk import commit, committed
+from tests.support.exchanges import commit, committed
 
 ALL = [0, 1, 2, 3]
 
@@ -43,7 +43,7 @@ def test_an_empty_group_changes_its_type_whatever_the_policy_and_keeps_its_offse
         scene.joined("a").leave()
         scene.settle(classic := ClassicConsumer(scene))
         assert scene.listed() == [("classic", "Stable")]
-        assert Consumer(scene, "a").ask() == ErrorCode.GROUP_ID_NOT_FOUND
+        assert Consumer(scene, "a").send_heartbeat() == ErrorCode.GROUP_ID_NOT_FOUND
         classic.leave()
 
     scene.restart()
@@ -68,8 +68,8 @@ def test_a_group_whose_assignor_stores_data_is_not_upgraded():
     classic_pair(scene, user_data=b"state")
     member = Consumer(scene, "a")
 
-    assert member.ask() == ErrorCode.GROUP_ID_NOT_FOUND
-    assert "custom assignor" in member.answer.error_message and scene.listed() == [("classic", "Stable")]
+    assert member.send_heartbeat() == ErrorCode.GROUP_ID_NOT_FOUND
+    assert "custom assignor" in member.response.error_message and scene.listed() == [("classic", "Stable")]
 
 
 @pytest.mark.extended
@@ -90,7 +90,7 @@ def test_no_partition_has_two_owners_whatever_members_and_the_log_do(seed, monke
         elif draw < 0.26:
             scene.restart()
         elif isinstance(member := rng.choice(members), Consumer) and draw < 0.35:
-            member.ask()
+            member.send_heartbeat()
         else:
             member.poll()
         scene.lab.sleep(10)
@@ -101,6 +101,6 @@ def test_no_partition_has_two_owners_whatever_members_and_the_log_do(seed, monke
         scene.lab.sleep(3_000)
         scene.settle(*members, rounds=1)
     assert owned_by(*members) == (list(range(7)) if members else [])
-    assert scene.shard.room.used == sum(scene.shard.ledger.weights.values()) + sum(
+    assert scene.shard.memory_budget.used == sum(scene.shard.ledger.weights.values()) + sum(
         [group.weight for group in scene.shard.groups.values()]
     )

@@ -36,7 +36,7 @@ def test_an_old_target_does_not_hand_out_a_topic_after_the_member_unsubscribed()
     scene = Scene(group_consumer_assignment_interval_ms=1_000)
     first, second = scene.joined("a"), scene.joined("b")
 
-    first.said["subscribed_topic_names"] = ()
+    first.fields["subscribed_topic_names"] = ()
     scene.settle(first, second)
     assert owned_by(first, second) == []
 

@@ -17,7 +17,7 @@ def test_an_expression_matches_whole_names_after_the_request_and_finds_new_topic
     for name in ("a1", "a12", "ba1"):
         scene.create(name)
     member = by_regex(scene, "m", r"a\d")
-    assert (topics(member), member.answer.heartbeat_interval_ms) == ([], 500)
+    assert (topics(member), member.response.heartbeat_interval_ms) == ([], 500)
 
     scene.settle(member)
     scene.create("a2")
@@ -38,8 +38,8 @@ def test_an_expression_is_resolved_with_the_smallest_budget():
 def test_an_invalid_expression_is_refused_with_the_reason():
     member = Consumer(scene := Scene(), "a", subscribed_topic_regex="(t")
 
-    assert member.ask() == ErrorCode.INVALID_REGULAR_EXPRESSION
-    assert "missing )" in member.answer.error_message and scene.listed() == []
+    assert member.send_heartbeat() == ErrorCode.INVALID_REGULAR_EXPRESSION
+    assert "missing )" in member.response.error_message and scene.listed() == []
 
 
 def test_a_member_keeps_what_its_new_expression_matches_too_and_nothing_without_one():
@@ -47,11 +47,11 @@ def test_a_member_keeps_what_its_new_expression_matches_too_and_nothing_without_
     member = by_regex(scene, "a", "t")
     scene.settle(member)
 
-    member.said["subscribed_topic_regex"] = "t.*"
+    member.fields["subscribed_topic_regex"] = "t.*"
     for _ in range(3):
         scene.settle(member, rounds=1)
         assert topics(member) == ["t"]
-    member.said["subscribed_topic_regex"] = ""
+    member.fields["subscribed_topic_regex"] = ""
     scene.settle(member)
 
     assert (topics(member), scene.group.resolved, scene.listed()) == ([], {}, [("consumer", "Stable")])
@@ -60,9 +60,9 @@ def test_a_member_keeps_what_its_new_expression_matches_too_and_nothing_without_
 class User(Consumer):
     """A member with a connection and a principal of its own."""
 
-    def ask(self, **fields):
-        self.answer = as_user(self.scene.lab.connect(), self.id).ask(self.request(**fields))
-        return ErrorCode(self.answer.error_code)
+    def send_heartbeat(self, **fields):
+        self.response = as_user(self.scene.lab.connect(), self.id).request(self.request(**fields))
+        return ErrorCode(self.response.error_code)
 
 
 def test_each_member_gets_only_topics_that_it_may_describe_also_after_a_restart_and_a_change_of_acls():

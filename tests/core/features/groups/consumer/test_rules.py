@@ -10,7 +10,7 @@ from odradek.core.wire.commits import (
 )
 from odradek.core.wire.groups import DeleteGroupsRequest
 from tests.support.consumers import Scene
-from tests.support.talk import commit, committed, committing, offset_fetching
+from tests.support.exchanges import commit, committed, committing, offset_fetching
 
 
 def commit_as(member, partition, epoch=None):
@@ -33,7 +33,7 @@ def test_a_silent_member_is_removed_after_the_session_timeout_also_after_a_resta
     assert len(second.owned) == 2
     stay(scene, second, 5)
 
-    assert len(second.owned) == 4 and events.TIMED_OUT in scene.told()
+    assert len(second.owned) == 4 and events.TIMED_OUT in scene.history_texts()
 
 
 def test_a_member_that_does_not_revoke_in_time_is_removed_whatever_it_sends():
@@ -45,8 +45,8 @@ def test_a_member_that_does_not_revoke_in_time_is_removed_whatever_it_sends():
     stay(scene, first, 10, topic_partitions=everything)
     second.beat()
 
-    assert first.answer.error_code == commit_as(first, 0) == ErrorCode.UNKNOWN_MEMBER_ID
-    assert len(second.owned) == 4 and events.NEVER_REVOKED in scene.told()
+    assert first.response.error_code == commit_as(first, 0) == ErrorCode.UNKNOWN_MEMBER_ID
+    assert len(second.owned) == 4 and events.NEVER_REVOKED in scene.history_texts()
 
 
 def test_an_old_epoch_commits_only_partitions_that_the_member_has_held_since():
@@ -65,7 +65,7 @@ def test_an_old_epoch_commits_only_partitions_that_the_member_has_held_since():
 def test_a_commit_without_a_member_needs_an_empty_group_and_one_of_a_member_version_9():
     scene = Scene()
     member = scene.joined("a")
-    old = scene.client.ask(committing("g", "t", 1, generation=member.epoch, member="a"), 8)
+    old = scene.client.request(committing("g", "t", 1, generation=member.epoch, member="a"), 8)
     assert old.topics[0].partitions[0].error_code == ErrorCode.UNSUPPORTED_VERSION
     assert commit(scene.client, "g", "t", 1) == ErrorCode.UNKNOWN_MEMBER_ID
 
@@ -95,25 +95,28 @@ def test_a_fetch_that_names_a_member_needs_its_epoch():
     for sender in ((None, -1), ("a", 2), ("a", 1), ("b", 2)):
         request = offset_fetching("g", "t")
         request.groups[0].member_id, request.groups[0].member_epoch = sender
-        codes.append(scene.client.ask(request, 9).groups[0].error_code)
+        codes.append(scene.client.request(request, 9).groups[0].error_code)
 
     assert codes == [0, 0, ErrorCode.STALE_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID]
-    assert not scene.client.ask(OffsetFetchRequest(group_id="g", topics=None), 7).error_code
+    assert not scene.client.request(OffsetFetchRequest(group_id="g", topics=None), 7).error_code
 
 
 def test_neither_a_group_with_members_nor_the_offsets_of_its_topics_can_be_deleted():
     scene = Scene()
-    used = scene.shard.room.used
+    used = scene.shard.memory_budget.used
     commit_as(member := scene.joined("a"), 0)
     topics = (OffsetDeleteRequestTopic(name="t", partitions=(OffsetDeleteRequestPartition(),)),)
-    answer = scene.client.ask(OffsetDeleteRequest(group_id="g", topics=topics))
+    answer = scene.client.request(OffsetDeleteRequest(group_id="g", topics=topics))
     assert answer.topics[0].partitions[0].error_code == ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC
-    assert scene.client.ask(DeleteGroupsRequest(groups_names=("g",))).results[0].error_code == ErrorCode.NON_EMPTY_GROUP
+    assert (
+        scene.client.request(DeleteGroupsRequest(groups_names=("g",))).results[0].error_code
+        == ErrorCode.NON_EMPTY_GROUP
+    )
 
     member.leave()
-    assert not scene.client.ask(DeleteGroupsRequest(groups_names=("g",))).results[0].error_code
+    assert not scene.client.request(DeleteGroupsRequest(groups_names=("g",))).results[0].error_code
 
-    assert scene.shard.room.used == used
+    assert scene.shard.memory_budget.used == used
     scene.restart()
     assert scene.listed() == []
 

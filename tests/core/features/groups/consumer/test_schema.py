@@ -1,5 +1,5 @@
 from odradek.core.features.groups.consumer import schema
-from odradek.core.features.groups.state_records import read_row, row_bytes
+from odradek.core.features.groups.state_records import decode_record_value, encode_record_value
 
 ID = bytes(range(16))
 
@@ -8,8 +8,11 @@ def test_a_current_assignment_has_kafkas_bytes():
     value = schema.current_value(3, 2, schema.UNRELEASED, {(ID, 1): 3, (ID, 0): 2}, {})
     head, partitions = "0000 00000003 00000002 02 02", "03 00000000 00000001 01 00 09 03 00000002 00000003"
 
-    assert row_bytes(value) == bytes.fromhex(f"{head} {ID.hex()} {partitions} 01 00")
-    assert schema.held_in(read_row(schema.CURRENT, row_bytes(value)).assigned_partitions, 3) == {(ID, 0): 2, (ID, 1): 3}
+    assert encode_record_value(value) == bytes.fromhex(f"{head} {ID.hex()} {partitions} 01 00")
+    assert schema.held_in(decode_record_value(schema.CURRENT, encode_record_value(value)).assigned_partitions, 3) == {
+        (ID, 0): 2,
+        (ID, 1): 3,
+    }
 
 
 def test_partitions_without_epochs_have_that_of_their_member():

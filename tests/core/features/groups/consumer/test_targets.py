@@ -1,7 +1,7 @@
 from odradek.core.features.groups import epochs, events
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
 from tests.support.consumers import Scene
-from tests.support.talk import deletion
+from tests.support.exchanges import deletion
 
 
 def test_the_target_follows_topics_that_are_created_extended_and_deleted():
@@ -12,8 +12,8 @@ def test_the_target_follows_topics_that_are_created_extended_and_deleted():
     assert member.epoch == 2
 
     scene.create("u")
-    scene.client.ask(CreatePartitionsRequest(topics=(CreatePartitionsTopic(name="u", count=2, assignments=None),)))
-    scene.client.ask(deletion("t"))
+    scene.client.request(CreatePartitionsRequest(topics=(CreatePartitionsTopic(name="u", count=2, assignments=None),)))
+    scene.client.request(deletion("t"))
     scene.settle(member)
 
     assert (member.owned, member.epoch) == ({("u", 0), ("u", 1)}, 3)
@@ -27,7 +27,7 @@ def test_members_that_join_within_the_assignment_interval_share_one_assignment()
     scene.lab.sleep(1_000)
     scene.settle(*members)
 
-    assert ([len(one.owned) for one in members], scene.told().count(events.GENERATION)) == ([1, 1, 1, 1], 2)
+    assert ([len(one.owned) for one in members], scene.history_texts().count(events.GENERATION)) == ([1, 1, 1, 1], 2)
 
 
 def test_the_assignor_is_the_one_with_the_most_votes():
@@ -54,11 +54,11 @@ def test_an_empty_group_has_equal_epochs_and_a_restart_begins_no_epoch():
 
 def test_a_group_keeps_its_old_target_while_the_node_has_no_memory_for_more_partitions():
     scene = Scene()
-    member, room = scene.joined("a", subscribed_topic_names=("t", "u")), scene.shard.room
+    member, room = scene.joined("a", subscribed_topic_names=("t", "u")), scene.shard.memory_budget
     room.bytes_max = room.used + 1_000
     scene.create("u", 10)
     scene.settle(member)
-    assert (len(member.owned), scene.told().count(epochs.NO_ROOM)) == (4, 1)
+    assert (len(member.owned), scene.history_texts().count(epochs.OVER_BUDGET)) == (4, 1)
 
     room.bytes_max += 10_000
     scene.settle(member)

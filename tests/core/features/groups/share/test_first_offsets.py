@@ -9,9 +9,9 @@ from odradek.core.features.share_partitions.partition import DELETED_RECORDS_SKI
 from odradek.core.wire import share_offsets, share_state
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
+from tests.support.exchanges import create, deletion
 from tests.support.lab import Lab
 from tests.support.sharing import ACCEPT, SMALL, Sharer, fill, positions, queue
-from tests.support.talk import create, deletion
 
 
 def reading_from_latest():
@@ -22,7 +22,7 @@ def reading_from_latest():
 
 
 def add_partition(client):
-    client.ask(CreatePartitionsRequest(topics=(CreatePartitionsTopic(name="t", count=2, assignments=None),)))
+    client.request(CreatePartitionsRequest(topics=(CreatePartitionsTopic(name="t", count=2, assignments=None),)))
 
 
 def first_delivery(lab, topic_id, index=0):
@@ -70,7 +70,7 @@ def test_the_next_coordinator_begins_an_added_partition_at_its_start(monkeypatch
     add_partition(client)
     fill(client, 2, index=1)
     with monkeypatch.context() as patch:
-        patch.setattr(type(SHARE_PARTITIONS.of(lab.node.broker).persister), "ask_all", lambda *arguments: None)
+        patch.setattr(type(SHARE_PARTITIONS.of(lab.node.broker).persister), "submit_all", lambda *arguments: None)
         member.beat()
     assert list(GROUPS.of(lab.node.broker).host_of("g").shard.groups["g"].initializing) == [(member.topic_id, 1)]
 
@@ -80,7 +80,7 @@ def test_the_next_coordinator_begins_an_added_partition_at_its_start(monkeypatch
 @pytest.mark.parametrize("sees_the_deletion", [True, False])
 def test_a_topic_that_is_created_again_is_read_from_its_start_also_after_a_restart(sees_the_deletion):
     lab, client, member = reading_from_latest()
-    client.ask(deletion("t"))
+    client.request(deletion("t"))
     if sees_the_deletion:
         member.beat()
     member.beat(epoch=-1)
@@ -107,7 +107,7 @@ def test_a_topic_whose_offsets_were_deleted_is_new_to_the_group_again():
     lab.sleep(500)
     member.leave()
     topics = (share_offsets.DeleteShareGroupOffsetsRequestTopic(topic_name="t"),)
-    client.ask(share_offsets.DeleteShareGroupOffsetsRequest(group_id="g", topics=topics), 0)
+    client.request(share_offsets.DeleteShareGroupOffsetsRequest(group_id="g", topics=topics), 0)
 
     assert first_delivery(lab, member.topic_id) == []
 
@@ -117,7 +117,7 @@ def test_a_partition_whose_state_is_lost_is_read_again_with_a_warning():
     member.leave()
     partitions = (share_state.DeleteShareGroupStateRequestPartitionData(partition=0),)
     topics = (share_state.DeleteStateData(topic_id=member.topic_id, partitions=partitions),)
-    client.ask(share_state.DeleteShareGroupStateRequest(group_id="g", topics=topics), 0)
+    client.request(share_state.DeleteShareGroupStateRequest(group_id="g", topics=topics), 0)
 
     assert first_delivery(lab, member.topic_id) == [(0, 2, 1)]
     assert logged(lab, STATE_LOST) == [{"group": "g", "topic": "t", "partitions": "0", "level": "warning"}]
@@ -129,7 +129,7 @@ def test_records_that_retention_has_deleted_before_their_delivery_are_logged():
     member.ack((0, 1, ACCEPT))
     fill(client, 3, 1)
     partitions = (DeleteRecordsPartition(partition_index=0, offset=5),)
-    client.ask(DeleteRecordsRequest(topics=(DeleteRecordsTopic(name="t", partitions=partitions),)))
+    client.request(DeleteRecordsRequest(topics=(DeleteRecordsTopic(name="t", partitions=partitions),)))
 
     assert member.take() == [(5, 5, 1)]
     (fields,) = logged(lab, DELETED_RECORDS_SKIPPED)
@@ -144,7 +144,7 @@ def test_records_that_take_the_offsets_of_lost_ones_are_delivered(new_records):
     member.leave()
     written = share_state.WriteShareGroupStateRequestPartitionData(state_epoch=-1, leader_epoch=0, start_offset=5)
     topics = (share_state.WriteStateData(topic_id=member.topic_id, partitions=(written,)),)
-    client.ask(share_state.WriteShareGroupStateRequest(group_id="g", topics=topics), 0)
+    client.request(share_state.WriteShareGroupStateRequest(group_id="g", topics=topics), 0)
     assert positions(client)["t", 0][0] == 5
 
     lab = restarted(lab)
@@ -161,6 +161,6 @@ def test_a_reset_to_an_offset_of_a_later_leader_epoch_is_not_taken_for_a_loss():
     fill(client, 3)
     partitions = (share_offsets.AlterShareGroupOffsetsRequestPartition(partition_index=0, start_offset=4),)
     topics = (share_offsets.AlterShareGroupOffsetsRequestTopic(topic_name="t", partitions=partitions),)
-    client.ask(share_offsets.AlterShareGroupOffsetsRequest(group_id="g", topics=topics), 0)
+    client.request(share_offsets.AlterShareGroupOffsetsRequest(group_id="g", topics=topics), 0)
 
     assert first_delivery(restarted(lab), member.topic_id) == [(4, 4, 1)]

@@ -12,18 +12,18 @@ from odradek.core.wire.commits import OffsetDeleteRequest
 from odradek.core.wire.groups import DeleteGroupsRequest, ListGroupsRequest
 from odradek.core.wire.share import ShareGroupDescribeRequest
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
+from tests.support.exchanges import alter, booted, commit, create, deletion, find, joining
 from tests.support.lab import Lab
 from tests.support.secured import as_user, grant, revoking, secured
 from tests.support.sharing import ACCEPT, SMALL, Sharer, configure, fill, positions, queue
-from tests.support.talk import alter, booted, commit, create, deletion, find, joining
 
 
 def described(client, group="g"):
-    return client.ask(ShareGroupDescribeRequest(group_ids=(group,)), 1).groups[0]
+    return client.request(ShareGroupDescribeRequest(group_ids=(group,)), 1).groups[0]
 
 
 def deleted(client):
-    return client.ask(DeleteGroupsRequest(groups_names=("g",)), 2).results[0].error_code
+    return client.request(DeleteGroupsRequest(groups_names=("g",)), 2).results[0].error_code
 
 
 def test_more_members_than_partitions_share_them():
@@ -38,13 +38,13 @@ def test_more_members_than_partitions_share_them():
         "simple",
         ["a", "b"],
     )
-    (listed,) = client.ask(ListGroupsRequest(types_filter=("share",)), 5).groups
+    (listed,) = client.request(ListGroupsRequest(types_filter=("share",)), 5).groups
     assert (listed.group_id, listed.protocol_type) == ("g", "share")
 
 
 def test_new_partitions_are_assigned_when_they_have_state():
     lab, client, a = queue()
-    client.ask(CreatePartitionsRequest(topics=(CreatePartitionsTopic(name="t", count=3, assignments=None),)))
+    client.request(CreatePartitionsRequest(topics=(CreatePartitionsTopic(name="t", count=3, assignments=None),)))
     assert a.beat().heartbeat_interval_ms == 500
     lab.sleep(500)
     assert (a.beat().heartbeat_interval_ms, a.assigned) == (5000, {a.topic_id: (0, 1, 2)})
@@ -111,9 +111,9 @@ def test_a_member_goes_on_after_a_restart():
 def test_groups_of_other_types_and_share_groups_never_change_into_each_other():
     lab, client, a = queue()
     a.leave()
-    assert client.ask(joining("g"), 5).error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
+    assert client.request(joining("g"), 5).error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
     assert commit(client, "g", "t", 1) == ErrorCode.GROUP_ID_NOT_FOUND
-    assert client.ask(OffsetDeleteRequest(group_id="g"), 0).error_code == ErrorCode.GROUP_ID_NOT_FOUND
+    assert client.request(OffsetDeleteRequest(group_id="g"), 0).error_code == ErrorCode.GROUP_ID_NOT_FOUND
     assert commit(client, "plain", "t", 1) == 0
     assert Sharer(lab, a.topic_id, group="plain").beat("t").error_code == ErrorCode.GROUP_ID_NOT_FOUND
     assert described(client, "plain").error_code == ErrorCode.GROUP_ID_NOT_FOUND
@@ -135,7 +135,7 @@ def test_a_deleted_group_begins_anew_even_beside_an_old_session():
 
 def test_the_state_of_a_deleted_topic_is_deleted():
     lab, client, a = queue()
-    client.ask(deletion("t"))
+    client.request(deletion("t"))
     a.beat()
     lab.sleep(300_000)
     assert (a.assigned, SHARE_PARTITIONS.of(lab.node.broker).coordinator_room.used) == ({}, 0)
@@ -144,7 +144,7 @@ def test_the_state_of_a_deleted_topic_is_deleted():
 def test_share_groups_wait_for_the_feature_level():
     lab, client = booted(limits=attrs.evolve(Limits(), level_max=2))
     member = Sharer(lab, create(client, "t"))
-    assert member.beat("t").error_code == member.client.ask(member.fetching(), 2).error_code == 35
+    assert member.beat("t").error_code == member.client.request(member.fetching(), 2).error_code == 35
     assert "__share_group_state" not in lab.node.broker.topics
 
 
@@ -178,7 +178,7 @@ def test_a_member_needs_rights_on_its_topic_for_as_long_as_it_reads():
     grant(root, "READ TOPIC t")
     assert a.join().take() == [(0, 0, 1)]
 
-    root.ask(revoking())
+    root.request(revoking())
     grant(root, "READ GROUP g")
 
     assert a.ack((0, 0, ACCEPT)) == a.fetch().error_code == described(a.client).error_code == 29
@@ -201,7 +201,7 @@ def test_a_fetch_with_a_partition_that_has_a_lasting_error_waits_for_the_others(
     member.indexes = (0, 9)
     member.client.send(member.fetching(max_wait_ms=500), 2)
     lab.sleep(400)
-    assert not member.client.answers()
+    assert not member.client.responses_waiting()
 
     fill(client, 1)
 

@@ -29,12 +29,12 @@ def test_tasks_are_balanced_and_no_process_has_one_twice():
 
             targets = assign(members, stateful, stateless, standbys)
 
-            members = [it._replace(had=duties) for it, duties in zip(members, targets, strict=True)]
+            members = [it._replace(previous_target=duties) for it, duties in zip(members, targets, strict=True)]
             every = [duty for duties in targets for duty in duties]
             assert active(every) == stateless + stateful
             copies = min(standbys, len({it.process for it in members}) - 1)
             assert sorted([task for role, task in every if role == STANDBY]) == sorted(stateful * copies)
-            assert len({(it.process, task) for it in members for _, task in it.had}) == len(every)
+            assert len({(it.process, task) for it in members for _, task in it.previous_target}) == len(every)
             for those in (stateful, stateful + stateless):
                 loads = [len(set(active(duties)) & set(those)) for duties in targets]
                 assert max(loads) - min(loads) <= 1

@@ -31,4 +31,4 @@ def test_members_read_why_the_controller_refused():
     scene.settle(member)
 
     assert "Creation failed: log (" in member.statuses[StatusCode.MISSING_INTERNAL_TOPICS]
-    assert (member.answer.heartbeat_interval_ms, scene.listed()) == (5_000, [("streams", "NotReady")])
+    assert (member.response.heartbeat_interval_ms, scene.listed()) == (5_000, [("streams", "NotReady")])

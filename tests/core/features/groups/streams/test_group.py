@@ -15,11 +15,11 @@ def test_a_restart_restores_the_group_from_its_records():
 
 def test_a_deleted_group_gives_back_its_memory():
     scene = StreamsScene()
-    used = scene.shard.room.used
+    used = scene.shard.memory_budget.used
     for member in scene.settled("a", "b"):
         member.leave()
     assert (scene.group.holders, scene.group.owners, scene.listed()) == ({}, {}, [("streams", "Empty")])
 
-    scene.client.ask(DeleteGroupsRequest(groups_names=("g",)))
+    scene.client.request(DeleteGroupsRequest(groups_names=("g",)))
 
-    assert (scene.listed(), scene.shard.room.used) == ([], used)
+    assert (scene.listed(), scene.shard.memory_budget.used) == ([], used)

@@ -81,11 +81,11 @@ def test_after_a_cold_start_each_task_goes_to_the_process_that_reports_its_state
 def test_only_version_1_reports_missing_client_tags_and_the_acceptable_lag():
     scene = StreamsScene(group_streams_rack_aware_assignment_tags="zone", group_streams_acceptable_recovery_lag=7)
     (member,) = scene.settled("a")
-    assert (list(member.statuses), member.answer.acceptable_recovery_lag) == ([StatusCode.MISSING_CLIENT_TAGS], 7)
+    assert (list(member.statuses), member.response.acceptable_recovery_lag) == ([StatusCode.MISSING_CLIENT_TAGS], 7)
 
     member.version = 0
     member.beat()
-    assert (member.statuses, member.answer.acceptable_recovery_lag) == ({}, -1)
+    assert (member.statuses, member.response.acceptable_recovery_lag) == ({}, -1)
 
     member.version = 1
     member.beat(client_tags=(StreamsGroupHeartbeatRequestKeyValue(key="zone", value="a"),))

@@ -11,25 +11,25 @@ def test_a_static_member_returns_to_its_tasks_without_a_new_epoch():
     first, other = scene.joined("a1", instance_id="i"), scene.joined("b")
     scene.settle(first, other)
     before = (first.active, first.epoch)
-    assert StreamThread(scene, "a2", instance_id="i").ask() == ErrorCode.UNRELEASED_INSTANCE_ID
+    assert StreamThread(scene, "a2", instance_id="i").send_heartbeat() == ErrorCode.UNRELEASED_INSTANCE_ID
 
     first.leave(-2)
     second = scene.joined("a2", instance_id="i")
 
     assert (second.active, second.epoch) == before
-    assert first.ask() == ErrorCode.FENCED_INSTANCE_ID
+    assert first.send_heartbeat() == ErrorCode.FENCED_INSTANCE_ID
 
 
 def test_a_member_that_does_not_fit_leaves_no_trace():
     scene = StreamsScene(limits=Limits(group_bytes_max=100_000), message_max_bytes=2_000, group_streams_max_size=2)
     scene.settled("a")
-    before = (scene.described(), scene.shard.room.used, len(scene.shard.timers))
+    before = (scene.described(), scene.shard.memory_budget.used, len(scene.shard.timers))
 
     for size, code in ((9_000, ErrorCode.GROUP_MAX_SIZE_REACHED), (2_000, ErrorCode.UNKNOWN_SERVER_ERROR)):
-        assert StreamThread(scene, "b", process_id="p" * size, task_offsets=OFFSETS).ask() == code
-        assert (scene.described(), scene.shard.room.used, len(scene.shard.timers)) == before
+        assert StreamThread(scene, "b", process_id="p" * size, task_offsets=OFFSETS).send_heartbeat() == code
+        assert (scene.described(), scene.shard.memory_budget.used, len(scene.shard.timers)) == before
     scene.joined("b")
-    assert StreamThread(scene, "c").ask() == ErrorCode.GROUP_MAX_SIZE_REACHED
+    assert StreamThread(scene, "c").send_heartbeat() == ErrorCode.GROUP_MAX_SIZE_REACHED
 
 
 def test_reported_offsets_are_shown_and_go_with_their_member():

@@ -3,8 +3,8 @@ from random import Random
 import pytest
 
 from odradek.core.features.groups.streams.schema import ACTIVE
+from tests.support.exchanges import alter
 from tests.support.streams import StreamsScene, StreamThread
-from tests.support.talk import alter
 
 
 def test_a_task_moves_only_after_its_owner_has_given_it_up():
@@ -46,7 +46,7 @@ def test_tasks_are_exclusive_through_lost_responses_and_restarts_and_the_group_c
         elif chance < 0.17:
             alter(scene.client, 32, "g", streams_num_standby_replicas=str(rng.randrange(3)))
         else:
-            rng.choice((StreamThread.poll, StreamThread.poll, StreamThread.ask))(rng.choice(members))
+            rng.choice((StreamThread.poll, StreamThread.poll, StreamThread.send_heartbeat))(rng.choice(members))
         running = [task for it in members for role, task in it.owned if role == ACTIVE]
         opened = [(it.id[0], task) for it in members for _, task in it.owned]
         assert len(set(running)) == len(running) and len(set(opened)) == len(opened)

@@ -5,7 +5,7 @@ from tests.support.streams import StreamsScene
 
 def endpoints(member):
     member.beat()
-    told = member.answer.partitions_by_user_endpoint
+    told = member.response.partitions_by_user_endpoint
     return told and {it.user_endpoint.host: [one.partitions for one in it.active_partitions] for it in told}
 
 

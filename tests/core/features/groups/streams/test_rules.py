@@ -2,11 +2,11 @@ from odradek.core.coordinator.out import ShardAppend, ShardOut
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups import events
 from odradek.core.features.groups.classic.member import Client
-from odradek.core.features.groups.streams.heartbeats import StreamsBeat, heartbeat
+from odradek.core.features.groups.streams.heartbeats import StreamsHeartbeat, heartbeat
 from odradek.core.types import Now
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequest
+from tests.support.exchanges import commit, committing
 from tests.support.streams import StreamsScene
-from tests.support.talk import commit, committing
 
 
 def commit_as(member, partition, epoch=None, topic="t"):
@@ -34,7 +34,7 @@ def test_a_silent_member_loses_its_tasks_and_its_right_to_commit_also_after_a_re
         second.beat()
 
     assert (second.active, commit_as(first, 0)) == ([0, 1, 2, 3], ErrorCode.UNKNOWN_MEMBER_ID)
-    assert events.TIMED_OUT in scene.told()
+    assert events.TIMED_OUT in scene.history_texts()
 
 
 def test_a_member_that_does_not_revoke_in_time_is_removed():
@@ -43,11 +43,11 @@ def test_a_member_that_does_not_revoke_in_time_is_removed():
     second = scene.joined("b")
 
     for _ in range(2):
-        first.ask()
+        first.send_heartbeat()
         scene.lab.sleep(5_001)
     second.beat()
 
-    assert second.active == [0, 1, 2, 3] and events.NEVER_REVOKED in scene.told()
+    assert second.active == [0, 1, 2, 3] and events.NEVER_REVOKED in scene.history_texts()
 
 
 def test_a_transaction_cannot_commit_for_a_task_that_has_moved():
@@ -70,11 +70,11 @@ def test_a_leave_that_the_log_refuses_is_taken_back():
     scene = StreamsScene()
     scene.settled("a")
     shard, now, out = scene.shard, Now(scene.lab.mono, scene.lab.wall), ShardOut()
-    before = (scene.described(), dict(scene.group.owners), len(shard.timers), shard.room.used)
+    before = (scene.described(), dict(scene.group.owners), len(shard.timers), shard.memory_budget.used)
     request = StreamsGroupHeartbeatRequest(group_id="g", member_id="a", member_epoch=-1)
 
-    heartbeat(shard.turn(now, out), StreamsBeat(request, 1, Client("c", "/h"), 0, lambda group: ""))
+    heartbeat(shard.context(now, out), StreamsHeartbeat(request, 1, Client("c", "/h"), 0, lambda group: ""))
     shard.refused(out.acts[0], ErrorCode.NOT_ENOUGH_REPLICAS, now, out)
 
     assert out.acts[-1].body.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
-    assert (scene.described(), scene.group.owners, len(shard.timers), shard.room.used) == before
+    assert (scene.described(), scene.group.owners, len(shard.timers), shard.memory_budget.used) == before

@@ -1,4 +1,4 @@
-from odradek.core.features.groups.state_records import read_row, row_bytes
+from odradek.core.features.groups.state_records import decode_record_value, encode_record_value
 from odradek.core.features.groups.streams import schema
 from odradek.core.features.groups.streams.schema import ACTIVE, STANDBY
 
@@ -6,13 +6,15 @@ from odradek.core.features.groups.streams.schema import ACTIVE, STANDBY
 def test_tasks_keep_their_roles_and_epochs_in_a_row():
     assigned, revoking = {(STANDBY, ("b", 0)): 0, (ACTIVE, ("a", 2)): 5, (ACTIVE, ("a", 1)): 3}, {(ACTIVE, ("b", 0)): 4}
 
-    row = read_row(schema.CURRENT, row_bytes(schema.current_value(6, 5, schema.UNREVOKED, assigned, revoking)))
+    row = decode_record_value(
+        schema.CURRENT, encode_record_value(schema.current_value(6, 5, schema.UNREVOKED, assigned, revoking))
+    )
 
-    assert schema.duties_in(schema.lists_of(row), 6) == assigned
-    assert schema.duties_in(schema.lists_of(row, "_pending_revocation"), 6) == revoking
+    assert schema.role_tasks_in(schema.lists_of(row), 6) == assigned
+    assert schema.role_tasks_in(schema.lists_of(row, "_pending_revocation"), 6) == revoking
 
 
 def test_a_target_has_the_layout_of_kafkas_record():
-    data = row_bytes(schema.target_value([(ACTIVE, ("a", 7))]))
+    data = encode_record_value(schema.target_value([(ACTIVE, ("a", 7))]))
 
     assert data == bytes.fromhex("0000 02 0261 0200000007 00 01 01 00")

@@ -2,8 +2,8 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.streams import targets
 from odradek.core.features.groups.streams.topology import StatusCode
 from odradek.core.wire.groups import DeleteGroupsRequest
+from tests.support.exchanges import alter, commit
 from tests.support.streams import StreamsScene, part, topology
-from tests.support.talk import alter, commit
 
 STATELESS = topology(part("0", "t"))
 
@@ -24,7 +24,7 @@ def test_the_first_target_waits_for_the_initial_delay():
 def test_tasks_begin_when_a_missing_source_topic_appears():
     scene = StreamsScene()
     member = scene.joined("a", topology=topology(part("0", "t"), part("1", "late")))
-    assert (list(member.statuses), member.answer.heartbeat_interval_ms) == ([StatusCode.MISSING_SOURCE_TOPICS], 5_000)
+    assert (list(member.statuses), member.response.heartbeat_interval_ms) == ([StatusCode.MISSING_SOURCE_TOPICS], 5_000)
 
     scene.create("late")
     member.beat()
@@ -46,7 +46,7 @@ def test_the_number_of_standbys_is_a_bounded_setting_of_the_group():
 def test_the_target_waits_while_the_node_has_no_memory_for_its_tasks():
     scene = StreamsScene(100)
     commit(scene.client, "g", "t", 0)
-    room = scene.shard.room
+    room = scene.shard.memory_budget
     room.bytes_max = room.used + 50_000
     member = scene.joined("a", topology=STATELESS)
     assert "memory" in member.statuses[StatusCode.ASSIGNMENT_DELAYED]
@@ -71,7 +71,7 @@ def test_a_large_target_is_computed_in_slices_between_requests(monkeypatch):
     monkeypatch.setattr(targets, "compute", lambda *arguments: slices.append(compute(*arguments)) or slices[-1])
     scene, (member,) = large_group("a")
     assert "being computed" in member.statuses[StatusCode.ASSIGNMENT_DELAYED]
-    assert member.answer.heartbeat_interval_ms == 500
+    assert member.response.heartbeat_interval_ms == 500
 
     scene.lab.sleep(100)
     member.beat()
@@ -95,7 +95,7 @@ def test_a_computation_begins_again_when_the_members_change():
 def test_a_computation_is_not_written_for_a_static_member_that_was_replaced():
     scene, (old,) = large_group("a", instance_id="one")
     old.leave(-2)
-    new = scene.joined("b", **old.said)
+    new = scene.joined("b", **old.fields)
 
     scene.lab.sleep(100)
     new.beat()
@@ -107,7 +107,7 @@ def test_a_group_may_be_deleted_while_its_target_is_computed():
     scene, (member,) = large_group("a")
     member.leave()
 
-    assert scene.client.ask(DeleteGroupsRequest(groups_names=("g",)), 2).results[0].error_code == ErrorCode.NONE
+    assert scene.client.request(DeleteGroupsRequest(groups_names=("g",)), 2).results[0].error_code == ErrorCode.NONE
     scene.lab.sleep(100)
 
     assert scene.lab.halted is None and "g" not in scene.shard.groups

@@ -9,8 +9,8 @@ from odradek.core.log.producer_txns import ALL_PRODUCERS
 from odradek.core.records import thin
 from odradek.core.records.batch import ZSTD, check_crc, pack, parse, seal
 from odradek.core.records.build import records
+from tests.support.exchanges import TS, fetched_records, listing
 from tests.support.mirrored import ScriptedMirror, in_transaction, source_batch, source_marker
-from tests.support.talk import TS, listing, told
 
 
 def test_a_batch_keeps_its_bytes_whatever_the_limits_of_the_topic():
@@ -27,7 +27,7 @@ def test_a_gap_above_two_to_the_31_takes_several_fillers():
     while ends[-1] <= far:
         ends.append(mirror.append(ends[-1], source_batch(0), source_batch(far)).end_offset)
     assert ends == [*range(0, far + 1, 1 << 31), far + 1]
-    mirror.town.kill(mirror.leader)
+    mirror.cluster.kill(mirror.leader)
     assert mirror.offsets() == [0, far]
     assert mirror.append(far + 1, source_batch(1 << 50)).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
 
@@ -59,15 +59,15 @@ def test_a_delete_horizon_is_cleared_so_that_followers_keep_their_logs():
     data = mirror.fetch(1)
     assert check_crc(data.records)
     assert not parse(data.records).has_delete_horizon
-    assert told(data) == list(records(purged))
-    assert not any(lab.noted("log of a replica reset") for lab in mirror.town.labs.values())
+    assert fetched_records(data) == list(records(purged))
+    assert not any(lab.noted("log of a replica reset") for lab in mirror.cluster.labs.values())
 
 
 def test_a_follower_that_cuts_an_uncommitted_filler_keeps_its_log():
     mirror = ScriptedMirror(3)
     mirror.append(0, source_batch(0, 1))
-    town, old = mirror.town, mirror.leader
-    state = town.labs[old].node.broker.led("copy", 0)
+    town, old = mirror.cluster, mirror.leader
+    state = town.labs[old].node.broker.local_leader("copy", 0)
     behind, ahead = [node for node in state.replicas if node != old]
     town.cut.add((old, behind))
     assert mirror.append(2, source_batch(9), timeout_ms=100).error_code == ErrorCode.REQUEST_TIMED_OUT
@@ -108,7 +108,7 @@ def test_the_batches_before_a_bad_one_are_taken_and_then_it_is_refused(bad, code
 def test_a_lookup_by_time_passes_a_record_whose_timestamp_overflows():
     mirror, latest = ScriptedMirror(), 2**63 - 1
     mirror.append(0, with_header(source_batch(0, 5), base_timestamp=latest - 3, max_timestamp=latest))
-    answer = mirror.ask(listing("copy", latest)).topics[0].partitions[0]
+    answer = mirror.request(listing("copy", latest)).topics[0].partitions[0]
     assert (answer.error_code, answer.offset) == (0, -1)
 
 
@@ -121,8 +121,8 @@ def test_any_header_with_a_right_checksum_is_refused_or_survives_a_restart_and_a
         seal(changed)
         position = mirror.append(end, bytes(changed))
         end = end if position.error_code else position.end_offset
-    mirror.town.kill(1)
+    mirror.cluster.kill(1)
     mirror.start(1)
     assert mirror.log().end == end > 100
     mirror.promote()
-    assert mirror.log().stable(mirror.log().end) == mirror.log().end
+    assert mirror.log().last_stable_offset(mirror.log().end) == mirror.log().end

@@ -8,10 +8,10 @@ from odradek.core.quorum import records as r
 from odradek.core.quorum.image import Image
 from odradek.core.wire import mirrors as w
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
+from tests.support.exchanges import batch, creation, deletion
+from tests.support.lab_cluster import LabCluster
 from tests.support.mirrored import TOPIC, ScriptedMirror, source_batch
 from tests.support.secured import SETTINGS, acl, as_user, grant
-from tests.support.talk import batch, creation, deletion
-from tests.support.town import Town
 
 
 def test_a_mirrored_topic_has_the_offsets_of_its_source_and_is_closed_to_producers():
@@ -41,7 +41,7 @@ def test_a_newer_generation_fences_the_older_also_across_a_deletion():
     assert mirror.attach().generation == first
     assert mirror.attach(owner=b"2" * 16, generation=first).generation == first + 1
     assert mirror.attach(generation=first).error_code == ErrorCode.PRODUCER_FENCED
-    mirror.ask(deletion(TOPIC))
+    mirror.request(deletion(TOPIC))
     assert mirror.attach().generation == first + 2
     for generation, code in ((first, ErrorCode.PRODUCER_FENCED), (first + 3, ErrorCode.UNKNOWN_LEADER_EPOCH)):
         mirror.generation = generation
@@ -63,16 +63,16 @@ def test_a_newer_generation_fences_the_older_also_across_a_deletion():
 )
 def test_a_mirror_attaches_only_to_its_own_copy_or_to_a_valid_new_topic(fields, code):
     mirror = ScriptedMirror()
-    mirror.ask(creation("plain"))
+    mirror.request(creation("plain"))
     assert mirror.attach(**fields).error_code == code
-    assert sorted(mirror.town.labs[1].node.broker.topics) == [TOPIC, "plain"]
+    assert sorted(mirror.cluster.labs[1].node.broker.topics) == [TOPIC, "plain"]
 
 
 def test_mirrors_wait_for_the_feature_level():
-    town = Town(1, older=[1])
+    town = LabCluster(1, older=[1])
     assert town.run(20_000, lambda: town.ready)
-    result = town.ask(1, w.AlterMirrorsRequest(topics=(w.MirrorChange(name="x"),))).topics[0]
-    assert result.error_code == town.ask(1, w.DescribeMirrorsRequest()).error_code == ErrorCode.UNSUPPORTED_VERSION
+    result = town.request(1, w.AlterMirrorsRequest(topics=(w.MirrorChange(name="x"),))).topics[0]
+    assert result.error_code == town.request(1, w.DescribeMirrorsRequest()).error_code == ErrorCode.UNSUPPORTED_VERSION
     assert "odradek cluster upgrade" in result.error_message
 
 
@@ -80,7 +80,7 @@ def test_an_empty_log_begins_at_any_offset_and_stays_there_after_a_restart():
     mirror, start = ScriptedMirror(attach=False), 1 << 50
     mirror.attach(partitions=(w.MirrorStart(start_offset=start),))
     assert mirror.append(start).end_offset == start
-    mirror.town.kill(1)
+    mirror.cluster.kill(1)
     mirror.start(1)
     assert not mirror.append(start, source_batch(start)).error_code
     assert mirror.offsets() == [start]
@@ -102,17 +102,17 @@ def test_a_reset_reaches_a_replica_that_was_away_until_after_the_promotion(start
     mirror = ScriptedMirror(3)
     mirror.append(0, source_batch(0, 1), source_batch(2, 3))
     away = mirror.followers[0]
-    mirror.town.kill(away)
-    mirror.town.run(40_000)
+    mirror.cluster.kill(away)
+    mirror.cluster.run(40_000)
     delayed = mirror.appending(start, source_batch(start))
     mirror.reset(start)
-    assert mirror.ask(delayed, mirror.leader).topics[0].partitions[0].error_code == 45
+    assert mirror.request(delayed, mirror.leader).topics[0].partitions[0].error_code == 45
     assert not mirror.append(start, source_batch(start + 1), source_batch(start + 9)).error_code
     mirror.resets -= 1
     mirror.reset(start)  # A repetition.
     mirror.promote()
     mirror.start(away)
-    mirror.town.run(2_000)
+    mirror.cluster.run(2_000)
     assert mirror.offsets() == [start + 1, start + 9]
     assert len({(log.start, log.end, log.size, log.epochs.at(start)) for log in map(mirror.log, (1, 2, 3))}) == 1
 
@@ -122,8 +122,8 @@ def test_a_log_that_retention_emptied_does_not_go_back_to_its_last_reset():
     mirror.reset(10)
     mirror.append(10, source_batch(10, 11))
     mirror.append(12, source_start=12)
-    mirror.town.run(400_000)
-    mirror.town.kill(1)
+    mirror.cluster.run(400_000)
+    mirror.cluster.kill(1)
     mirror.start(1)
     assert (mirror.log().start, mirror.log().end) == (12, 12)
 
@@ -132,7 +132,7 @@ def test_the_epoch_of_the_source_survives_an_election_and_is_not_in_the_log():
     mirror = ScriptedMirror(3)
     batches = [source_batch(offset, epoch=1000 + offset) for offset in range(40)]
     assert mirror.append(0, *batches).source_epoch == 1039
-    mirror.town.kill(mirror.leader)
+    mirror.cluster.kill(mirror.leader)
     assert mirror.append(w.ANY).source_epoch == 1039
     assert mirror.log().latest_epoch == 1
     assert mirror.append(40, source_batch(40, epoch=1039)).source_epoch == 1039
@@ -141,10 +141,10 @@ def test_the_epoch_of_the_source_survives_an_election_and_is_not_in_the_log():
 def test_the_epoch_of_batches_that_an_election_removed_is_forgotten():
     mirror = ScriptedMirror(3, min_insync_replicas="2")
     mirror.append(0, source_batch(0, epoch=5))
-    town, old = mirror.town, mirror.leader
+    town, old = mirror.cluster, mirror.leader
     town.client(old).send(mirror.appending(1, source_batch(1, epoch=6)))
     stored = MIRRORING.of(town.labs[old].node.broker).stored
-    partition = town.labs[old].node.broker.led(TOPIC, 0).partition
+    partition = town.labs[old].node.broker.local_leader(TOPIC, 0).partition
     assert town.run(1000, lambda: stored(partition).source_epochs[-1].source_epoch == 6)
     town.kill(old)
     position = mirror.append(w.ANY)
@@ -159,7 +159,7 @@ def test_a_report_is_shown_and_the_time_of_a_compacted_copy_outlives_its_leader(
     mirror.append(w.ANY, current_ms=5999, problem="x" * 1000)
     (status,) = mirror.described().partitions
     assert (status.high_watermark, status.source_end, status.current_ms, status.problem) == (1, 9, 5999, "x" * 255)
-    mirror.town.kill(mirror.leader)
+    mirror.cluster.kill(mirror.leader)
     (status,) = mirror.described().partitions
     assert (status.source_end, status.current_ms, status.reported_ms) == (9, 5000, -1)
     mirror.reset(0)
@@ -169,13 +169,13 @@ def test_a_report_is_shown_and_the_time_of_a_compacted_copy_outlives_its_leader(
 def test_new_partitions_are_mirrored_and_a_long_description_comes_in_pages():
     mirror = ScriptedMirror()
     request = CreatePartitionsRequest(topics=(CreatePartitionsTopic(name=TOPIC, count=1100, assignments=None),))
-    client = mirror.town.client(1)
+    client = mirror.cluster.client(1)
     client.send(request, client_id=w.CLIENT_IDS[0])
-    assert mirror.town.run(70_000, client.answers)
+    assert mirror.cluster.run(70_000, client.responses_waiting)
     assert not mirror.append(0, source_batch(3), partition_index=1099).error_code
-    first = mirror.ask(w.DescribeMirrorsRequest(with_partitions=True))
+    first = mirror.request(w.DescribeMirrorsRequest(with_partitions=True))
     rest = {"first_topic": first.next_topic, "first_partition": first.next_partition}
-    second = mirror.ask(w.DescribeMirrorsRequest(with_partitions=True, **rest))
+    second = mirror.request(w.DescribeMirrorsRequest(with_partitions=True, **rest))
     rows = [*first.topics[0].partitions, *second.topics[0].partitions]
     assert ([row.partition_index for row in rows], rows[-1].end_offset) == (list(range(1100)), 4)
     assert second.next_topic is None
@@ -185,20 +185,20 @@ def test_new_partitions_are_mirrored_and_a_long_description_comes_in_pages():
 
 def test_many_batches_are_appended_in_turns():
     mirror = ScriptedMirror()
-    lab = mirror.town.labs[1]
+    lab = mirror.cluster.labs[1]
     lab.gives_turns = False
-    client = mirror.town.client(1)
+    client = mirror.cluster.client(1)
     client.send(mirror.appending(0, *[source_batch(offset, epoch=-1) for offset in range(5000)]))
     assert 0 < mirror.log().end < 5000
     lab.gives_turns = True
-    assert mirror.town.run(1000, client.answers)
+    assert mirror.cluster.run(1000, client.responses_waiting)
     assert client.take().topics[0].partitions[0].end_offset == 5000
 
 
 def test_an_append_waits_for_the_replicas_in_sync():
     mirror = ScriptedMirror(3)
     mirror.append(0, source_batch(0))
-    mirror.town.cut |= {(node, mirror.leader) for node in mirror.followers}
+    mirror.cluster.cut |= {(node, mirror.leader) for node in mirror.followers}
     assert mirror.append(1, source_batch(1), timeout_ms=300).error_code == ErrorCode.REQUEST_TIMED_OUT
     assert mirror.offsets() == [0]
 
@@ -207,7 +207,7 @@ def test_a_snapshot_of_the_metadata_has_the_mirrors():
     mirror = ScriptedMirror()
     mirror.reset(7)
     mirror.append(7, source_batch(7, epoch=4))
-    image = mirror.town.labs[1].node.broker.metadata.image
+    image = mirror.cluster.labs[1].node.broker.metadata.image
     again = Image(image.cluster_id)
     for record in image.records():
         again.apply(r.decode(r.encode(record)))
@@ -218,6 +218,6 @@ def test_a_snapshot_of_the_metadata_has_the_mirrors():
 def test_a_client_sees_only_the_mirrors_that_it_may_describe():
     mirror = ScriptedMirror(**SETTINGS)
     mirror.attach(name="secret")
-    grant(mirror.town.client(1), acl(f"DESCRIBE TOPIC {TOPIC}"))
-    seen = as_user(mirror.town.client(1)).ask(w.DescribeMirrorsRequest())
+    grant(mirror.cluster.client(1), acl(f"DESCRIBE TOPIC {TOPIC}"))
+    seen = as_user(mirror.cluster.client(1)).request(w.DescribeMirrorsRequest())
     assert [topic.name for topic in seen.topics] == [TOPIC]

@@ -8,7 +8,7 @@ from tests.support.readings import readings
 
 def test_the_last_report_is_shown_until_the_promotion() -> None:
     mirror = ScriptedMirror()
-    lab = mirror.town.labs[1]
+    lab = mirror.cluster.labs[1]
 
     def shown() -> dict[str, float]:
         found = readings(lab, TABLES).items()

@@ -2,16 +2,16 @@
 
 from odradek.core.features.mirroring.broker.refused_topics import KEEP_MS, RefusedTopics
 from odradek.core.wire.mirrors import PARTITIONS_MAX, DescribeMirrorsRequest
-from tests.support.talk import create
-from tests.support.two_towns import TwoTowns
+from tests.support.exchanges import create
+from tests.support.two_clusters import TwoClusters
 
 
 def refused(two):
-    return {row.name: row.problem for row in two.target.ask(1, DescribeMirrorsRequest()).refused_topics}
+    return {row.name: row.problem for row in two.target.request(1, DescribeMirrorsRequest()).refused_topics}
 
 
 def test_a_refusal_is_shown_while_the_mirror_reports_it_and_the_topic_is_missing():
-    two = TwoTowns()
+    two = TwoClusters()
     for name in "tu":
         create(two.old, name)
     mirror = two.mirror(replicas=3)

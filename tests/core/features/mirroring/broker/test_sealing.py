@@ -8,12 +8,12 @@ from odradek.core.records.batch import parse
 from odradek.core.wire import mirrors as w
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.transactions import WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest
+from tests.support.exchanges import batch
 from tests.support.mirrored import TOPIC, ScriptedMirror, in_transaction, source_batch, source_marker
-from tests.support.talk import batch
 
 
 def new_producer(mirror):
-    return mirror.town.ask(1, InitProducerIdRequest(transactional_id=None), 4).producer_id
+    return mirror.cluster.request(1, InitProducerIdRequest(transactional_id=None), 4).producer_id
 
 
 def aborted(mirror):
@@ -58,7 +58,7 @@ def test_a_producer_of_this_cluster_is_not_taken_for_a_copied_one_with_its_id(co
     mirror.append(0, source_batch(0, **first), in_transaction(1, producer=own + 1), source_marker(2, own + 1, False))
     mirror.promote()
     if restart:
-        mirror.town.kill(1)
+        mirror.cluster.kill(1)
         mirror.start(1)
     assert mirror.produce(batch(b"mine", **first)).base_offset == 4
     assert aborted(mirror) == [(own + 1, 1)]
@@ -70,7 +70,7 @@ def test_the_cluster_completes_a_promotion_whose_leader_crashes(after_ms):
     own = new_producer(mirror)
     mirror.attach()
     mirror.append(0, *[in_transaction(n, producer=own + n) for n in range(50)])
-    town, old = mirror.town, mirror.leader
+    town, old = mirror.cluster, mirror.leader
     town.client(old).send(w.AlterMirrorsRequest(topics=(w.MirrorChange(name=TOPIC, operation=w.PROMOTE),)))
     assert town.run(1000, lambda: mirror.log(old).mirrored[0] == ErrorCode.LEADER_NOT_AVAILABLE)
     town.run(after_ms)
@@ -84,10 +84,10 @@ def test_the_cluster_completes_a_promotion_whose_leader_crashes(after_ms):
 def test_a_log_is_not_sealed_while_a_replica_in_sync_may_have_more_batches():
     mirror = ScriptedMirror(3, replica_lag_time_max_ms="5000")
     mirror.append(0, source_batch(0))
-    town, leader = mirror.town, mirror.leader
+    town, leader = mirror.cluster, mirror.leader
     silent = next(node for node in mirror.followers if node != town.controller)
     town.cut |= {(silent, node) for node in town.labs}
-    mirror.ask(w.AlterMirrorsRequest(topics=(w.MirrorChange(name=TOPIC, operation=w.PROMOTE),)), leader)
+    mirror.request(w.AlterMirrorsRequest(topics=(w.MirrorChange(name=TOPIC, operation=w.PROMOTE),)), leader)
     town.run(1000)
     assert mirror.described().state == w.PROMOTING
     assert mirror.produce(batch(b"early")).error_code == ErrorCode.LEADER_NOT_AVAILABLE
@@ -107,5 +107,5 @@ def test_an_operator_cannot_end_a_copied_transaction():
     mirror.append(0, in_transaction(0, producer=5))
     topics = (WritableTxnMarkerTopic(name=TOPIC, partition_indexes=(0,)),)
     marker = WritableTxnMarker(producer_id=5, producer_epoch=3, transaction_result=True, topics=topics)
-    (result,) = mirror.ask(WriteTxnMarkersRequest(markers=(marker,))).markers[0].topics[0].partitions
+    (result,) = mirror.request(WriteTxnMarkersRequest(markers=(marker,))).markers[0].topics[0].partitions
     assert (result.error_code, mirror.log().end) == (ErrorCode.POLICY_VIOLATION, 1)

@@ -1,18 +1,18 @@
 """A copy of a copy: three clusters of sans-IO nodes, and a mirror between each two."""
 
 from odradek.core.features.mirroring.client.interface import Side
-from tests.support import talk
+from tests.support import exchanges
 from tests.support.compacting import EAGER, keyed
-from tests.support.talk import batch, create, produce
+from tests.support.exchanges import batch, create, produce
 from tests.support.transacting import visible
-from tests.support.two_towns import TwoTowns, contents, ready_town
+from tests.support.two_clusters import TwoClusters, contents, ready_cluster
 
 
-class Chain(TwoTowns):
+class Chain(TwoClusters):
     """The second half of a chain.  Its time passes in the first half too, whose mirror runs meanwhile."""
 
     def __init__(self, first):
-        last = ready_town(log_cleaner_backoff_ms="100000000")
+        last = ready_cluster(log_cleaner_backoff_ms="100000000")
         last.run(max(0, first.target.mono - last.mono) // 1_000_000)
         super().__init__(first.target, last)
         self.first = first
@@ -25,15 +25,15 @@ class Chain(TwoTowns):
 
 
 def test_records_transactions_and_groups_pass_through_and_each_copy_is_promoted_in_turn():
-    first = TwoTowns()
+    first = TwoClusters()
     create(first.old, "t", retention_ms="-1")
     producer = first.transactor()
     for value, commit in ((b"yes", True), (b"no", False), (b"open", None)):
         producer.write(value)
         assert commit is None or producer.end(commit) == 0
-    talk.find(first.old, "g")
+    exchanges.find(first.old, "g")
     first.run(500)
-    assert talk.commit(first.old, "g", "t", 2) == 0
+    assert exchanges.commit(first.old, "g", "t", 2) == 0
     first.mirror()
     wanted = first.catch_up()
     second = Chain(first)
@@ -41,7 +41,7 @@ def test_records_transactions_and_groups_pass_through_and_each_copy_is_promoted_
 
     assert second.catch_up() == wanted
     assert second.run(10_000, lambda: mirror.group_writes)
-    assert talk.committed(second.new, "g", "t").committed_offset == 2
+    assert exchanges.committed(second.new, "g", "t").committed_offset == 2
     assert first.promote(force=True).failure == ""
     assert produce(first.new, "t", batch(b"middle")).error_code == 0
     assert second.catch_up() and second.promote().failure == ""
@@ -50,7 +50,7 @@ def test_records_transactions_and_groups_pass_through_and_each_copy_is_promoted_
 
 
 def test_a_copy_whose_source_was_copied_anew_does_not_keep_a_deleted_key_in_silence():
-    first = TwoTowns(target=ready_town(log_cleaner_backoff_ms="100000000"))
+    first = TwoClusters(target=ready_cluster(log_cleaner_backoff_ms="100000000"))
     create(first.old, "t", **EAGER | {"delete_retention_ms": "3000"})
 
     def put(text):

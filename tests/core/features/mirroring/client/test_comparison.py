@@ -7,17 +7,17 @@ from odradek.core.features.mirroring.client.groups import GroupMark, next_offset
 from odradek.core.features.mirroring.client.state import NameChoice
 from odradek.core.wire import share_offsets
 from odradek.core.wire.membership import LeaveGroupRequest
-from tests.support import sharing, talk
-from tests.support.talk import TOPIC, batch, create, produce
-from tests.support.two_towns import TwoTowns, contents, ready_town
+from tests.support import exchanges, sharing
+from tests.support.exchanges import TOPIC, batch, create, produce
+from tests.support.two_clusters import TwoClusters, contents, ready_cluster
 
 
 def mirrored(**settings):
-    two = TwoTowns(*(ready_town(**settings) for _ in "ab"))
+    two = TwoClusters(*(ready_cluster(**settings) for _ in "ab"))
     create(two.old, "t", retention_ms="-1")
     produce(two.old, "t", batch(b"a", b"b", b"c"))
     for client in (two.old, two.new):
-        talk.find(client, "g")
+        exchanges.find(client, "g")
     two.mirror()
     two.catch_up()
     two.run(500)
@@ -34,7 +34,7 @@ def test_records_that_the_source_deleted_while_no_mirror_ran_prevent_the_promoti
     two = mirrored()
     assert verified(two) == {}
     two.kill(two.machines[0])
-    talk.delete_records(two.old, "t", 2)
+    exchanges.delete_records(two.old, "t", 2)
 
     assert verified(two) == {"t-0": DifferenceKind.STALE}
     assert "which the source has deleted; no mirror reports" in two.promote().failure
@@ -43,7 +43,7 @@ def test_records_that_the_source_deleted_while_no_mirror_ran_prevent_the_promoti
 def test_a_setting_that_differs_is_found_and_promote_copies_it():
     two = mirrored()
     two.kill(two.machines[0])
-    talk.alter(two.old, TOPIC, "t", max_message_bytes="777777")
+    exchanges.alter(two.old, TOPIC, "t", max_message_bytes="777777")
 
     assert verified(two) == {"topic t": DifferenceKind.STALE}
     assert two.promote().failure == ""
@@ -51,9 +51,9 @@ def test_a_setting_that_differs_is_found_and_promote_copies_it():
 
 def test_a_group_that_is_ahead_at_the_target_is_named_and_not_counted():
     two = mirrored(group_initial_rebalance_delay_ms="0")
-    talk.commit(two.old, "g", "t", 1)
-    member, generation = talk.join_alone(two.new, "g")
-    assert talk.commit(two.new, "g", "t", 3, generation=generation, member=member) == 0
+    exchanges.commit(two.old, "g", "t", 1)
+    member, generation = exchanges.join_alone(two.new, "g")
+    assert exchanges.commit(two.new, "g", "t", 3, generation=generation, member=member) == 0
 
     assert verified(two) == {"group g": DifferenceKind.GROUP}
     promotion = two.promote()
@@ -64,14 +64,14 @@ def test_a_group_that_is_ahead_at_the_target_is_named_and_not_counted():
 @pytest.mark.parametrize("force", [False, True])
 def test_the_retention_of_copied_offsets_begins_with_the_promotion(force):
     two = mirrored(offsets_retention_minutes="1", offsets_retention_check_interval_ms="1000")
-    talk.commit(two.old, "g", "t", 1)
+    exchanges.commit(two.old, "g", "t", 1)
     two.run(1500)
     two.kill(two.machines[0])
     two.target.run(45_000)
     assert two.promote(force=force).failure == ""
     two.target.run(30_000)
 
-    assert talk.committed(two.new, "g", "t").committed_offset == 1
+    assert exchanges.committed(two.new, "g", "t").committed_offset == 1
 
 
 def test_a_share_group_that_never_consumed_at_the_target_is_moved_back():
@@ -79,7 +79,7 @@ def test_a_share_group_that_never_consumed_at_the_target_is_moved_back():
     for offset in (2, 1):
         start = share_offsets.AlterShareGroupOffsetsRequestPartition(start_offset=offset)
         topics = (share_offsets.AlterShareGroupOffsetsRequestTopic(topic_name="t", partitions=(start,)),)
-        two.source.ask(1, share_offsets.AlterShareGroupOffsetsRequest(group_id="g", topics=topics))
+        two.source.request(1, share_offsets.AlterShareGroupOffsetsRequest(group_id="g", topics=topics))
         two.run(3000)
         assert sharing.positions(two.new)["t", 0][0] == offset
 
@@ -99,14 +99,14 @@ def test_a_topic_with_two_underscores_is_named_or_copied_on_request():
 
 
 def test_a_source_without_topic_ids_that_made_the_topic_anew_stops_the_copy():
-    two = TwoTowns()
+    two = TwoClusters()
     two.versions = {"Metadata": 9}
     create(two.old, "t", retention_ms="-1")
     produce(two.old, "t", batch(b"old"))
     first = two.mirror()
     before = two.catch_up()
     two.kill(first)
-    two.source.ask(1, talk.deletion("t"))
+    two.source.request(1, exchanges.deletion("t"))
     create(two.old, "t", retention_ms="-1")
     produce(two.old, "t", batch(b"new"))
     assert "t-0 has another record at offset 0" in two.promote().failure
@@ -120,8 +120,8 @@ def test_a_source_without_topic_ids_that_made_the_topic_anew_stops_the_copy():
 def test_a_copy_deletes_records_neither_on_request_nor_by_its_own_retention():
     two = mirrored(log_retention_check_interval_ms="500")
     two.kill(two.machines[0])
-    talk.delete_records(two.new, "t", 2)
-    talk.alter(two.new, TOPIC, "t", retention_bytes="0")
+    exchanges.delete_records(two.new, "t", 2)
+    exchanges.alter(two.new, TOPIC, "t", retention_bytes="0")
     two.run(3000)
 
     assert len(contents(two.target)) == 3
@@ -139,7 +139,7 @@ def test_a_copy_that_was_compacted_although_its_source_is_not_is_named():
     two = mirrored()
     two.kill(two.machines[0])
     two.new.send(
-        talk.altering(TOPIC, "t", cleanup_policy="compact", max_compaction_lag_ms="1"), client_id="odradek-cli"
+        exchanges.altering(TOPIC, "t", cleanup_policy="compact", max_compaction_lag_ms="1"), client_id="odradek-cli"
     )
     assert two.run(20_000, lambda: two.status().compacted_end == 3)
 
@@ -149,13 +149,13 @@ def test_a_copy_that_was_compacted_although_its_source_is_not_is_named():
 def test_a_group_that_was_tried_at_the_target_keeps_its_offsets_as_long_as_a_copied_one():
     retention = {"offsets_retention_minutes": "1", "offsets_retention_check_interval_ms": "1000"}
     two = mirrored(group_initial_rebalance_delay_ms="0", **retention)
-    talk.commit(two.old, "g", "t", 1)
+    exchanges.commit(two.old, "g", "t", 1)
     two.run(1500)
     two.kill(two.machines[0])
-    member, _ = talk.join_alone(two.new, "g")
-    assert two.target.ask(1, LeaveGroupRequest(group_id="g", member_id=member), 2).error_code == 0
+    member, _ = exchanges.join_alone(two.new, "g")
+    assert two.target.request(1, LeaveGroupRequest(group_id="g", member_id=member), 2).error_code == 0
     two.target.run(45_000)
     assert two.promote().failure == ""
     two.target.run(30_000)
 
-    assert talk.committed(two.new, "g", "t").committed_offset == 1
+    assert exchanges.committed(two.new, "g", "t").committed_offset == 1

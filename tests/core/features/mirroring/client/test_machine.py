@@ -10,17 +10,17 @@ from odradek.core.wire.configs import DescribeConfigsRequest, DescribeConfigsRes
 from odradek.core.wire.fetch import FetchRequest
 from odradek.core.wire.mirrors import AppendMirrorsRequest
 from odradek.core.wire.topics import CreatePartitionsRequest, CreatePartitionsTopic
-from tests.support import sharing, talk
+from tests.support import exchanges, sharing
 from tests.support.compacting import EAGER, keyed
+from tests.support.exchanges import TOPIC, batch, create, produce
 from tests.support.mirrored import ScriptedMirror, source_batch
-from tests.support.talk import TOPIC, batch, create, produce
-from tests.support.transacting import place, visible
-from tests.support.two_towns import TwoTowns, contents, ready_town
+from tests.support.transacting import create_assigned, visible
+from tests.support.two_clusters import TwoClusters, contents, ready_cluster
 
 
 @pytest.fixture
 def two():
-    towns = TwoTowns()
+    towns = TwoClusters()
     create(towns.old, "t", 2, retention_ms="-1")
     write(towns, b"a", b"b")
     return towns
@@ -32,11 +32,13 @@ def write(two, *values, name="t", index=0):
 
 def settings(two, name="t"):
     asked = DescribeConfigsResource(resource_type=TOPIC, resource_name=name, configuration_keys=None)
-    return {row.name: row.value for row in two.new.ask(DescribeConfigsRequest(resources=(asked,))).results[0].configs}
+    return {
+        row.name: row.value for row in two.new.request(DescribeConfigsRequest(resources=(asked,))).results[0].configs
+    }
 
 
 def said(mirror):
-    return "\n".join(news.text for news in mirror.news)
+    return "\n".join(news.text for news in mirror.notices)
 
 
 def stops(two, words):
@@ -62,7 +64,7 @@ def test_new_topics_and_partitions_follow_if_they_are_chosen(two):
     for name in ("two", "tmp", "other"):
         create(two.old, name)
         write(two, b"c", name=name)
-    two.source.ask(1, CreatePartitionsRequest(topics=(CreatePartitionsTopic(name="t", count=3, assignments=None),)))
+    two.source.request(1, CreatePartitionsRequest(topics=(CreatePartitionsTopic(name="t", count=3, assignments=None),)))
     write(two, b"d", index=2)
 
     assert two.catch_up("two") and two.catch_up("t", 2)
@@ -70,12 +72,12 @@ def test_new_topics_and_partitions_follow_if_they_are_chosen(two):
 
 
 def test_inherited_settings_are_copied_and_follow_the_source():
-    two = TwoTowns(ready_town(log_retention_ms="-1", message_max_bytes="5000000", log_flush_interval_ms="7"))
+    two = TwoClusters(ready_cluster(log_retention_ms="-1", message_max_bytes="5000000", log_flush_interval_ms="7"))
     create(two.old, "t", segment_ms="1234567", min_insync_replicas="2")
     two.mirror()
     two.run(1000)
     found = settings(two)
-    talk.alter(two.old, TOPIC, "t", segment_ms=None, retention_ms="99999999999")
+    exchanges.alter(two.old, TOPIC, "t", segment_ms=None, retention_ms="99999999999")
 
     assert [found[name] for name in ("retention.ms", "max.message.bytes", "segment.ms")] == ["-1", "5000000", "1234567"]
     assert (found["min.insync.replicas"], found["flush.ms"] == "7") == ("1", False)
@@ -89,7 +91,7 @@ def test_a_topic_of_the_target_is_left_alone_and_one_that_is_deleted_there_is_co
     write(two, b"x", name="own")
     mirror = two.mirror()
     two.catch_up()
-    two.target.ask(1, talk.deletion("t"))
+    two.target.request(1, exchanges.deletion("t"))
 
     assert two.catch_up() and contents(two.target, "own") == []
     assert said(mirror).count("topic own is not copied: the target has a topic of this name") == 1
@@ -98,7 +100,7 @@ def test_a_topic_of_the_target_is_left_alone_and_one_that_is_deleted_there_is_co
 def test_a_topic_that_has_replaced_a_copy_keeps_its_settings(two):
     mirror = two.mirror()
     two.catch_up()
-    two.target.ask(1, talk.deletion("t"))
+    two.target.request(1, exchanges.deletion("t"))
     create(two.new, "t", retention_ms="7777777")
     two.run(5000)
 
@@ -108,14 +110,14 @@ def test_a_topic_that_has_replaced_a_copy_keeps_its_settings(two):
 
 @pytest.mark.extended
 def test_more_topics_than_one_request_takes_begin_where_their_sources_do():
-    two = TwoTowns()
+    two = TwoClusters()
     for number in range(TOPICS_MAX + 1):
         create(two.old, f"t{number}")
         write(two, b"a", name=f"t{number}")
-        talk.delete_records(two.old, f"t{number}", 1)
+        exchanges.delete_records(two.old, f"t{number}", 1)
     mirror = two.mirror()
 
-    assert two.run(4000, lambda: sum(copy.runs and copy.start == 1 for copy in mirror.copies()) > TOPICS_MAX)
+    assert two.run(4000, lambda: sum(copy.running and copy.start == 1 for copy in mirror.copies()) > TOPICS_MAX)
 
 
 def test_a_new_mirror_goes_on_and_ends_the_old_one(two):
@@ -132,7 +134,7 @@ def test_a_new_mirror_goes_on_and_ends_the_old_one(two):
 @pytest.mark.parametrize("start", [2, 4, 5], ids=["between batches", "inside a batch", "empty"])
 def test_the_copy_begins_where_the_source_does(two, start):
     write(two, b"c", b"d", b"e")
-    talk.delete_records(two.old, "t", start)
+    exchanges.delete_records(two.old, "t", start)
     two.mirror()
 
     assert two.run(
@@ -145,7 +147,7 @@ def test_the_copy_begins_where_the_source_does(two, start):
 def test_the_log_start_follows_the_source(two):
     two.mirror()
     two.catch_up()
-    talk.delete_records(two.old, "t", 1)
+    exchanges.delete_records(two.old, "t", 1)
 
     assert two.catch_up() == [(1, b"k", b"b")]
 
@@ -156,7 +158,7 @@ def test_a_copy_that_retention_has_overtaken_begins_anew(two):
     two.kill(first)
     for value in (b"lost", b"kept"):
         write(two, value)
-    talk.delete_records(two.old, "t", 3)
+    exchanges.delete_records(two.old, "t", 3)
     mirror = two.mirror()
 
     assert two.catch_up() == [(3, b"k", b"kept")]
@@ -165,7 +167,7 @@ def test_a_copy_that_retention_has_overtaken_begins_anew(two):
 
 @pytest.mark.parametrize(("kept_ms", "resets"), [(3000, 1), (600_000, 0)])
 def test_a_compacted_copy_begins_anew_only_if_it_can_have_missed_a_tombstone(kept_ms, resets):
-    two = TwoTowns(target=ready_town(log_cleaner_backoff_ms="100000000"))
+    two = TwoClusters(target=ready_cluster(log_cleaner_backoff_ms="100000000"))
     create(two.old, "t", **EAGER | {"delete_retention_ms": str(kept_ms)})
 
     def put(text):
@@ -187,13 +189,13 @@ def test_a_compacted_copy_begins_anew_only_if_it_can_have_missed_a_tombstone(kep
 
 
 def test_compaction_that_was_switched_on_while_the_mirror_was_cut_off_is_noticed():
-    two = TwoTowns(target=ready_town(log_cleaner_backoff_ms="100000000"))
+    two = TwoClusters(target=ready_cluster(log_cleaner_backoff_ms="100000000"))
     create(two.old, "t", **EAGER | {"delete_retention_ms": "3000", "cleanup_policy": "delete"})
     produce(two.old, "t", bytes(keyed("gone=1", two.source.labs[1].wall)))
     mirror = two.mirror()
     two.catch_up()
     two.tamper = lambda ask, response: None if ask.side is Side.SOURCE else response
-    talk.alter(two.old, TOPIC, "t", cleanup_policy="compact")
+    exchanges.alter(two.old, TOPIC, "t", cleanup_policy="compact")
     for text in ("gone", *(f"other={'x' * 700}" for _ in range(7))):
         produce(two.old, "t", bytes(keyed(text, two.source.labs[1].wall)))
         two.run(1500)
@@ -207,17 +209,17 @@ def test_compaction_that_was_switched_on_while_the_mirror_was_cut_off_is_noticed
 
 
 def test_compaction_that_was_switched_on_and_off_while_no_mirror_ran_is_noticed():
-    two = TwoTowns(target=ready_town(log_cleaner_backoff_ms="100000000"))
+    two = TwoClusters(target=ready_cluster(log_cleaner_backoff_ms="100000000"))
     create(two.old, "t", **EAGER | {"delete_retention_ms": "3000", "cleanup_policy": "delete"})
     produce(two.old, "t", bytes(keyed("gone=1", two.source.labs[1].wall)))
     first = two.mirror()
     two.catch_up()
     two.kill(first)
-    talk.alter(two.old, TOPIC, "t", cleanup_policy="compact")
+    exchanges.alter(two.old, TOPIC, "t", cleanup_policy="compact")
     for text in ("gone", *(f"other={'x' * 700}" for _ in range(7))):
         produce(two.old, "t", bytes(keyed(text, two.source.labs[1].wall)))
         two.run(1500)
-    talk.alter(two.old, TOPIC, "t", cleanup_policy="delete")
+    exchanges.alter(two.old, TOPIC, "t", cleanup_policy="delete")
     two.mirror()
 
     assert two.run(10_000, lambda: two.status().high_watermark == 9)
@@ -227,11 +229,11 @@ def test_compaction_that_was_switched_on_and_off_while_no_mirror_ran_is_noticed(
 def test_a_topic_that_was_made_anew_stops_and_keeps_its_copy(two):
     two.mirror()
     before = two.catch_up()
-    two.source.ask(1, talk.deletion("t"))
+    two.source.request(1, exchanges.deletion("t"))
     stops(two, "the source has deleted the topic, or hides it")
     create(two.old, "t", 2)
     write(two, b"1", b"2", b"3", b"4")
-    talk.delete_records(two.old, "t", 3)
+    exchanges.delete_records(two.old, "t", 3)
 
     stops(two, "made it anew")
     assert contents(two.target) == before
@@ -239,15 +241,15 @@ def test_a_topic_that_was_made_anew_stops_and_keeps_its_copy(two):
 
 @pytest.mark.parametrize("restarted", [False, True])
 def test_a_source_that_lost_records_stops_the_copy_also_after_it_has_grown_past_it(restarted):
-    source = ready_town(
+    source = ready_cluster(
         3, unclean_leader_election_enable="true", replica_lag_time_max_ms="2000", min_insync_replicas="1"
     )
-    place(source, {"t": (2, 3)})
-    two = TwoTowns(source)
+    create_assigned(source, {"t": (2, 3)})
+    two = TwoClusters(source)
 
     def put(node, *values):
-        request = talk.production("t", batch(*values), timeout_ms=30_000)
-        return talk.produced(source.ask(node, request, 12, ms=40_000)).error_code
+        request = exchanges.production("t", batch(*values), timeout_ms=30_000)
+        return exchanges.produced(source.request(node, request, 12, ms=40_000)).error_code
 
     mirror = two.mirror()
     assert put(2, b"both") == 0
@@ -282,7 +284,7 @@ def test_old_formats_stop_a_partition(two):
 
 
 def test_lost_responses_and_another_leader_of_the_target_change_nothing():
-    two, count = TwoTowns(target=ready_town(3)), 0
+    two, count = TwoClusters(target=ready_cluster(3)), 0
     create(two.old, "t")
 
     def lossy(ask, response):
@@ -350,42 +352,42 @@ def test_partitions_at_rest_are_not_named_in_fetches(two):
 def test_offsets_of_groups_follow_in_both_directions_and_never_pass_the_copy(two, versions):
     two.versions = versions | {"OffsetForLeaderEpoch": 2, "ListGroups": 2} if versions else {}
     for client in (two.old, two.new):
-        talk.find(client, "g")
+        exchanges.find(client, "g")
     two.run(500)
     two.mirror(groups=NameChoice(excluded=["other"]))
-    talk.commit(two.old, "other", "t", 1)
+    exchanges.commit(two.old, "other", "t", 1)
 
     for offset, copied in ((1, 1), (50, 2), (0, 0)):
-        assert talk.commit(two.old, "g", "t", offset, metadata="note") == 0
-        assert two.run(5000, lambda: talk.committed(two.new, "g", "t").committed_offset == copied)  # noqa: B023
-    row = talk.committed(two.new, "g", "t")
+        assert exchanges.commit(two.old, "g", "t", offset, metadata="note") == 0
+        assert two.run(5000, lambda: exchanges.committed(two.new, "g", "t").committed_offset == copied)  # noqa: B023
+    row = exchanges.committed(two.new, "g", "t")
     assert (row.metadata, row.committed_leader_epoch) == ("note", -1)
-    assert talk.committed(two.new, "other", "t").committed_offset == -1
+    assert exchanges.committed(two.new, "other", "t").committed_offset == -1
 
 
 def test_a_group_that_consumes_at_the_target_keeps_its_offsets():
-    two = TwoTowns(target=ready_town(group_initial_rebalance_delay_ms="0"))
+    two = TwoClusters(target=ready_cluster(group_initial_rebalance_delay_ms="0"))
     create(two.old, "t")
     write(two, b"a", b"b", b"c")
     mirror, new = two.mirror(), two.new
     two.catch_up()
     for client in (two.old, new):
-        talk.find(client, "g")
+        exchanges.find(client, "g")
     two.run(500)
-    member, generation = talk.join_alone(new, "g")
-    talk.commit(two.old, "g", "t", 1)
+    member, generation = exchanges.join_alone(new, "g")
+    exchanges.commit(two.old, "g", "t", 1)
     assert two.run(3000, lambda: "group g are not copied: it has members at the target" in said(mirror))
-    assert talk.commit(new, "g", "t", 3, generation=generation, member=member) == 0
+    assert exchanges.commit(new, "g", "t", 3, generation=generation, member=member) == 0
 
     two.run(13_000)  # Its member is gone by now.
-    assert talk.committed(new, "g", "t").committed_offset == 3
+    assert exchanges.committed(new, "g", "t").committed_offset == 3
 
 
 def test_a_share_group_goes_on_after_what_it_has_acknowledged():
-    two = TwoTowns(*(ready_town(**sharing.SMALL) for _ in "ab"))
+    two = TwoClusters(*(ready_cluster(**sharing.SMALL) for _ in "ab"))
     topic_id = create(two.old, "t")
     write(two, b"a", b"b", b"c")
-    talk.find(two.old, "g")
+    exchanges.find(two.old, "g")
     sharing.configure(two.old, share_auto_offset_reset="earliest")
     member = sharing.Sharer(two.source.labs[1], topic_id).join()
     two.source.mono = two.source.labs[1].mono
@@ -408,7 +410,7 @@ def test_a_gap_that_takes_several_appends_is_copied():
             row.records = source_batch(0) + source_batch(far) if row.records else row.records
         return response
 
-    two = TwoTowns(source.town)
+    two = TwoClusters(source.cluster)
     two.tamper = without_fillers
     two.mirror()
 

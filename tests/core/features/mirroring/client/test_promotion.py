@@ -6,18 +6,18 @@ from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.client.state import NameChoice
 from odradek.core.wire import share_offsets
 from odradek.core.wire.mirrors import AlterMirrorsRequest
-from tests.support import talk
-from tests.support.talk import batch, create, produce
+from tests.support import exchanges
+from tests.support.exchanges import batch, create, produce
 from tests.support.transacting import visible
-from tests.support.two_towns import TwoTowns, ready_town
+from tests.support.two_clusters import TwoClusters, ready_cluster
 
 
 @pytest.fixture
 def two():
-    towns = TwoTowns(*(ready_town(group_initial_rebalance_delay_ms="0") for _ in "ab"))
+    towns = TwoClusters(*(ready_cluster(group_initial_rebalance_delay_ms="0") for _ in "ab"))
     create(towns.old, "t", 2, retention_ms="-1")
     produce(towns.old, "t", batch(b"a", b"b"))
-    talk.find(towns.old, "g")
+    exchanges.find(towns.old, "g")
     towns.mirror(groups=NameChoice(excluded=["*"]))
     towns.catch_up()
     return towns
@@ -28,12 +28,12 @@ def is_open(two, name="t"):
 
 
 def test_a_planned_promotion_copies_the_groups_opens_the_topics_and_ends_the_mirror(two):
-    talk.commit(two.old, "g", "t", 1)
+    exchanges.commit(two.old, "g", "t", 1)
 
     promotion = two.promote()
 
     assert (promotion.failure, promotion.warnings, promotion.grown, list(promotion.groups)) == ("", [], [], ["g"])
-    assert talk.committed(two.new, "g", "t").committed_offset == 1
+    assert exchanges.committed(two.new, "g", "t").committed_offset == 1
     assert produce(two.new, "t", batch(b"c")).base_offset == 2
     assert two.run(3000, lambda: two.machines[0].ended) and not two.machines[0].failure
     assert two.promote().failure == ""
@@ -42,12 +42,12 @@ def test_a_planned_promotion_copies_the_groups_opens_the_topics_and_ends_the_mir
 
 
 def test_a_group_with_members_on_both_sides_is_named_and_keeps_its_offsets(two):
-    talk.find(two.new, "g")
+    exchanges.find(two.new, "g")
     two.run(500)
     for town, offset in ((two.source, 2), (two.target, 1)):
         client = town.client(1)
-        member, generation = talk.join_alone(client, "g")
-        assert talk.commit(client, "g", "t", offset, generation=generation, member=member) == 0
+        member, generation = exchanges.join_alone(client, "g")
+        assert exchanges.commit(client, "g", "t", offset, generation=generation, member=member) == 0
 
     assert two.promote().warnings == [
         "group g has members at the target, and keeps its offsets there",
@@ -55,7 +55,7 @@ def test_a_group_with_members_on_both_sides_is_named_and_keeps_its_offsets(two):
         "group g has offset 1 of t-0 at the target, and offset 2 at the source: move it with odradek group "
         "reset-offsets",
     ]
-    assert talk.committed(two.new, "g", "t").committed_offset == 1
+    assert exchanges.committed(two.new, "g", "t").committed_offset == 1
 
 
 def test_only_the_chosen_topics_are_promoted(two):
@@ -75,7 +75,7 @@ def test_it_waits_for_a_copy_that_is_behind(two):
     promotion = two.promote()
 
     assert "t-0 is 1 offsets behind" in promotion.failure
-    assert not promotion.begun and not is_open(two)
+    assert not promotion.may_have_begun and not is_open(two)
 
 
 @pytest.mark.parametrize("what", ["records", "offsets"])
@@ -86,7 +86,7 @@ def test_it_waits_for_a_source_that_still_changes(two, what):
         nonlocal count
         if ask.lane == "promotion" and type(ask.body).__name__ == "MetadataRequest":
             count += 1
-            produce(two.old, "t", batch(b"x")) if what == "records" else talk.commit(two.old, "g", "t", count)
+            produce(two.old, "t", batch(b"x")) if what == "records" else exchanges.commit(two.old, "g", "t", count)
         return response
 
     two.tamper = busy
@@ -110,19 +110,19 @@ def test_an_open_transaction_holds_up_a_planned_promotion_and_a_forced_one_abort
 
 def test_offsets_in_an_open_transaction_hold_it_up(two):
     producer = two.transactor()
-    talk.commit(two.old, "g", "t", 1)
+    exchanges.commit(two.old, "g", "t", 1)
     assert producer.offset(2) == 0
 
     assert two.promote().failure == "group g has offsets in an open transaction at the source"
     producer.end()
     assert two.promote().failure == ""
-    assert talk.committed(two.new, "g", "t").committed_offset == 2
+    assert exchanges.committed(two.new, "g", "t").committed_offset == 2
 
 
 def test_a_share_coordinator_that_is_down_at_the_source_holds_it_up(two):
     start = share_offsets.AlterShareGroupOffsetsRequestPartition(start_offset=1)
     topics = (share_offsets.AlterShareGroupOffsetsRequestTopic(topic_name="t", partitions=(start,)),)
-    two.source.ask(1, share_offsets.AlterShareGroupOffsetsRequest(group_id="g", topics=topics))
+    two.source.request(1, share_offsets.AlterShareGroupOffsetsRequest(group_id="g", topics=topics))
 
     def down(ask, response):
         if type(response) is share_offsets.DescribeShareGroupOffsetsResponse:
@@ -153,7 +153,7 @@ def test_a_lost_response_is_survived_and_a_record_that_came_too_late_is_named(tw
 
 @pytest.mark.extended
 def test_four_thousand_partitions_are_copied_and_promoted():
-    two = TwoTowns()
+    two = TwoClusters()
     create(two.old, "t", 4000, retention_ms="-1")
     assert two.run(10_000, lambda: produce(two.old, "t", batch(b"a"), 3999).error_code == 0)
     mirror = two.mirror(interval_ms=5000)

@@ -2,17 +2,17 @@
 
 from odradek.core.errors import ErrorCode
 from odradek.core.wire.mirrors import AlterMirrorsRequest
+from tests.support.exchanges import batch, create, produce
 from tests.support.secured import codes, limiting
-from tests.support.talk import batch, create, produce
-from tests.support.two_towns import TwoTowns
+from tests.support.two_clusters import TwoClusters
 
 
 def test_a_mirror_attaches_again_after_the_quota_on_partitions_has_rejected_a_topic():
-    two = TwoTowns()
+    two = TwoClusters()
     for name in ("a", "b"):
         create(two.old, name, 14)
         produce(two.old, name, batch(b"value"))
-    assert not codes(two.target.ask(1, limiting({"user": None}, controller_mutation_rate=1)))
+    assert not codes(two.target.request(1, limiting({"user": None}, controller_mutation_rate=1)))
     errors = set()
 
     def collect_errors(ask, response):

@@ -1,12 +1,12 @@
 """How the mirror creates the copies of topics."""
 
 from tests.support import tiers
-from tests.support.talk import batch, create, fetched, fetching, produce, told
-from tests.support.two_towns import TwoTowns, ready_town
+from tests.support.exchanges import batch, create, fetched, fetched_records, fetching, produce
+from tests.support.two_clusters import TwoClusters, ready_cluster
 
 
 def tiered_source(**target_settings):
-    two = TwoTowns(ready_town(**tiers.STORE), ready_town(**target_settings))
+    two = TwoClusters(ready_cluster(**tiers.STORE), ready_cluster(**target_settings))
     create(two.old, "t", **tiers.TIERED)
     tiers.fill(two.source.labs[1], two.old, range(32))
     assert two.run(20_000, lambda: tiers.log_of(two.source.labs[1]).start == 30)
@@ -16,7 +16,7 @@ def tiered_source(**target_settings):
 def values(town, count):
     found = []
     while len(found) < count:
-        records = told(fetched(town.ask(1, fetching("t", (0, len(found)), wait_ms=500), 12)))
+        records = fetched_records(fetched(town.request(1, fetching("t", (0, len(found)), wait_ms=500), 12)))
         assert records
         found += [record.value for record in records]
     return found
@@ -41,7 +41,7 @@ def test_a_target_without_a_bucket_gets_all_records_and_the_difference_is_named(
     mirror = two.mirror()
     assert two.run(20_000, lambda: two.status() is not None and two.status().high_watermark == 32)
 
-    assert any("copied without tiered storage" in news.text and news.warning for news in mirror.news)
+    assert any("copied without tiered storage" in news.text and news.warning for news in mirror.notices)
     promotion = two.promote()
     assert promotion.failure == ""
     assert any("remote.storage.enable=true at the source" in warning for warning in promotion.warnings)

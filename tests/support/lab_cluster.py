@@ -1,7 +1,7 @@
-"""Several nodes in one test: one clock, perfect disks, connections that carry everything at once.
+"""This module simulates a cluster in one process, for tests: its nodes share one clock, have perfect disks, and their
+connections deliver everything at once.
 
-Knows: which node connected to which.  Does not know: faults, except nodes that are down and pairs that are cut off (the
-simulator has the rest).
+The only faults are nodes that are down and pairs of nodes that are cut off. The simulator has the rest.
 """
 
 from collections import deque
@@ -25,9 +25,9 @@ BOTH = "broker,controller"
 
 
 def settings(node: int, roles: dict[int, str], dynamic: bool, **more: str) -> dict[str, str]:
-    """What a node is configured with; `roles` are those of all.  `dynamic`: node 1 is the quorum until others are
-    added."""
-    voters = ",".join(f"{one}@127.0.0.1:{CONTROLLERS + one}" for one in roles if "controller" in roles[one])
+    """Return the settings of one node. `roles` has the roles of all nodes. With `dynamic`, node 1 is the only voter
+    until others are added."""
+    voters = ",".join(f"{voter}@127.0.0.1:{CONTROLLERS + voter}" for voter in roles if "controller" in roles[voter])
     voters = f"127.0.0.1:{CONTROLLERS + 1}" if dynamic else voters
     ends = {"broker": f"PLAINTEXT://127.0.0.1:{BROKERS + node}"}
     ends["controller"] = f"CONTROLLER://127.0.0.1:{CONTROLLERS + node}"
@@ -42,9 +42,13 @@ def settings(node: int, roles: dict[int, str], dynamic: bool, **more: str) -> di
     }
 
 
-class Town:
-    """Nodes 1 to `count`, all up.  `roles` by node where they are not both; `dynamic`: see `settings`; `boot_id` is
-    that of all machines (see `events.Started`); `older` nodes run the first release (see `quorum.level`)."""
+class LabCluster:
+    """This is a simulated cluster of the nodes 1 to `count`, each a `Lab`. All are started at once.
+
+    `roles` gives the role of each node that is not both broker and controller. With `dynamic`, node 1 is the only voter
+    until others are added. `boot_id` is that of all machines (see `events.Started`). The nodes in `older` run the first
+    release (see `quorum.level`).
+    """
 
     def __init__(
         self,
@@ -61,16 +65,16 @@ class Town:
         self.limits = limits
         self.roles = dict.fromkeys(range(1, count + 1), BOTH) | (roles or {})
         self.more = more
-        self.own = own or {}
+        self.node_settings = own or {}
         """The settings that only one node has."""
         self.labs: dict[int, Lab] = {}
         self.files: dict[int, dict[str, bytearray]] = {node: {} for node in range(1, count + 1)}
         self.objects = Objects()
         """The bucket of all nodes."""
         self.pairs: dict[tuple[int, int], tuple[int, int]] = {}
-        """(node, connection) to the other end."""
+        """The other end of each connection, by (node, connection id)."""
         self.cut: set[tuple[int, int]] = set()
-        """(from, to): bytes between these go nowhere."""
+        """The pairs (from, to) of nodes between which bytes are dropped."""
         self.mono = 1_000_000_000
         self.boot_id = boot_id
         self.older = set(older)
@@ -78,9 +82,9 @@ class Town:
             self.up(node)
 
     def up(self, node: int) -> Lab:
-        """A process starts on the files that the last one left."""
+        """Start a process of the node, on the files that its last process left."""
         identity = Identity("town", b"directory of %3d" % node)
-        config = settings(node, self.roles, self.dynamic, **self.more) | self.own.get(node, {})
+        config = settings(node, self.roles, self.dynamic, **self.more) | self.node_settings.get(node, {})
         limits = Limits(level_max=level.FIRST) if node in self.older else self.limits
         lab = Lab(self.files[node], config, limits, self.mono + node, identity, self.objects)
         self.labs[node] = lab
@@ -89,21 +93,21 @@ class Town:
         return lab
 
     def kill(self, node: int) -> None:
-        """The process ends; its page cache stays."""
+        """Kill the process of a node. Its page cache survives."""
         del self.labs[node]
-        self.part(node)
+        self.disconnect(node)
 
-    def part(self, node: int) -> None:
-        """All its connections break."""
+    def disconnect(self, node: int) -> None:
+        """Break all connections of a node."""
         for end, other in list(self.pairs.items()):
             if end[0] == node:
-                self._part(end, other)
+                self._disconnect(end, other)
 
     def stop(self, node: int) -> None:
-        """Ask a node to stop in order."""
+        """Request a graceful shutdown of a node."""
         self.labs[node].feed(ev.Stopping())
 
-    def _part(self, end: tuple[int, int], other: tuple[int, int]) -> None:
+    def _disconnect(self, end: tuple[int, int], other: tuple[int, int]) -> None:
         self.pairs.pop(end, None)
         self.pairs.pop(other, None)
         for node, conn in (end, other):
@@ -116,11 +120,11 @@ class Town:
         """Let time pass, at most this long; returns whether the condition was met."""
         end = self.mono + ms * MS
         for _ in range(ROUNDS_MAX):
-            self._carry()
+            self._deliver_all()
             if until():
                 return True
             dues = [lab.node.deadline for lab in self.labs.values()]
-            due = min([one for one in dues if one is not None], default=end)
+            due = min([deadline for deadline in dues if deadline is not None], default=end)
             if due > end:
                 break
             self._clock(max(self.mono, due))
@@ -137,7 +141,7 @@ class Town:
         for lab in self.labs.values():
             lab._set(mono)
 
-    def _carry(self) -> None:
+    def _deliver_all(self) -> None:
         """Make the connections that nodes asked for, and carry frames until none is left."""
         for _ in range(ROUNDS_MAX):
             busy = False
@@ -187,7 +191,7 @@ class Town:
     # Clients -----------------------------------------------------------------------------------------------------
 
     def client(self, node: int, among_nodes: bool = False) -> Client:
-        """A client of one node; `among_nodes`: on the quorum's listener."""
+        """Connect a client to one node. With `among_nodes`, it uses the quorum's listener."""
         lab = self.labs[node]
         lab.conns += 1
         lab.sent[lab.conns] = deque()
@@ -195,11 +199,13 @@ class Town:
         lab.feed(ev.Opened(ConnId(lab.conns), ("127.0.0.1", 50_000), ("127.0.0.1", port)))
         return Client(lab, lab.conns)
 
-    def ask(self, node: int, body: Any, version: int | None = None, ms: int = 10_000, among_nodes: bool = False) -> Any:
-        """Ask one node, and let time pass until it answers."""
+    def request(
+        self, node: int, body: Any, version: int | None = None, ms: int = 10_000, among_nodes: bool = False
+    ) -> Any:
+        """Send a request to one node, let time pass until it responds, and return the response."""
         client = self.client(node, among_nodes)
         client.send(body, version)
-        assert self.run(ms, client.answers), f"node {node} does not answer {type(body).__name__}"
+        assert self.run(ms, client.responses_waiting), f"node {node} does not answer {type(body).__name__}"
         return client.take()
 
     @property
@@ -214,11 +220,11 @@ class Town:
         return found[0] if len(found) == 1 else 0
 
 
-def apart(brokers: int, of_controller: dict[str, str], of_brokers: dict[str, str]) -> Town:
-    """Node 1 is only a controller, the others only brokers.  All are ready."""
+def with_dedicated_controller(brokers: int, of_controller: dict[str, str], of_brokers: dict[str, str]) -> LabCluster:
+    """Return a cluster in which node 1 is only a controller and the others are only brokers, once all are ready."""
     others = range(2, brokers + 2)
     roles = {1: "controller"} | dict.fromkeys(others, "broker")
-    town = Town(brokers + 1, roles, own={1: of_controller} | dict.fromkeys(others, of_brokers))
-    assert town.run(20_000, lambda: town.ready)
-    town.run(1_000)
-    return town
+    cluster = LabCluster(brokers + 1, roles, own={1: of_controller} | dict.fromkeys(others, of_brokers))
+    assert cluster.run(20_000, lambda: cluster.ready)
+    cluster.run(1_000)
+    return cluster

@@ -52,20 +52,20 @@ def batch(payloads: Sequence[Payload], times: Sequence[int], key: bytes, **more:
 
 
 def produce(
-    place: NamedPartition, data: bytes, acks: int, topic_id: bytes = NO_ID, timeout_ms: int = 5000
+    partition: NamedPartition, data: bytes, acks: int, topic_id: bytes = NO_ID, timeout_ms: int = 5000
 ) -> ProduceRequest:
     """Build a Produce request with one batch for one partition. Versions that name topics by id use `topic_id`."""
-    part = _produce_part(index=place[1], records=data)
-    topic = _produce_topic(name=place[0], topic_id=topic_id, partition_data=(part,))
+    part = _produce_part(index=partition[1], records=data)
+    topic = _produce_topic(name=partition[0], topic_id=topic_id, partition_data=(part,))
     return _produce(acks=acks, timeout_ms=timeout_ms, topic_data=(topic,))
 
 
-def produced(answer: Any) -> Any:
+def produced(response: Any) -> Any:
     """Return the only partition of a Produce response."""
-    return answer.responses[0].partition_responses[0]
+    return response.responses[0].partition_responses[0]
 
 
-class Stand(NamedTuple):
+class FetchPosition(NamedTuple):
     """This is the position of a consumer in a partition, as a fetch request states it."""
 
     offset: int
@@ -76,7 +76,7 @@ class Stand(NamedTuple):
     """The leader epoch of the last record read, or -1."""
 
 
-class Wants(NamedTuple):
+class FetchLimits(NamedTuple):
     """These are the limits of a fetch request. `part_bytes` is the maximum size for each partition."""
 
     max_wait_ms: int
@@ -85,32 +85,32 @@ class Wants(NamedTuple):
 
 
 def fetch(
-    positions: Iterable[tuple[NamedPartition, Stand]],
-    wants: Wants,
+    positions: Iterable[tuple[NamedPartition, FetchPosition]],
+    limits: FetchLimits,
     session: tuple[int, int] = (0, -1),
-    given_up: Iterable[NamedPartition] = (),
+    forgotten_partitions: Iterable[NamedPartition] = (),
     ids: Mapping[str, bytes] = NO_IDS,
 ) -> FetchRequest:
-    """Build a Fetch request. `session` is the id and the epoch of its fetch session, by default none; `given_up` are
-    the partitions that leave the session."""
+    """Build a Fetch request. `session` is the id and the epoch of its fetch session, by default none;
+    `forgotten_partitions` leave the session."""
     by_topic: dict[str, list[FetchPartition]] = {}
-    for (topic, index), stand in positions:
+    for (topic, index), position in positions:
         part = _fetch_part(
             partition=index,
-            fetch_offset=stand.offset,
-            current_leader_epoch=stand.leader_epoch,
-            last_fetched_epoch=stand.last_epoch,
-            partition_max_bytes=wants.part_bytes,
+            fetch_offset=position.offset,
+            current_leader_epoch=position.leader_epoch,
+            last_fetched_epoch=position.last_epoch,
+            partition_max_bytes=limits.part_bytes,
         )
         by_topic.setdefault(topic, []).append(part)
     topics, forgotten = [], []
     for topic, parts in by_topic.items():
         topics.append(_fetch_topic(topic=topic, topic_id=ids.get(topic, NO_ID), partitions=tuple(parts)))
-    for topic, index in given_up:
+    for topic, index in forgotten_partitions:
         forgotten.append(ForgottenTopic(topic=topic, topic_id=ids.get(topic, NO_ID), partitions=(index,)))
     return _fetch(
-        max_wait_ms=wants.max_wait_ms,
-        min_bytes=wants.min_bytes,
+        max_wait_ms=limits.max_wait_ms,
+        min_bytes=limits.min_bytes,
         max_bytes=1 << 20,
         session_id=session[0],
         session_epoch=session[1],
@@ -119,13 +119,13 @@ def fetch(
     )
 
 
-class Torn(Exception):
+class CorruptBatch(Exception):
     """A fetched batch is incomplete or has a wrong CRC."""
 
 
 def fetched(data: Buffer | None, offset: int) -> list[tuple[Record, int]]:
-    """The records from `offset` on in what a fetch brought, each with its leader epoch.  Raises Torn.  A batch cut off
-    at the end is left out."""
+    """Return the fetched records from `offset` on, each with its leader epoch. A batch that is cut off at the end is
+    left out. Raises `CorruptBatch` for a damaged batch."""
     if not data:
         return []
     data = bytes(data)
@@ -165,25 +165,25 @@ def _held(whole: bytes, header: Header, read: Callable[[bytes], tuple[Record, ..
     try:
         held = read(whole)
     except Refused as refused:
-        raise Torn(f"batch at offset {header.base_offset}: {refused}") from None
+        raise CorruptBatch(f"batch at offset {header.base_offset}: {refused}") from None
     if held is None:
-        raise Torn(f"CRC of the batch at offset {header.base_offset}")
+        raise CorruptBatch(f"CRC of the batch at offset {header.base_offset}")
     return held
 
 
-def list_offsets(places: Iterable[NamedPartition], timestamp: int) -> ListOffsetsRequest:
+def list_offsets(partitions: Iterable[NamedPartition], timestamp: int) -> ListOffsetsRequest:
     topics = tuple(
         ListOffsetsTopic(name=topic, partitions=(ListOffsetsPartition(partition_index=index, timestamp=timestamp),))
-        for topic, index in places
+        for topic, index in partitions
     )
     return ListOffsetsRequest(replica_id=-1, topics=topics)
 
 
-def listed(answer: Any) -> list[tuple[NamedPartition, int, int]]:
+def listed(response: Any) -> list[tuple[NamedPartition, int, int]]:
     """Return (partition, error code, offset) for each partition in a ListOffsets response."""
     return [
         ((topic.name, part.partition_index), part.error_code, part.offset)
-        for topic in answer.topics
+        for topic in response.topics
         for part in topic.partitions
     ]
 
@@ -197,7 +197,7 @@ class Membership(NamedTuple):
     instance: str | None = None
 
 
-def commit(who: Membership, offsets: dict[NamedPartition, int]) -> OffsetCommitRequest:
+def commit(membership: Membership, offsets: dict[NamedPartition, int]) -> OffsetCommitRequest:
     topics = tuple(
         OffsetCommitRequestTopic(
             name=topic,
@@ -208,23 +208,23 @@ def commit(who: Membership, offsets: dict[NamedPartition, int]) -> OffsetCommitR
         for (topic, index), offset in offsets.items()
     )
     return OffsetCommitRequest(
-        group_id=who.group,
-        generation_id_or_member_epoch=who.generation,
-        member_id=who.member,
-        group_instance_id=who.instance,
+        group_id=membership.group,
+        generation_id_or_member_epoch=membership.generation,
+        member_id=membership.member,
+        group_instance_id=membership.instance,
         topics=topics,
     )
 
 
-def fetch_offsets(group: str, places: Iterable[NamedPartition]) -> OffsetFetchRequest:
-    topics = tuple(OffsetFetchRequestTopics(name=topic, partition_indexes=(index,)) for topic, index in places)
+def fetch_offsets(group: str, partitions: Iterable[NamedPartition]) -> OffsetFetchRequest:
+    topics = tuple(OffsetFetchRequestTopics(name=topic, partition_indexes=(index,)) for topic, index in partitions)
     return OffsetFetchRequest(groups=(OffsetFetchRequestGroup(group_id=group, topics=topics),))
 
 
-def offsets_fetched(answer: Any) -> tuple[int, dict[NamedPartition, tuple[int, int]]]:
+def offsets_fetched(response: Any) -> tuple[int, dict[NamedPartition, tuple[int, int]]]:
     """Return the group's error code, and (error code, offset) by partition, from an OffsetFetch response for one
     group."""
-    group = answer.groups[0]
+    group = response.groups[0]
     offsets = {
         (topic.name, part.partition_index): (part.error_code, part.committed_offset)
         for topic in group.topics
@@ -242,14 +242,14 @@ def _text(value: str) -> bytes:
 
 
 def subscription(topics: Iterable[str]) -> bytes:
-    """ConsumerProtocolSubscription, version 0."""
+    """Encode a ConsumerProtocolSubscription of version 0."""
     names = list(topics)
     return _INT16.pack(0) + _INT32.pack(len(names)) + b"".join(map(_text, names)) + _INT32.pack(-1)
 
 
-def assignment(places: Iterable[NamedPartition]) -> bytes:
-    """ConsumerProtocolAssignment, version 0: one topic entry for each partition."""
-    held = list(places)
+def assignment(partitions: Iterable[NamedPartition]) -> bytes:
+    """Encode a ConsumerProtocolAssignment of version 0, with one topic entry for each partition."""
+    held = list(partitions)
     parts = [_text(topic) + _INT32.pack(1) + _INT32.pack(index) for topic, index in held]
     return _INT16.pack(0) + _INT32.pack(len(held)) + b"".join(parts) + _INT32.pack(-1)
 
@@ -260,7 +260,7 @@ def assigned(data: Buffer) -> list[NamedPartition]:
         return []
     count = _INT32.unpack_from(data, 2)[0]
     at = 6
-    places: list[NamedPartition] = []
+    partitions: list[NamedPartition] = []
     for _ in range(count):
         size = _INT16.unpack_from(data, at)[0]
         topic = bytes(data[at + 2 : at + 2 + size]).decode()
@@ -268,6 +268,6 @@ def assigned(data: Buffer) -> list[NamedPartition]:
         indexes = _INT32.unpack_from(data, at)[0]
         at += 4
         for _ in range(indexes):
-            places.append((topic, _INT32.unpack_from(data, at)[0]))
+            partitions.append((topic, _INT32.unpack_from(data, at)[0]))
             at += 4
-    return places
+    return partitions

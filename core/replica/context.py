@@ -34,14 +34,14 @@ class Registration(Protocol):
 
 
 class ReplicaContext:
-    """This class holds the state that all replicas of this node share. Other classes call it `member`."""
+    """This class holds the state that all replicas of this node share."""
 
     __slots__ = (
         "announces_emptying",
         "brokers",
         "config",
+        "disk_full",
         "epoch",
-        "full",
         "id",
         "isr_expands",
         "isr_shrinks",
@@ -52,10 +52,11 @@ class ReplicaContext:
         self.id = node
         self.epoch = NO_BROKER_EPOCH
         """The broker epoch of this process."""
-        self.full = False
+        self.disk_full = False
         """Whether the disk of this node is full. Its replicas then accept no records, and should lead no partition."""
         self.announces_emptying = False
-        """The node passes `ReplicaDamaged` on to a controller, and followers wait for that before they empty a log."""
+        """Whether the node passes `ReplicaDamaged` on to a controller. If so, followers wait for that before they empty
+        a log."""
         self.brokers = brokers
         """The registrations by node id. This is the table of the metadata image itself, never a copy."""
         self.config = config

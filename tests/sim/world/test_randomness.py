@@ -1,6 +1,6 @@
 """Random streams."""
 
-from odradek.sim.world.chance import between, chosen, skewed, stream
+from odradek.sim.world.randomness import between, chosen, skewed, stream
 
 
 def test_a_stream_depends_on_its_seed_and_its_name_only():

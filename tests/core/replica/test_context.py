@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.replica.member import ReplicaContext
+from odradek.core.replica.context import ReplicaContext
 from odradek.core.types import NodeId
 from tests.core.replica.replica_bench import CONFIG, SECOND, Registered
 

@@ -11,7 +11,7 @@ from odradek.core.records.build import Record, records
 from odradek.core.wire import transactions as wire
 from odradek.core.wire.produce import ProduceResponse
 from odradek.sim.checkers.model import NamedPartition
-from odradek.sim.clients import words
+from odradek.sim.clients import messages
 
 READ_COMMITTED: Final = 1
 ABORT_KEY: Final = bytes(4)
@@ -32,8 +32,9 @@ class Dialect(NamedTuple):
     """The version of EndTxn."""
 
     @property
-    def second(self) -> bool:
-        """Transaction version 2 (KIP-890): brokers add partitions, and each transaction has an epoch of its own."""
+    def is_v2(self) -> bool:
+        """Whether the client uses transaction version 2 (KIP-890), in which brokers add partitions and each transaction
+        has its own epoch."""
         return self.end >= 5
 
 
@@ -44,7 +45,7 @@ DIALECTS: Final = {
 }
 
 
-class Holder(NamedTuple):
+class ProducerIdentity(NamedTuple):
     """A transactional id, and the producer id and epoch that a client has for it."""
 
     transactional_id: str
@@ -52,16 +53,18 @@ class Holder(NamedTuple):
     producer_epoch: int = -1
 
 
-def add_partitions(who: Holder, places: Iterable[NamedPartition]) -> wire.AddPartitionsToTxnRequest:
+def add_partitions(producer: ProducerIdentity, partitions: Iterable[NamedPartition]) -> wire.AddPartitionsToTxnRequest:
     return wire.AddPartitionsToTxnRequest(
-        v3_and_below_transactional_id=who.transactional_id,
-        v3_and_below_producer_id=who.producer_id,
-        v3_and_below_producer_epoch=who.producer_epoch,
-        v3_and_below_topics=tuple(wire.AddPartitionsToTxnTopic(name=name, partitions=(at,)) for name, at in places),
+        v3_and_below_transactional_id=producer.transactional_id,
+        v3_and_below_producer_id=producer.producer_id,
+        v3_and_below_producer_epoch=producer.producer_epoch,
+        v3_and_below_topics=tuple(wire.AddPartitionsToTxnTopic(name=name, partitions=(at,)) for name, at in partitions),
     )
 
 
-def commit(who: Holder, member: words.Membership, offsets: dict[NamedPartition, int]) -> wire.TxnOffsetCommitRequest:
+def commit(
+    producer: ProducerIdentity, member: messages.Membership, offsets: dict[NamedPartition, int]
+) -> wire.TxnOffsetCommitRequest:
     """Build a TxnOffsetCommit request. The metadata of each offset names the generation and the member, for checkers
     that read the log."""
     topics, by = [], f"{member.generation} {member.member}"
@@ -69,7 +72,7 @@ def commit(who: Holder, member: words.Membership, offsets: dict[NamedPartition, 
         part = wire.TxnOffsetCommitRequestPartition(partition_index=at, committed_offset=offset, committed_metadata=by)
         topics.append(wire.TxnOffsetCommitRequestTopic(name=name, partitions=(part,)))
     return wire.TxnOffsetCommitRequest(
-        **who._asdict(),
+        **producer._asdict(),
         group_id=member.group,
         generation_id=member.generation,
         member_id=member.member,
@@ -78,17 +81,17 @@ def commit(who: Holder, member: words.Membership, offsets: dict[NamedPartition, 
     )
 
 
-def error_of(answer: Any) -> int:
+def error_of(response: Any) -> int:
     """The first error in a response; 0 if there is none."""
-    match answer:
+    match response:
         case ProduceResponse():
-            codes = [words.produced(answer).error_code]
+            codes = [messages.produced(response).error_code]
         case wire.AddPartitionsToTxnResponse(results_by_topic_v3_and_below=results):
             codes = [part.partition_error_code for topic in results for part in topic.results_by_partition]
         case wire.TxnOffsetCommitResponse():
-            codes = [part.error_code for topic in answer.topics for part in topic.partitions]
+            codes = [part.error_code for topic in response.topics for part in topic.partitions]
         case _:
-            codes = [answer.error_code]
+            codes = [response.error_code]
     return int(next(filter(None, codes), 0))
 
 
@@ -102,7 +105,7 @@ def committed(part: Any, position: int) -> tuple[list[Record], int]:
     for at, header in scan(view):
         batch = view[at : at + header.size]
         if not check_crc(batch):
-            raise words.Torn(f"CRC of the batch at offset {header.base_offset}")
+            raise messages.CorruptBatch(f"CRC of the batch at offset {header.base_offset}")
         while ahead and ahead[0][0] <= header.last_offset:
             aborting.add(ahead.pop(0)[1])
         if header.is_control:

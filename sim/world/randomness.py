@@ -15,19 +15,19 @@ T = TypeVar("T")
 
 
 def stream(seed: str, *names: str) -> Random:
-    """The generator of one part of the world."""
+    """Return the random generator of the part of the world that `names` identify."""
     digest = blake2b("\0".join((seed, *names)).encode(), digest_size=16).digest()
     return Random(int.from_bytes(digest, "big"))
 
 
 def between(rng: Random, low: int, high: int) -> int:
-    """An integer from `low` to `high`, both included: always one draw."""
+    """Return a random integer from `low` to `high`, both included. It always takes one draw from `rng`."""
     return low + floor(rng.random() * (high - low + 1))
 
 
-def chosen(rng: Random, things: Sequence[T]) -> T:
-    """One of `things`: always one draw."""
-    return things[floor(rng.random() * len(things))]
+def chosen(rng: Random, choices: Sequence[T]) -> T:
+    """Return a random element of `choices`. It always takes one draw from `rng`."""
+    return choices[floor(rng.random() * len(choices))]
 
 
 def skewed(rng: Random, low: int, high: int, count: int = 1) -> int:

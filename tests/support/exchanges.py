@@ -1,7 +1,5 @@
-"""Common requests of tests to a node, and the parts of the answers that matter.
-
-Knows: the shape of requests.  Does not know: what the answers ought to be.
-"""
+"""These helpers build the common requests of tests, send them to a node, and extract the parts of the responses that
+matter."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -78,8 +76,8 @@ def creation(name: str, partitions: int = 1, **settings: str) -> CreateTopicsReq
 
 
 def create(client: Client, name: str, partitions: int = 1, **settings: str) -> bytes:
-    """Create a topic; its id."""
-    result = client.ask(creation(name, partitions, **settings)).topics[0]
+    """Create a topic, and return its id."""
+    result = client.request(creation(name, partitions, **settings)).topics[0]
     assert result.error_code == 0, result
     return result.topic_id  # type: ignore[no-any-return]
 
@@ -105,8 +103,8 @@ def produced(response: Any) -> Any:
 
 
 def produce(client: Client, name: str, data: bytes | None, index: int = 0, version: int = 12, **more: Any) -> Any:
-    """Write one batch; the partition's answer."""
-    return produced(client.ask(production(name, data, index, **more), version))
+    """Produce one batch, and return the partition's part of the response."""
+    return produced(client.request(production(name, data, index, **more), version))
 
 
 def fetching(
@@ -148,12 +146,12 @@ def fetched(response: Any) -> Any:
 
 
 def fetch(client: Client, name: str, offset: int, index: int = 0, version: int = 12, **more: Any) -> Any:
-    """Read one partition; its answer."""
-    return fetched(client.ask(fetching(name, (index, offset), **more), version))
+    """Fetch from one partition, and return its part of the response."""
+    return fetched(client.request(fetching(name, (index, offset), **more), version))
 
 
-def told(data: Any) -> list[Record]:
-    """The records in a Fetch answer's partition, batch by batch."""
+def fetched_records(data: Any) -> list[Record]:
+    """Return the records in one partition of a Fetch response."""
     found = []
     view = memoryview(bytes(data.records))
     for at, header in scan(view):
@@ -162,7 +160,7 @@ def told(data: Any) -> list[Record]:
 
 
 def values(data: Any) -> list[bytes | None]:
-    return [record.value for record in told(data)]
+    return [record.value for record in fetched_records(data)]
 
 
 def read_all(client: Client, name: str, index: int = 0, start: int = 0) -> list[bytes | None]:
@@ -172,7 +170,7 @@ def read_all(client: Client, name: str, index: int = 0, start: int = 0) -> list[
     while True:
         data = fetch(client, name, offset, index)
         assert data.error_code == 0, data
-        got = [record for record in told(data) if record.offset >= offset]
+        got = [record for record in fetched_records(data) if record.offset >= offset]
         if not got:
             return found
         found += [record.value for record in got]
@@ -185,9 +183,10 @@ def listing(name: str, timestamp: int, index: int = 0, **more: Any) -> ListOffse
 
 
 def listed(client: Client, name: str, timestamp: int, index: int = 0, version: int = 11, **more: Any) -> Any:
-    """One partition's answer to ListOffsets, which waits a second where records are not committed."""
+    """Send ListOffsets for one partition, and return its part of the response. If records are not committed yet, that
+    takes a second."""
     client.send(listing(name, timestamp, index, **more), version)
-    if not client.answers():
+    if not client.responses_waiting():
         client.lab.sleep(COMMIT_WAIT_MS)
     return client.take().topics[0].partitions[0]
 
@@ -195,19 +194,19 @@ def listed(client: Client, name: str, timestamp: int, index: int = 0, version: i
 def delete_records(client: Client, name: str, offset: int, index: int = 0) -> Any:
     part = DeleteRecordsPartition(partition_index=index, offset=offset)
     request = DeleteRecordsRequest(topics=(DeleteRecordsTopic(name=name, partitions=(part,)),))
-    return client.ask(request).topics[0].partitions[0]
+    return client.request(request).topics[0].partitions[0]
 
 
-def ask_metadata(client: Client, *names: str, version: int = 13, create_missing: bool = False) -> Any:
+def request_metadata(client: Client, *names: str, version: int = 13, create_missing: bool = False) -> Any:
     wanted = tuple(MetadataRequestTopic(name=name) for name in names) if names else None
     request = MetadataRequest(topics=wanted)
     if version >= 4:
         request.allow_auto_topic_creation = create_missing
-    return client.ask(request, version)
+    return client.request(request, version)
 
 
 def altering(kind: int, name: str, **settings: str | None) -> IncrementalAlterConfigsRequest:
-    """Set settings, or with None delete them."""
+    """Build the request that changes these settings of a resource. The value None deletes a setting."""
     configs = tuple(
         IncrementalAlterConfigsRequestAlterableConfig(
             name=k.replace("_", "."), config_operation=DELETE if v is None else SET, value=v
@@ -221,17 +220,18 @@ def altering(kind: int, name: str, **settings: str | None) -> IncrementalAlterCo
 
 
 def alter(client: Client, kind: int, name: str, **settings: str | None) -> Any:
-    """Alter settings; the resource's answer, which comes after a second if a broker does not learn of the change."""
+    """Change the settings of a resource, and return its part of the response. That takes a second if a broker does not
+    learn of the change."""
     client.send(altering(kind, name, **settings))
-    if not client.answers():
+    if not client.responses_waiting():
         client.lab.sleep(SPREAD_MS)
     return client.take().responses[0]
 
 
 def init_producer(client: Client) -> int:
-    answer = client.ask(InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0), 5)
-    assert answer.error_code == 0, answer
-    return answer.producer_id  # type: ignore[no-any-return]
+    response = client.request(InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0), 5)
+    assert response.error_code == 0, response
+    return response.producer_id  # type: ignore[no-any-return]
 
 
 def coordinating(key: str, version: int, kind: int = 0) -> FindCoordinatorRequest:
@@ -242,8 +242,8 @@ def coordinating(key: str, version: int, kind: int = 0) -> FindCoordinatorReques
 
 def find(client: Client, group: str) -> None:
     """Find a group's coordinator, which creates `__consumer_offsets` where it is missing."""
-    answer = client.ask(FindCoordinatorRequest(coordinator_keys=(group,)))
-    assert answer.coordinators[0].error_code == 0, answer
+    response = client.request(FindCoordinatorRequest(coordinator_keys=(group,)))
+    assert response.coordinators[0].error_code == 0, response
 
 
 def committing(
@@ -259,9 +259,9 @@ def committing(
 
 
 def commit(client: Client, group: str, name: str, offset: int, index: int = 0, **more: Any) -> int:
-    """Commit one offset; the error code."""
-    answer = client.ask(committing(group, name, offset, index, **more), 9)
-    return answer.topics[0].partitions[0].error_code  # type: ignore[no-any-return]
+    """Commit one offset, and return the error code."""
+    response = client.request(committing(group, name, offset, index, **more), 9)
+    return response.topics[0].partitions[0].error_code  # type: ignore[no-any-return]
 
 
 def offset_fetching(group: str, name: str, *indexes: int) -> OffsetFetchRequest:
@@ -270,10 +270,10 @@ def offset_fetching(group: str, name: str, *indexes: int) -> OffsetFetchRequest:
 
 
 def committed(client: Client, group: str, name: str, index: int = 0) -> Any:
-    """One partition's answer to OffsetFetch."""
-    answer = client.ask(offset_fetching(group, name, index), 9)
-    assert answer.groups[0].error_code == 0, answer
-    return answer.groups[0].topics[0].partitions[0]
+    """Send OffsetFetch for one partition, and return its part of the response."""
+    response = client.request(offset_fetching(group, name, index), 9)
+    assert response.groups[0].error_code == 0, response
+    return response.groups[0].topics[0].partitions[0]
 
 
 def joining(group: str, member: str = "", instance: str | None = None) -> JoinGroupRequest:
@@ -289,12 +289,12 @@ def joining(group: str, member: str = "", instance: str | None = None) -> JoinGr
 
 
 def join_alone(client: Client, group: str) -> tuple[str, int]:
-    """Become the only member of a group: (member id, generation)."""
-    asked = client.ask(joining(group), 5)
-    joined = client.ask(joining(group, asked.member_id), 5)
+    """Become the only member of a group, and return the member id and the generation."""
+    first_response = client.request(joining(group), 5)
+    joined = client.request(joining(group, first_response.member_id), 5)
     assert joined.error_code == 0, joined
     assignment = SyncGroupRequestAssignment(member_id=joined.member_id, assignment=b"mine")
-    synced = client.ask(
+    synced = client.request(
         SyncGroupRequest(
             group_id=group,
             generation_id=joined.generation_id,
