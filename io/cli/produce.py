@@ -59,7 +59,7 @@ EXAMPLES = (
     "schemas: with --encode, a value is JSON that is written with the latest version of the subject TOPIC-value, and\n"
     "  a key with that of TOPIC-key if it exists.  --registry and the options for schemas imply --encode.\n"
     "  Blank lines are skipped, unless the schema takes an empty string.\n"
-    f"encoders, which read what `odradek consume` prints with the decoder of that name:\n{FORMATS_HELP}\n"
+    f"encoders, which read what the decoder of that name prints:\n{FORMATS_HELP}\n"
     "partition: -p, or the input's, or Kafka's hash of the key, or any.  A topic that the broker creates for\n"
     "  this command gets the partitions of the input's topic.\n"
     "\n"

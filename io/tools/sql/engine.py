@@ -28,7 +28,7 @@ from odradek.io.tools.sql.database import QueryError, connect, interruptible
 from odradek.io.tools.sql.documents import RecordDecoder
 from odradek.io.tools.sql.narrowing import FUNCTIONS, Call, Window, wanted
 from odradek.io.tools.sql.scan import Spans, chunks, narrowed, open_transaction_warning, spans_of
-from odradek.io.tools.sql.shapes import MIXED_SCALARS, identifier, mixed_fields
+from odradek.io.tools.sql.shapes import JSON, MIXED_SCALARS, identifier, mixed_fields
 from odradek.io.tools.sql.table import SCHEMA, Mask, Problems, TopicTable, changed_fields
 from odradek.io.tools.values.decoders import Decoders
 from odradek.io.tools.values.model import parse_json
@@ -80,7 +80,9 @@ class _Stale(Exception):
 class TopicStream:
     """What DuckDB scans.  Each scan reads the spans anew; `problems` are those of the last one."""
 
-    def __init__(self, session: "Session", table: TopicTable, spans: Spans, columns: set[str] | None) -> None:
+    def __init__(
+        self, session: "Session", table: TopicTable, spans: Spans, columns: set[str] | None, compared: set[str]
+    ) -> None:
         self.table = table
         self.spans = spans
         self.columns = columns
@@ -91,7 +93,10 @@ class TopicStream:
         """The table's `watched` when the view was created."""
         self.problems = Problems(columns=columns)
         self.ends_when_stale = False
+        """Whether a stale scan fails, so that its statement has no effect and can run again."""
         self.counts_when_stale = False
+        """Whether the statement cannot run again, so that a stale scan counts the records that its view distorts."""
+        self._compared = compared
         self._session = session
 
     def changed_fields(self) -> list[str]:
@@ -108,9 +113,13 @@ class TopicStream:
             warnings.append(
                 f"the sample of {self.table.topic} did not show the types of {names}: use a larger --sample"
             )
-        for name, shape in self.fields.items():
-            for path, kind in mixed_fields({name: shape}) if name.lower() in (self.columns or ()) else ():
-                effect = "text: cast it to compare numbers" if kind == MIXED_SCALARS else "JSON: ->> '$' gives its text"
+        for path, shape in mixed_fields(self.fields):
+            # A schema declares a column of JSON, so that is no news, unless the statement takes it for text.
+            names = path.lower().split(".")
+            if names[-1] in self._compared or (shape != JSON and names[0] in (self.columns or ())):
+                effect = (
+                    "text: cast it to compare numbers" if shape == MIXED_SCALARS else "JSON: ->> '$' gives its text"
+                )
                 warnings.append(f"field {path} of {self.table.topic} has values of different types, so it is {effect}")
         return warnings
 
@@ -398,7 +407,7 @@ class Session:
             self.database.execute(f"drop view if exists temp.{identifier(name)}")
             self.database.unregister(f"records:{name}")
         self._streams = {}
-        tables, calls, columns = wanted(self.database, text)
+        tables, calls, columns, compared = wanted(self.database, text)
         if not tables and not calls:
             return
         self._wait_for_reader()
@@ -430,8 +439,12 @@ class Session:
                 alike[0], self._scratch.result(), self._decoder, self._mask, self._chosen(call, alike[0])
             )
             self._sample_into(table, part if any(part.values()) else whole, whole)
+            if not any(whole.values()):  # The partitions that the statement does not read may show the columns.
+                with suppress(ClientError):
+                    whole = spans_of(self.client, alike[0])[0]
+                    self._sample_into(table, whole, whole)
             used = columns | {"_key"} if columns is not None and call.function == "latest" else columns
-            self._streams[view] = stream = TopicStream(self, table, part, used)
+            self._streams[view] = stream = TopicStream(self, table, part, used, compared)
             self.database.register(f"records:{view}", stream)
             self._create_view(view, stream)
 

@@ -60,6 +60,8 @@ class Wanted(NamedTuple):
     calls: list[Call]
     columns: set[str] | None
     """The names of all columns that it may use, in lower case, or None if it may use a column without naming it."""
+    compared: set[str]
+    """The names of the columns and fields that it compares with a constant text, in lower case."""
 
 
 def wanted(database: duckdb.DuckDBPyConnection, statement: str) -> Wanted:
@@ -77,7 +79,7 @@ def wanted(database: duckdb.DuckDBPyConnection, statement: str) -> Wanted:
                     prefixes = [[(table["alias"] or table["table_name"]).lower()]]
                     prefixes += [[]] if table is node["from_table"] else []
                     _narrow(database, tables[table["table_name"]], node["where_clause"], prefixes)
-    return Wanted(tables, list(dict.fromkeys(calls)), _columns(nodes))
+    return Wanted(tables, list(dict.fromkeys(calls)), _columns(nodes), set(_compared_with_text(nodes)))
 
 
 def _call(node: Node) -> Call:
@@ -86,6 +88,19 @@ def _call(node: Node) -> Call:
     ]
     arguments = dict(zip(Call._fields[1:], [text for name, text in texts if not name], strict=False)) | dict(texts)
     return Call(node["function_name"], *[arguments.get(name, "") for name in Call._fields[1:]])
+
+
+def _compared_with_text(nodes: list[Node]) -> Iterator[str]:
+    for node in nodes:
+        operands = []
+        if node.get("class") == "COMPARISON":
+            operands = [node["left"], node["right"]]
+        elif node.get("type") in ("COMPARE_IN", "COMPARE_NOT_IN") and "children" in node:
+            operands = node["children"]
+        elif "~~" in node.get("function_name", ""):  # LIKE, and its variants.
+            operands = [argument["expression"] for argument in node["arguments"]]
+        if any(operand.get("literal", {}).get("kind") == "STRING" for operand in operands):
+            yield from (operand["column_names"][-1].lower() for operand in operands if "column_names" in operand)
 
 
 def _columns(nodes: list[Node]) -> set[str] | None:

@@ -168,13 +168,13 @@ def sql_type(shape: Shape, unknown: str = TEXT, blob: str = BLOB) -> str:
 
 
 def mixed_fields(shape: Shape, path: str = "") -> Iterator[tuple[str, str]]:
-    """The path and the shape of each field that has values of different kinds."""
+    """The path and the shape of each field that may have values of different kinds."""
     if isinstance(shape, dict):
         for name, member in shape.items():
             yield from mixed_fields(member, f"{path}.{name}" if path else name)
     elif isinstance(shape, ListOf | MapOf):
         yield from mixed_fields(shape[0], path)
-    elif shape in (MIXED_SCALARS, MIXED_KINDS):
+    elif shape in (MIXED_SCALARS, MIXED_KINDS, JSON):
         yield path, shape
 
 

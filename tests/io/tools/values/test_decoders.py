@@ -233,7 +233,7 @@ def test_the_console_shows_keys_with_the_chosen_decoder(scene, page):
     scene.write(b"v", key=long(1234567))
     get = page()
 
-    assert "(as long: 1234567)" in get("messages").text
+    assert "as long: 1234567 hex 00 00" in get("messages").text
     assert "1 match" in get("messages", "key_decoder=long&q=key%20=%201234567").text
     assert '"offset": 42' in get("message", "partition=0&offset=0&value_decoder=internal").text
 

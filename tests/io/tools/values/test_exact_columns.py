@@ -276,3 +276,17 @@ def test_one_odd_record_among_many_is_found(scene):
     scene.write(*[x(BIG + number) if number != 700 else b"{" for number in range(1000)])
 
     assert f"1 record did not decode ({scene.topic}:0@700)" in scene.sql("select max(x) from TOPIC", "--sample", 2).err
+
+
+def test_a_union_that_is_compared_with_text_gets_a_warning(scene):
+    scene.write(scene.register(record(field("x", ["long", "string"]))) + b"\2\0027")
+
+    assert scene.sql("select x from TOPIC where (x ->> '$') = '7'").err == ""
+    for condition in ("x = '7'", "x like '7%'", "x in ('7', '8')"):
+        assert "so it is JSON" in scene.sql(f"from TOPIC where {condition}").err
+
+
+def test_a_query_for_a_partition_without_records_has_the_columns_of_the_others(scene):
+    scene.write(x(1))
+
+    assert scene.rows("select x from TOPIC where _partition = 3") == []
