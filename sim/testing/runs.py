@@ -94,6 +94,8 @@ def simulated(scenario: Scenario, setup: Setup, run: Run, home: str) -> Run:
         run = run._replace(failure=f"the application left the simulation: {escapes.found}", rule="escape")
     elif process.error is not None:
         run = failed(run, process.error)
+    if setup.kinds and set(setup.kinds) <= set(OF_DATABASES) and not world.databases:
+        world.warnings.append("no fault struck: all chosen faults are of databases, and the scenario has no database")
     return run._replace(
         faults=tuple(fault for fault in run.faults if world.databases or fault.kind not in OF_DATABASES),
         events=tuple(stage.observed.events),

@@ -42,6 +42,8 @@ STYLE: Final = (
 def timeline(title: str, report: str, events: Sequence[Event]) -> str:
     """Return the HTML page. The routine events are left out if there are more than `ROWS_MAX` events."""
     if len(events) > ROWS_MAX:
+        events = [event for event in events if event.kind != observed.STATEMENT]
+    if len(events) > ROWS_MAX:
         events = [event for event in events if event.kind not in ROUTINE][:ROWS_MAX]
     legend = "".join(f'<span style="color:{colour}">&#9632; {kind}</span>' for kind, colour in COLOURS.items())
     rows = "".join(
