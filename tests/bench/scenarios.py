@@ -1,6 +1,7 @@
 """What a seed of a user's scenario costs, and whether it repeats: `python -m tests.bench.scenarios [--seeds N]`.
 
-Knows: three nodes, three aiokafka services and 1,000 records, with all faults.  Does not know: other scenarios.
+Knows: three nodes, three aiokafka services and 1,000 records, with all faults; with `--postgres`, each record is a
+transaction on a row for which the services contend.
 Invariant: each seed runs twice, in searches of their own and in opposite orders.
 """
 
@@ -8,10 +9,12 @@ import argparse
 import json
 import os
 import time
+from functools import partial
 from statistics import mean, median
 
 from odradek.sim.testing import simulate
 from tests.sim.testing.bugs import bill, with_orders
+from tests.sim.testing.databases.payments import all_are_booked_once
 
 RECORDS = 1000
 
@@ -25,12 +28,15 @@ async def billing(world):
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seeds", type=int, default=100)
-    seeds = range(parser.parse_args().seeds)
+    parser.add_argument("--postgres", action="store_true")
+    options = parser.parse_args()
+    seeds = range(options.seeds)
+    scenario = partial(all_are_booked_once, True, RECORDS) if options.postgres else billing
 
     began = time.perf_counter()
-    first = simulate(billing, seeds)
+    first = simulate(scenario, seeds)
     seconds = time.perf_counter() - began
-    second = simulate(billing, reversed(seeds))[::-1]
+    second = simulate(scenario, reversed(seeds))[::-1]
 
     costs = [run.processor_s for run in first]
     found = {

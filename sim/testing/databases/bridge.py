@@ -15,6 +15,7 @@ from typing import Final, Protocol, TypeVar
 
 from odradek.sim.testing.databases.installation import ServerDirectory, ServerError
 from odradek.sim.testing.databases.lockstep import NEVER, Lockstep, ServerProcess
+from odradek.sim.testing.databases.recorder import Recorder
 from odradek.sim.testing.faults import KINDS
 from odradek.sim.testing.observed import FAULT, START, Observed
 from odradek.sim.testing.virtual.clocks import WALL_NS
@@ -55,8 +56,8 @@ class Engine(Protocol):
     def prepare_start(self) -> list[str]:
         """Clear what a crash has left, and return the server's command."""
 
-    def decoder(self, life: str) -> Decoder:
-        """Return a decoder for a new connection of this process."""
+    def decoder(self, recorder: Recorder) -> Decoder:
+        """Return a decoder for a new connection."""
 
     def before_step(self) -> None:
         """The server is about to run."""
@@ -71,7 +72,7 @@ class Link:
         """The process of the server that reads this connection."""
         self.life = life
         """The name of the client's process."""
-        self.decoder = bridge.engine.decoder(life)
+        self.decoder = bridge.engine.decoder(Recorder(bridge.observed, life, bridge.name))
         self.conn: Conn | None = None
         """The simulated connection. A link without one belongs to the scenario, and has no faults."""
         self.unsent = bytearray()
@@ -178,9 +179,10 @@ class Bridge:
         except ServerError as error:
             self._network.escapes.record(f"the server of {self.name} {error}")
             return
-        for link in active:
-            self._deliver(link)
         self._schedule_timer(self._server.deadline_ns)
+        for conn in [link.conn for link in active if self._deliver(link)]:
+            assert conn is not None
+            conn.close(by_server=True)  # This may begin another step, so it comes last.
 
     def _exchange(self, server: Lockstep, unfinished: list[Link]) -> list[Link]:
         """Return the links whose processes ran. A process that has sent something may wait to send more."""
@@ -196,23 +198,24 @@ class Bridge:
             if not unfinished:
                 return list(active)
 
-    def _deliver(self, link: Link) -> None:
+    def _deliver(self, link: Link) -> bool:
+        """Pass on the output of a link, and return whether its simulated connection must be closed."""
         conn = link.conn
+        reply_lost = False
         if conn is not None:
             output = bytes(link.output)
             link.output.clear()
             committed = link.decoder.from_server(output) if output else False
-            if committed and not link.client_closed and self._loses_reply(conn.client):
+            reply_lost = committed and not link.client_closed and self._loses_reply(conn.client)
+            if reply_lost:
                 text = KINDS["db-lost-reply"].text.format(node=self.name)
                 self.observed.add(link.life, FAULT, text, detail="db-lost-reply")
-                conn.close(by_server=True)
-                return
-            conn.send(False, output)
-            link.decoder.waits()
+            else:
+                conn.send(False, output)
+                link.decoder.waits()
         if link.server_closed:
             self._forget(link)
-            if conn is not None:
-                conn.close(by_server=True)
+        return conn is not None and (reply_lost or link.server_closed)
 
     def _forget(self, link: Link) -> None:
         link.server_closed = True

@@ -13,6 +13,7 @@ from functools import cache, partial
 from typing import Any, Final
 
 from odradek.sim.testing.virtual import imports
+from odradek.sim.testing.virtual.network import Network
 from odradek.sim.testing.virtual.threads import Scheduler
 
 _before_run: Final[list[Callable[[], None]]] = []
@@ -23,6 +24,7 @@ def install() -> None:
     """Watch for the import of each implementation of the drivers."""
     if sys.platform == "linux":
         imports.when_imported("psycopg.pq", _adapt_psycopg)
+        imports.when_imported("psycopg.waiting", _adapt_waiting)
         imports.when_imported("psycopg2._psycopg", _adapt_psycopg2)
 
 
@@ -38,6 +40,16 @@ def _adapt_psycopg(pq: Any) -> None:
         _redirect_in_run(sys.modules["psycopg.pq._pq_ctypes"].pq.PQconnectStart, None)
     else:
         _redirect_in_run(ctypes.CDLL(sys.modules[f"psycopg_{pq.__impl__}.pq"].__file__).PQconnectStart, None)
+
+
+def _adapt_waiting(waiting: Any) -> None:
+    """After each timeout psycopg asks the operating system whether its socket is still open."""
+
+    def check_open(descriptor: int) -> None:
+        if Scheduler.active is not None and descriptor not in Network.active.sockets:
+            raise waiting.e.OperationalError("connection socket closed")
+
+    waiting._check_fd_closed = check_open
 
 
 def _adapt_psycopg2(extension: Any) -> None:

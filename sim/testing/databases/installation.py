@@ -11,7 +11,8 @@ import re
 import shutil
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 
@@ -34,9 +35,9 @@ def find_postgres() -> Path:
 
 
 def find_redis() -> Path:
-    """Return the path of the server of Redis or Valkey."""
+    """Return the path of the server of Redis."""
     advice = "install it (`apt install redis-server`), or add the directory of `redis-server` to PATH"
-    return _find(["redis-server", "valkey-server"], "the server of Redis", advice, [])
+    return _find(["redis-server"], "the server of Redis", advice, [])
 
 
 def _find(names: list[str], what: str, advice: str, more_directories: list[str]) -> Path:
@@ -71,6 +72,15 @@ def _compile_lockstep_library(target: Path) -> None:
             raise ServerError(f"{compiler} could not compile lockstep.c:\n{log.read_text()[-LOG_CHARS_MAX:]}")
 
 
+@contextmanager
+def _explaining_denial(program: str) -> Iterator[None]:
+    try:
+        yield
+    except PermissionError as error:
+        advice = f"under root it runs as the user {UNPRIVILEGED_USER}, who must be able to read its directories"
+        raise ServerError(f"{program} could not be started ({error.strerror}): {advice}") from None
+
+
 class ServerDirectory:
     """This directory holds the data, the socket and the log of one server. No other user can enter it."""
 
@@ -99,7 +109,7 @@ class ServerDirectory:
         identity: dict[str, Any] = {}
         if self._user is not None:
             identity = {"user": self._user.pw_uid, "group": self._user.pw_gid, "extra_groups": []}
-        with open(self.path / "log", "ab") as log:
+        with open(self.path / "log", "ab") as log, _explaining_denial(command[0]):
             return subprocess.Popen(
                 command,
                 stdin=subprocess.DEVNULL,

@@ -265,6 +265,10 @@ int prctl(int option, ...) {
     return syscall(SYS_prctl, option, option == PR_SET_PDEATHSIG ? SIGKILL : values[0], values[1], values[2], values[3]);
 }
 
+/* A connection of the server itself, as by dblink or REPLICAOF, would leave the simulation. */
+int refuse_connection(void) __asm__("connect");
+int refuse_connection(void) { return fail(ENETUNREACH); }
+
 /* A System V segment would outlast a killed server. Once it is marked as removed, it goes with its last process. */
 void *shmat(int segment, const void *address, int flags) {
     void *attached = (void *)syscall(SYS_shmat, segment, address, flags);
@@ -305,10 +309,12 @@ void uuid_generate_time(unsigned char *uuid) {
     for (int index = 0; index < 8; index++) uuid[index] = version_and_time >> shifts[index];
 }
 
-/* Redis reads the seed of its hash tables, and so the order of its sets, from /dev/urandom. */
+/* Redis reads the seed of its hash tables, and so the order of its sets, from /dev/urandom. Some builds
+ * use the processor's clock, which cannot be simulated, if they find its frequency in /proc/cpuinfo. */
 FILE *fopen64(const char *restrict path, const char *restrict mode) {
     static unsigned char entropy[256];
     FILE *(*real_fopen)(const char *, const char *) = dlsym(RTLD_NEXT, "fopen");
+    if (!strcmp(path, "/proc/cpuinfo")) return real_fopen("/dev/null", mode);
     if (strcmp(path, "/dev/urandom")) return real_fopen(path, mode);
     fill_randomly(entropy, sizeof entropy);
     return fmemopen(entropy, sizeof entropy, "r");

@@ -26,7 +26,7 @@ TURN: Final = struct.Struct("2q")
 DESCRIPTOR: Final = struct.Struct("i")
 NEVER: Final = 2**63 - 1
 FIRST_PID: Final = 100
-TURN_S_MAX: Final = 120
+TURN_S_MAX: Final = 50
 """The real time for which a process may compute without waiting."""
 TURNS_MAX: Final = 1_000_000
 """The number of turns after which a server must have come to rest."""

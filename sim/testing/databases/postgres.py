@@ -15,6 +15,7 @@ from odradek.sim.testing.databases.bridge import in_world
 from odradek.sim.testing.databases.database import Database
 from odradek.sim.testing.databases.installation import ServerDirectory, ServerError, find_postgres, made_once
 from odradek.sim.testing.databases.postgres_events import PostgresDecoder
+from odradek.sim.testing.databases.recorder import Recorder
 from odradek.sim.testing.observed import Observed
 
 SUPERUSER: Final = "postgres"
@@ -44,7 +45,7 @@ class Postgres(Database):
         super().__init__(url)
         self.user = self.user or SUPERUSER
         self.database = self.database or self.user
-        self._serve(partial(PostgresEngine, find_postgres(), home, self.name, observed), observed)
+        self._serve(partial(PostgresEngine, find_postgres(), home, self.name), observed)
         if self.user != SUPERUSER:
             self._set_up(f"CREATE ROLE {_quoted(self.user)} LOGIN SUPERUSER")
         if self.database != SUPERUSER:
@@ -68,10 +69,8 @@ class Postgres(Database):
 class PostgresEngine:
     """This `bridge.Engine` prepares the data directory of a PostgreSQL server. Raises ServerError."""
 
-    def __init__(self, programs: Path, home: str, name: str, observed: Observed) -> None:
+    def __init__(self, programs: Path, home: str, name: str) -> None:
         self._programs = programs
-        self._name = name
-        self._observed = observed
         self.directory = ServerDirectory(Path(home, f".server-{name}"))
         self.directory.add_lockstep_library(home)
         self.socket_path = str(self.directory.path / ".s.PGSQL.5432")
@@ -84,8 +83,8 @@ class PostgresEngine:
         options = [f"--{name}={value}" for name, value in SETTINGS.items()]
         return [str(self._programs / "postgres"), "-D", str(self._data), "-k", str(self.directory.path), *options]
 
-    def decoder(self, life: str) -> PostgresDecoder:
-        return PostgresDecoder(life, self._name, self._observed)
+    def decoder(self, recorder: Recorder) -> PostgresDecoder:
+        return PostgresDecoder(recorder)
 
     def before_step(self) -> None:
         """PostgreSQL's replies say all that the decoders need."""

@@ -14,18 +14,22 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 
 from odradek.sim.testing.databases.postgres_wire import BOOL, INTEGERS, JSONB, UUID, Body, take_messages
-from odradek.sim.testing.observed import DATABASE_COMMIT, DATABASE_ROLLBACK, STATEMENT, Observed
+from odradek.sim.testing.databases.recorder import Recorder, summary
+from odradek.sim.testing.observed import DATABASE_COMMIT, DATABASE_ROLLBACK
 
 ENCRYPTION_REQUESTS: Final = (80877103, 80877104)
 """The codes of SSLRequest and GSSENCRequest. The server refuses each with a single byte."""
 SQL_CHARS_MAX: Final = 200
 VALUE_BYTES_MAX: Final = 60
 VALUES_MAX: Final = 12
-CHANGES_SHOWN: Final = 3
 ROW_COMMANDS: Final = ("INSERT", "UPDATE", "DELETE", "MERGE", "COPY")
 SCHEMA_COMMANDS: Final = ("CREATE", "ALTER", "DROP", "TRUNCATE")
 MODIFYING_WITH: Final = re.compile(r"\s*with\b.*[()]\s*(insert|update|delete|merge)\b", re.IGNORECASE | re.DOTALL)
+MODIFYING_COMMAND: Final = re.compile(r"(?:\s|--.*+|/\*(?s:.*?)\*/)*+(insert|update|delete|merge)\b", re.IGNORECASE)
 COPY_TO: Final = re.compile(r"\bto\s+stdout\b", re.IGNORECASE)
+READS_REAL_MACHINE: Final = re.compile(
+    r"\b(pg_control_\w+|pg_stat_file|pg_ls_\w+|(from|to) program(?= '))", re.IGNORECASE
+)
 SAVEPOINT_ROLLBACK: Final = re.compile(r"\brollback\s+((work|transaction)\s+)?to\b", re.IGNORECASE)
 
 
@@ -41,12 +45,10 @@ class Request(NamedTuple):
 
 
 class PostgresDecoder:
-    """This `bridge.Decoder` follows one session. The `detail` of its events is the name of the server."""
+    """This `bridge.Decoder` follows one session."""
 
-    def __init__(self, life: str, server: str, observed: Observed) -> None:
-        self._life = life
-        self._server = server
-        self._observed = observed
+    def __init__(self, recorder: Recorder) -> None:
+        self._recorder = recorder
         self._from_client = bytearray()
         self._from_server = bytearray()
         self._started = False
@@ -93,7 +95,7 @@ class PostgresDecoder:
             return
         if self._requests[-1].kind in "QS" and not request.text.upper().startswith("COPY"):
             self._reported_as_waiting = request
-            self._add(STATEMENT, f"waits in {request.text}")
+            self._recorder.statement(f"waits in {request.text}")
 
     def closed(self) -> None:
         self._end_transaction(committed=False, reason=self._error or "the connection ended")
@@ -132,6 +134,9 @@ class PostgresDecoder:
         request = self._requests[0] if self._requests else Request("")
         if kind == "C":
             self._completed(request, body.string())
+        elif kind == "s":  # The client asked for only some rows, so no tag comes. A change is complete all the same.
+            command = MODIFYING_COMMAND.match(request.sql)
+            self._completed(request, f"{command[1].upper() if command else 'SELECT'} 1 or more")
         elif kind == "t":
             self._parameter_types[request.statement_name] = body.integers("I")
         elif kind == "E":
@@ -150,32 +155,30 @@ class PostgresDecoder:
             self._end_transaction(committed=True)
         elif tag == "ROLLBACK" and not SAVEPOINT_ROLLBACK.search(request.sql):
             self._end_transaction(committed=False, reason=self._error or "it sent ROLLBACK")
-        else:
+        elif tag not in ("BEGIN", "START TRANSACTION"):
             self._error = ""
-            self._add(STATEMENT, f"ran {request.text}: {tag}")
+            if real := READS_REAL_MACHINE.search(request.sql):
+                self._recorder.warn_of_real_values(real[0])
+            self._recorder.statement(f"ran {request.text}: {tag}")
             if _changes_something(request.sql, tag) and self._changes[-1:] != [request.text]:
                 self._changes.append(request.text)
 
     def _failed(self, request: Request, fields: dict[str, str]) -> None:
         error = f"{fields.get('M')} (SQLSTATE {fields.get('C')})"
         self._error = self._error or error
-        self._add(STATEMENT, f"failed in {request.text}: {error}" if request.text else f"got the error {error}")
+        self._recorder.statement(f"failed in {request.text}: {error}" if request.text else f"got the error {error}")
 
     def _end_transaction(self, committed: bool, reason: str = "") -> None:
         if self._changes:
-            changes = "; ".join(self._changes[:CHANGES_SHOWN])
-            if len(self._changes) > CHANGES_SHOWN:
-                changes += f" and {len(self._changes) - CHANGES_SHOWN} more"
+            server = self._recorder.server
+            changes = summary(self._changes)
             if committed:
                 self._confirms_commit = True
-                self._add(DATABASE_COMMIT, f"committed in {self._server}: {changes}")
+                self._recorder.outcome(DATABASE_COMMIT, f"committed in {server}: {changes}")
             else:
-                self._add(DATABASE_ROLLBACK, f"was rolled back in {self._server}, because {reason}: {changes}")
+                self._recorder.outcome(DATABASE_ROLLBACK, f"was rolled back in {server}, because {reason}: {changes}")
         self._changes = []
         self._error = ""
-
-    def _add(self, kind: str, text: str) -> None:
-        self._observed.add(self._life, kind, text, detail=self._server)
 
 
 def _changes_something(sql: str, tag: str) -> bool:

@@ -11,7 +11,8 @@ from typing import Any, Final
 
 from odradek.sim.testing.databases.database import Database, QueryError
 from odradek.sim.testing.databases.installation import ServerDirectory, find_redis
-from odradek.sim.testing.observed import DATABASE_COMMIT, STATEMENT, Observed
+from odradek.sim.testing.databases.recorder import Recorder, summary
+from odradek.sim.testing.observed import DATABASE_COMMIT, Observed
 
 SETTINGS: Final = {
     "port": "0",
@@ -24,7 +25,6 @@ SETTINGS: Final = {
 DATABASES: Final = 16
 WORDS_SHOWN: Final = 8
 WORD_BYTES_MAX: Final = 60
-COMMANDS_SHOWN: Final = 3
 HANDSHAKE: Final = (b"AUTH", b"HELLO", b"CLIENT", b"SELECT", b"PING")
 """The commands that the timeline leaves out."""
 
@@ -45,7 +45,7 @@ class Redis(Database):
             options += ["--user", self.user, "on", f">{self.password}", "~*", "&*", "+@all"]
         elif self.password:
             options += ["--requirepass", self.password]
-        self._serve(partial(RedisEngine, [str(find_redis()), *options], home, self.name, observed), observed)
+        self._serve(partial(RedisEngine, [str(find_redis()), *options], home, self.name), observed)
 
     async def command(self, *words: str | bytes | float) -> Any:
         """Run one command, and return its reply, with strings as text. No fault of the network affects this.
@@ -63,9 +63,7 @@ class Redis(Database):
 class RedisEngine:
     """This `bridge.Engine` starts a Redis server, and watches its append-only file. Raises ServerError."""
 
-    def __init__(self, command: list[str], home: str, name: str, observed: Observed) -> None:
-        self.name = name
-        self.observed = observed
+    def __init__(self, command: list[str], home: str, name: str) -> None:
         self.directory = ServerDirectory(Path(home, f".server-{name}"))
         self.directory.add_lockstep_library(home)
         self.socket_path = str(self.directory.path / "socket")
@@ -75,8 +73,8 @@ class RedisEngine:
     def prepare_start(self) -> list[str]:
         return self._command
 
-    def decoder(self, life: str) -> "RedisDecoder":
-        return RedisDecoder(life, self)
+    def decoder(self, recorder: Recorder) -> "RedisDecoder":
+        return RedisDecoder(recorder, self)
 
     def before_step(self) -> None:
         self._appended_before_step = self._appended_bytes()
@@ -94,10 +92,10 @@ class RedisEngine:
 
 
 class RedisDecoder:
-    """This `bridge.Decoder` follows one connection. The `detail` of its events is the name of the server."""
+    """This `bridge.Decoder` follows one connection."""
 
-    def __init__(self, life: str, engine: RedisEngine) -> None:
-        self._life = life
+    def __init__(self, recorder: Recorder, engine: RedisEngine) -> None:
+        self._recorder = recorder
         self._engine = engine
         self._buffer = bytearray()
         self._unanswered: list[str] = []
@@ -124,8 +122,7 @@ class RedisDecoder:
         self._unanswered = []
         if not commands or not self._engine.changed_in_step():
             return False
-        more = f" and {len(commands) - COMMANDS_SHOWN} more" if len(commands) > COMMANDS_SHOWN else ""
-        self._add(DATABASE_COMMIT, f"committed in {self._engine.name}: {'; '.join(commands[:COMMANDS_SHOWN])}{more}")
+        self._recorder.outcome(DATABASE_COMMIT, f"committed in {self._recorder.server}: {summary(commands)}")
         return True
 
     def waits(self) -> None:
@@ -140,14 +137,13 @@ class RedisDecoder:
             return
         shown = [word[:WORD_BYTES_MAX].decode(errors="backslashreplace") for word in words[:WORDS_SHOWN]]
         text = " ".join(shown) + (" …" if len(words) > WORDS_SHOWN else "")
-        self._add(STATEMENT, f"sent {text}")
+        self._recorder.statement(f"sent {text}")
+        if name in (b"INFO", b"MEMORY"):
+            self._recorder.warn_of_real_values(f"the command {name.decode()}")
         if name in (b"MULTI", b"EXEC", b"DISCARD"):
             self._in_transaction = name == b"MULTI"
         else:
             self._unanswered.append(text)
-
-    def _add(self, kind: str, text: str) -> None:
-        self._engine.observed.add(self._life, kind, text, detail=self._engine.name)
 
 
 def _encoded(command: tuple[str | bytes | float, ...]) -> bytes:

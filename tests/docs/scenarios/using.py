@@ -2,7 +2,9 @@
 
 import re
 
+from odradek.sim.testing.databases.installation import find_postgres
 from tests.docs.scenarios.records import AWKWARD, read, values, write
+from tests.sim.testing.databases.cases import require
 
 
 def getting_started(page):
@@ -21,6 +23,11 @@ def simulation(page):
 
 
 def simulation_services(page):
+    page.run()
+
+
+def simulation_databases(page):
+    require(find_postgres)
     page.run()
 
 

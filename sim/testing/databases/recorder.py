@@ -1,0 +1,41 @@
+"""This module records what the services do in a database, for the timeline and the report."""
+
+from typing import Final
+
+from odradek.sim.testing.observed import EVENTS_MAX, STATEMENT, Observed
+from odradek.sim.testing.virtual.network import Network
+
+STATEMENTS_SHOWN: Final = 3
+
+
+class Recorder:
+    """A recorder adds the events of one connection to the timeline. Their `detail` is the name of the server."""
+
+    def __init__(self, observed: Observed, life: str, server: str) -> None:
+        self.server = server
+        self._observed = observed
+        self._life = life
+        self._last_statement = ""
+
+    def statement(self, text: str) -> None:
+        """Record a statement, unless it only repeats the last event, as a poll does. In a very long run statements
+        leave the remaining space to the other events."""
+        if text != self._last_statement and len(self._observed.events) < EVENTS_MAX // 2:
+            self._observed.add(self._life, STATEMENT, text, detail=self.server)
+        self._last_statement = text
+
+    def outcome(self, kind: str, text: str) -> None:
+        """Record a commit or a rollback."""
+        self._last_statement = ""
+        self._observed.add(self._life, kind, text, detail=self.server)
+
+    def warn_of_real_values(self, what: str) -> None:
+        """Warn that the connection has used something that depends on the real machine."""
+        warning = f"a service uses {what} of {self.server}, which reads the real machine, so a seed may not repeat"
+        Network.active.escapes.warnings[warning] = None
+
+
+def summary(statements: list[str]) -> str:
+    """Return the first statements of a transaction as one text."""
+    more = f" and {len(statements) - STATEMENTS_SHOWN} more" if len(statements) > STATEMENTS_SHOWN else ""
+    return "; ".join(statements[:STATEMENTS_SHOWN]) + more
