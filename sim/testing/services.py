@@ -95,6 +95,9 @@ class Service:
         self.name = name
         self.lives = 0
         """The number of times that the service has been started."""
+        self.crashes = 0
+        """The number of its lives that have ended with an error of their own."""
+        self.last_error = ""
         self.life = ""
         """The name of its latest process, such as `billing-2#1`."""
         self._stage = stage
@@ -149,6 +152,8 @@ class Service:
                 if self._down_s is None and not ending:
                     return
                 if self._down_s is None:
+                    self.crashes += 1
+                    self.last_error = ending[:300]
                     self._stage.observed.add(self.life, CRASH, f"ended with {ending[:300]}")
                 await asyncio.sleep(RESTART_S if self._down_s is None else self._down_s)
                 self._process = self._start()

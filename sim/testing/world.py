@@ -257,6 +257,8 @@ class World:
         messages = await self.read(topic)
         identities = [(message.key, message.value) if identity is None else identity(message) for message in messages]
         counts = Counter(identities)
+        if not messages:
+            self.warnings.append(f"nothing_twice checked nothing, because the topic {topic} has no committed record")
         if len(counts) < len(messages):
             twice = next(candidate for candidate in identities if counts[candidate] > 1)
             copies = [record for record, its in zip(messages, identities, strict=True) if its == twice]
@@ -301,6 +303,7 @@ class World:
                 await playing
             finally:
                 self._raise_from_background()
+            self._warn_of_crash_loops()
             if not self._records_read and not any(event.kind == ACK for event in self._stage.observed.events):
                 raise PromiseBroken("no record was acknowledged, so this run tested nothing")
         finally:
@@ -309,6 +312,11 @@ class World:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
             self._client.close()
+
+    def _warn_of_crash_loops(self) -> None:
+        for service in self.services:
+            if service.crashes >= max(2, service.lives - 1):
+                self.warnings.append(f"{service.name} crashed whenever it was started: {service.last_error}")
 
     def _raise_from_background(self) -> None:
         """Raise the error of a stand-in, a producer or a fault, unless the scenario has awaited its task."""

@@ -43,8 +43,8 @@ def install() -> None:
     """Replace the sources of randomness. What the application draws while it is imported is the same in every run."""
     vars(os).update(urandom=_urandom)
     vars(random).update(_urandom=_urandom)
-    random.Random.seed = _seed  # type: ignore[method-assign]
-    vars(random).update(seed=random._inst.seed)  # type: ignore[attr-defined]
+    random.Random.seed = _seed  # type: ignore[method-assign, assignment]
+    vars(random).update(seed=random._inst.seed)
     vars(uuid).update(_generate_time_safe=None, _node=MAC_ADDRESS)
     set_builtin_attribute(object, "__hash__", _numbered_hash)
     concurrent.futures.Future.__hash__ = _numbered_hash  # type: ignore[method-assign, assignment]

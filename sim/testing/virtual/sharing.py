@@ -9,7 +9,7 @@ Invariant: if a service is started again and finds a shared global changed by it
 """
 
 import sys
-from collections.abc import Callable, Iterator, MutableMapping
+from collections.abc import Callable, Iterable, Iterator, MutableMapping
 from importlib.machinery import SourceFileLoader
 from itertools import islice
 from queue import Queue
@@ -216,6 +216,7 @@ def _fingerprint(value: Any, own_modules: set[str], intended: set[int], depth: i
         return value
     if id(value) in intended or depth == 0:
         return None
+    parts: Iterable[object]
     if issubclass(kind, Queue):
         value, kind = value.queue, list
     if issubclass(kind, dict):

@@ -25,7 +25,13 @@ class Signalled(Exception):
 def install() -> None:
     """Replace the functions, for the threads of the application. The simulator itself still gets the real ones."""
     replacements: dict[Any, dict[str, Callable[..., object]]] = {
-        signal: {"signal": _signal, "getsignal": _getsignal, "raise_signal": _raise_signal, "alarm": _alarm},
+        signal: {
+            "signal": _signal,
+            "getsignal": _getsignal,
+            "raise_signal": _raise_signal,
+            "alarm": _alarm,
+            "pause": _pause,
+        },
         os: {"kill": _kill, "_exit": _exit},
         atexit: {"register": _register, "unregister": _unregister},
     }
@@ -108,6 +114,10 @@ def _alarm(seconds: int) -> int:
 
     world.after(seconds * SECOND, "", ring)
     return left_s
+
+
+def _pause() -> None:
+    current().block(None)
 
 
 def _exit(code: int) -> NoReturn:

@@ -27,7 +27,7 @@ KEYWORDS: Final = {"current_date": "date", "current_time": "time", "current_time
 PARAMETERS: Final = ("timeout", "detect_types", "isolation_level", "check_same_thread", "factory", "cached_statements")
 """The positional parameters of `connect` after the first, without the last, which is `uri`."""
 
-_real_connect: Final = sqlite3.connect
+_real_connect: Final[Callable[..., Any]] = sqlite3.connect
 
 
 def install() -> None:

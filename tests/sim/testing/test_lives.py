@@ -140,7 +140,7 @@ async def resources(world):
     first, second = [world.spawn(holding_everything, *arguments) for _ in range(2)]
     await asyncio.sleep(1)
     world.spawn(writing_a_row, world.home)
-    await asyncio.sleep(40)
+    await asyncio.sleep(10)
     assert log == ["holds"]
     first.kill(down_s=1000)
     await asyncio.sleep(1)
@@ -172,7 +172,7 @@ AT_IMPORT = random.Random().random(), uuid.uuid4()
 
 
 async def clocks_and_randomness(world):
-    await asyncio.sleep(600)
+    await asyncio.sleep(30)
     now = time.time()
     assert Stamped().at == datetime.datetime.fromtimestamp(now)
     assert datetime.date.today() == datetime.date.fromtimestamp(now)

@@ -1,6 +1,9 @@
 """A scenario on real processes: confluent-kafka as a function, and a service as a command."""
 
+import asyncio
+import json
 import sys
+import urllib.request
 from contextlib import suppress
 
 from confluent_kafka import Consumer, KafkaException
@@ -33,6 +36,11 @@ def billing(servers, ledger):
                 uncommitted = False
 
 
+def fetch_json(url):
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url) as response:
+        return json.load(response)
+
+
 async def scenario(world):
     await world.create_topic("orders", 3)
     world.produce("orders", map(str, range(ORDERS)))
@@ -41,6 +49,8 @@ async def scenario(world):
         world.spawn(billing, world.bootstrap_servers, ledger),
         world.spawn([sys.executable, "-c", COMMAND], starts),
     ]
+    greeter = world.serve_http("https://greeter.example", lambda request: {"hello": request.query["name"]})
+    assert await asyncio.to_thread(fetch_json, f"{greeter.url}/?name=you") == {"hello": "you"}
     await world.settled("billing")
     assert set(ledger) == set(range(ORDERS))
     assert set(starts) == {world.bootstrap_servers}

@@ -155,6 +155,28 @@ async def twice(world):
     await world.nothing_twice("t")
 
 
+async def checking_nothing(world):
+    await world.create_topic("t")
+    await world.create_topic("out")
+    async with AIOKafkaProducer() as producer:
+        await producer.send_and_wait("t", b"x")
+    world.spawn(crashing, world.bootstrap_servers)
+    await world.settled("g")
+    await world.nothing_twice("out")
+    await world.read("t")
+
+
+def test_a_check_that_saw_nothing_is_a_warning():
+    with pytest.warns(UserWarning, match="checked nothing|crashed") as warnings:
+        simulate(checking_nothing, **QUIET)
+
+    assert [str(warning.message).partition(",")[0] for warning in warnings] == [
+        "settled checked nothing",
+        "nothing_twice checked nothing",
+        "crashing-1 crashed whenever it was started: KeyError: '<b>no such customer'",
+    ]
+
+
 async def idle(world):
     await world.create_topic("t")
 
