@@ -377,7 +377,7 @@ class Broker:
         if len(out.facts) < self.limits.facts_per_step // 10:
             out.emit(Soon(action))
         else:
-            self.scheduler.add(Returned, CallbackTask(self.turns, RETURN_WORK, action))
+            self.scheduler.add(Returned, CallbackTask(self.scheduler, RETURN_WORK, action))
 
     # Connections that close --------------------------------------------------------------------------------------
 

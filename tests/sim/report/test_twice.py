@@ -20,10 +20,10 @@ def test_the_first_line_that_differs_is_found():
 
 
 def test_a_divergence_is_shown_from_both_sides(capsys, monkeypatch):
-    def elsewhere(seed, safety_ms, nodes, settings, cores, file):
+    def run_in_child(seed, safety_ms, nodes, settings, cores, file):
         file.write_text(f"1 0 n1 started\n2 0 n1 {settings['PYTHONHASHSEED']}\n")
 
-    monkeypatch.setattr("odradek.sim.report.twice.elsewhere", elsewhere)
+    monkeypatch.setattr("odradek.sim.report.twice.run_in_child", run_in_child)
 
     assert twice("7", 1000) == 2
     told = capsys.readouterr().out
