@@ -26,7 +26,11 @@ def test_all_conditions_must_meet(change, happened):
     case = Fake(**{"scars": {3: (0, 0)}, "note": min(TORN), "segments": [0], "end": 5, "quarantined": ""} | change)
     log = Fake(durable=7, end=9, segments=case.segments, quarantined="")
     node = Fake(life=Fake(stage=Stage.SERVING), store=Fake(logs={"t-0": log}))
-    host, amnesia, out = Fake(name="n1", node=node, disk=Fake(files={"f": Fake(corruptions=case.scars)})), Amnesia(), Out()
+    host, amnesia, out = (
+        Fake(name="n1", node=node, disk=Fake(files={"f": Fake(corruptions=case.scars)})),
+        Amnesia(),
+        Out(),
+    )
     amnesia.dies(host)
     amnesia.began(host)
     log.end, log.quarantined = case.end, case.quarantined
@@ -44,7 +48,10 @@ def test_all_conditions_must_meet(change, happened):
     ids=["both are damaged", "the first frame", "a frame that is only torn", "a log that is only torn"],
 )
 def test_a_single_node_is_excused_for_a_damaged_log_behind_a_damaged_last_frame(at, in_journal, in_log, excused):
-    files = {"journal/1": Fake(corruptions=dict.fromkeys(in_journal)), "t-0/0.log": Fake(corruptions=dict.fromkeys(in_log))}
+    files = {
+        "journal/1": Fake(corruptions=dict.fromkeys(in_journal)),
+        "t-0/0.log": Fake(corruptions=dict.fromkeys(in_log)),
+    }
     host, told, out = Fake(ready=False, disk=Fake(files=files)), [], Out()
     watcher = LastFrame(lambda: told.append(True))
     watcher.began(host)

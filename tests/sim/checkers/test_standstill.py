@@ -56,13 +56,13 @@ def waits_for(**third):
     """A leader whose ISR has 5 records and whose high watermark is 4; a third replica has 4."""
     known = {"epoch": 30, "fenced": False, "in_controlled_shutdown": False} | third
     ends = [SimpleNamespace(node=2, end=5, broker_epoch=20), SimpleNamespace(node=3, end=4, broker_epoch=30)]
-    followers = SimpleNamespace(asked=(), by_node={one.node: one for one in ends})
+    followers = SimpleNamespace(proposed_isr=(), by_node={one.node: one for one in ends})
     leader = SimpleNamespace(
         followers=followers,
         isr=(1, 2),
         min_isr=2,
         replicas=(1, 2, 3),
-        high=4,
+        high_watermark=4,
         name="t",
         log=SimpleNamespace(name=LOG, acked_end=6),
     )
