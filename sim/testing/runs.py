@@ -24,7 +24,11 @@ from odradek.sim.testing.world import PromiseBroken, World
 
 Scenario = Callable[[World], Coroutine[Any, Any, object]]
 
-CONFIG: Final = {"offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3"}
+CONFIG: Final = {
+    "offsets.topic.num.partitions": "3",
+    "transaction.state.log.num.partitions": "3",
+    "share.coordinator.state.topic.num.partitions": "3",
+}
 """Broker settings for every scenario. The default of fifty partitions for each internal topic would only cost time."""
 
 LIMIT_S: Final = 1800.0
