@@ -64,7 +64,8 @@ def made_once(run_home: str, name: str, make: Callable[[Path], object]) -> Path:
 def _compile_lockstep_library(target: Path) -> None:
     advice = "it is needed to put the server on simulated time. Install one (`apt install gcc libc6-dev`)"
     compiler = _find(["cc", "gcc", "clang"], "a C compiler", advice, [])
-    command = [compiler, "-shared", "-fPIC", "-o", target, Path(__file__).with_name("lockstep.c"), "-ldl"]
+    source = Path(__file__).with_name("lockstep.c")
+    command = [str(compiler), "-shared", "-fPIC", "-o", str(target), str(source), "-ldl"]
     log = target.with_suffix(".log")
     with log.open("wb") as output:
         environment = {**os.environ, "TMPDIR": str(target.parent)}
