@@ -11,7 +11,7 @@ import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, TypeVar
 
 from odradek.core.config.address import Address, parse_address
 from odradek.core.errors import RETRIABLE, ErrorCode
@@ -21,7 +21,7 @@ from odradek.core.records.read import Record, records
 from odradek.core.wire import commits, fetch, membership, metadata, produce, producers, topics
 from odradek.core.wire.frames import decode_response, encode_request
 from odradek.sim.testing.batches import batches_in
-from odradek.sim.testing.observed import Partition, named
+from odradek.sim.testing.observed import Message, Partition, named
 
 T = TypeVar("T")
 Route = tuple[Address, str, int]
@@ -48,15 +48,6 @@ class RetriableError(Exception):
     """The broker responded with a retriable error."""
 
 
-class Message(NamedTuple):
-    """A committed record of a topic."""
-
-    partition: int
-    offset: int
-    key: bytes | None
-    value: bytes | None
-
-
 def check(code: int, what: str) -> None:
     if code:
         error = ErrorCode(code)
@@ -71,6 +62,7 @@ class ScenarioClient:
         self._streams: dict[Address, tuple[asyncio.StreamReader, asyncio.StreamWriter]] = {}
         self._locks: dict[Address, asyncio.Lock] = {}
         self._leaders: dict[Partition, Address] = {}
+        self._leader_ids: dict[Partition, int] = {}
         self._unsent: dict[Route, tuple[list[produce.PartitionProduceData], asyncio.Task[dict[int, Any]]]] = {}
         """The batches of the next request, and the task that sends it."""
         self._read: dict[Partition, tuple[int, list[Message]]] = {}
@@ -195,6 +187,22 @@ class ScenarioClient:
 
         return await self._retry(attempt)
 
+    async def coordinator(self, key: str, is_transactional_id: bool) -> int:
+        """Return the id of the node that coordinates a group or a transactional id."""
+
+        async def attempt() -> int:
+            response = await self._call_any(membership.FindCoordinatorRequest(key=key, key_type=is_transactional_id))
+            check(response.error_code, f"the coordinator of {key}")
+            return int(response.node_id)
+
+        return await self._retry(attempt)
+
+    async def leader(self, partition: Partition) -> int:
+        """Return the id of the node that leads a partition.  Raises ValueError if the topic has no such partition."""
+        if partition not in await self.partitions(partition[0]):
+            raise ValueError(f"there is no partition {named(partition)}")
+        return self._leader_ids[partition]
+
     async def _send(self, route: Route) -> dict[int, Any]:
         """The results by partition.  Its task begins when the other tasks that are ready have added their batches."""
         topic = produce.TopicProduceData(name=route[1], partition_data=tuple(self._unsent.pop(route)[0]))
@@ -228,6 +236,7 @@ class ScenarioClient:
         if not brokers.keys() >= set(leaders.values()):
             raise RetriableError
         self._leaders |= {partition: brokers[node] for partition, node in leaders.items()}
+        self._leader_ids |= leaders
         return sorted(leaders)
 
     async def _retry(self, attempt: Callable[[], Awaitable[T]]) -> T:

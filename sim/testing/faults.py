@@ -25,6 +25,10 @@ OF_SERVICES: Final = {
     "pause": Kind(2, (1000, 16_000), "was paused for {s} s"),
     "cut": Kind(1, (1000, 14_000), "was cut off from {node} for {s} s"),
 }
+OUTAGE: Final = "node-outage"
+"""A node is killed, and stays down beyond the timeouts of clients and groups."""
+OUTAGE_SHARE: Final = 0.2
+"""The share of the seeds that have an outage among other faults. It is small because such a run is much longer."""
 OF_NODES: Final = {
     "node-kill": Kind(2, (500, 4000), "was killed for {s} s"),
     "node-stop": Kind(1, (500, 2000), "was restarted in order"),
@@ -33,6 +37,7 @@ OF_NODES: Final = {
     "node-reset": Kind(2, (0, 0), "lost its connections"),
     "node-slow": Kind(1, (500, 5000), "had a slow disk for {s} s"),
     "node-power": Kind(1, (500, 4000), "lost power for {s} s"),
+    OUTAGE: Kind(1, (30_000, 70_000), "was down for {s} s"),
 }
 OF_DATABASES: Final = {
     "db-restart": Kind(1, (500, 4000), "crashed, and was down for {s} s"),
@@ -79,12 +84,16 @@ def kinds_named(faults: str | Iterable[str]) -> tuple[str, ...]:
 
 def draw(seed: int, kinds: tuple[str, ...], seconds: float) -> tuple[Fault, ...]:
     """Draw the faults of a seed. Each kind is left out of some seeds, so that the others meet a quieter system."""
-    faults = []
+    faults: list[Fault] = []
     for name in kinds:
         rng, kind = stream(str(seed), "scenario", name), KINDS[name]
-        if len(kinds) > 1 and rng.random() < (0.6 if name in OF_NODES else 0.3):
+        left_out = 1 - OUTAGE_SHARE if name == OUTAGE else 0.6 if name in OF_NODES else 0.3
+        if len(kinds) > 1 and rng.random() < left_out:
             continue
-        for _ in range(between(rng, 1, max(1, round(kind.often * seconds / 15)))):
+        if name == OUTAGE and any(fault.kind == "node-power" for fault in faults):
+            continue  # Together they could take the only copy of a record, which is no fault of a service.
+        most = 1 if name == OUTAGE else max(1, round(kind.often * seconds / 15))
+        for _ in range(between(rng, 1, most)):
             at_ms, ms = between(rng, 0, int(seconds * 1000)), between(rng, *kind.ms)
             trigger = chosen(rng, TRIGGERS) if name in OF_SERVICES else ""
             faults.append(Fault(at_ms, name, rng.randrange(60), rng.randrange(60), ms, trigger, between(rng, 0, 10)))

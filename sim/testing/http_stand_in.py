@@ -9,6 +9,7 @@ Invariant: a response is lost only after the handler has acted. The caller then 
 import asyncio
 import inspect
 import json
+import re
 import socket
 from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
@@ -17,16 +18,17 @@ from urllib.parse import parse_qsl, urlsplit
 
 import h11
 
-from odradek.sim.testing.observed import FAULT
+from odradek.sim.testing.observed import FAILED, FAULT, HTTP_CALL, LOST_RESPONSE, Change
 from odradek.sim.testing.stage import Stage
 from odradek.sim.world.randomness import stream
 
-LOST_RESPONSE: Final = "lost-response"
-"""The `detail` of the event for a response that was lost."""
 SILENCE_S: Final = 60.0
 """How long a connection stays open after its response was lost, unless the client gives up earlier."""
 BODY_BYTES_MAX: Final = 16 << 20
 READ_BYTES: Final = 1 << 16
+BODY_BYTES_SHOWN: Final = 200
+KEY_HEADER: Final = re.compile(r"idempoten|^paypal-request-id$")
+"""The names of the headers that hold an idempotency key."""
 DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 
 
@@ -131,10 +133,24 @@ class HttpStandIn:
             if inspect.isawaitable(result):
                 result = await result
         except TimeoutError:
+            self._record(request, None)
             return None
-        if self._randomness.random() < self.timeouts:
-            return None
-        return _response(*result) if isinstance(result, tuple) else _response(200, result)
+        head, body = _response(*result) if isinstance(result, tuple) else _response(200, result)
+        self._record(request, head.status_code)
+        return None if self._randomness.random() < self.timeouts else (head, body)
+
+    def _record(self, request: HttpRequest, status: int | None) -> None:
+        """Add the call to the timeline. A request that only reads is no change."""
+        body = request.body[:BODY_BYTES_SHOWN].decode(errors="replace")
+        key = next((value for name, value in request.headers.items() if KEY_HEADER.search(name)), "")
+        text = f"called {request.method} {self.address}{request.target} {body}".rstrip()
+        text += (f" with the idempotency key {key}" if key else "") + ("" if status is None else f": {status}")
+        route = re.sub(r"/[^/]*\d[^/]*(?<!/v\d)", "/…", request.path)  # A segment with a digit is most likely an id.
+        change = Change(f"{request.method} {self.address}{route}", f"{request.target} {body}", text, key)
+        changes = () if request.method in ("GET", "HEAD", "OPTIONS") else (change,)
+        observed = self._stage.observed
+        tag = FAILED if status is not None and status >= 400 else ""
+        observed.add(observed.latest_life(request.client), HTTP_CALL, text, tag=tag, changes=changes)
 
 
 async def _read_request(

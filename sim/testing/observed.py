@@ -3,7 +3,7 @@
 Invariant: events are plain data, in the order of their times.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 Partition = tuple[str, int]
@@ -17,7 +17,19 @@ COMMIT_SENT: Final = "commit sent"
 """The group may have this commit even if the service never reads the response."""
 COMMIT: Final = "commit"
 REFUSED: Final = "refused"
+LEFT: Final = "left"
+"""A consumer has asked to leave its group."""
+RESET: Final = "reset"
+"""A consumer without a committed offset has begun at the end of a partition."""
+SEND: Final = "send"
+"""A producer has sent records. They may be in the log even if it never reads the response."""
 ACK: Final = "ack"
+WRITE_REFUSED: Final = "write refused"
+STORED: Final = "stored"
+"""A service has added a value to a ledger, or to a list or dict that it shares with the scenario."""
+HTTP_CALL: Final = "HTTP call"
+"""A stand-in has handled a request."""
+OUTPUT: Final = "output"
 TRANSACTION: Final = "transaction"
 STATEMENT: Final = "statement"
 """A database has run a statement, has refused it, or lets it wait."""
@@ -27,8 +39,56 @@ DATABASE_ROLLBACK: Final = "database rollback"
 DEFECT: Final = "defect"
 """A fault of a client library, not of the service."""
 
+# The tags of events.
 WITHOUT_OFFSETS: Final = "without offsets"
+"""A transaction was committed, and had no offsets of a group."""
+ABORTED: Final = "aborted"
+READ_UNCOMMITTED: Final = "read_uncommitted"
+"""A delivery may contain records of open or aborted transactions."""
+WITHOUT_ALL_ACKS: Final = "without acks=all"
+OVERWRITES: Final = "overwrites"
+"""A value has replaced another. Only the last value of a turn is seen, so a missing one proves nothing."""
+FAILED: Final = "failed"
+"""An HTTP call was answered with an error status."""
+
+LOST_RESPONSE: Final = "lost-response"
+"""The `detail` of the fault in which a stand-in has acted, and its response was lost."""
+LOST_REPLIES: Final = (LOST_RESPONSE, "db-lost-reply")
+
+ANY_SERVICE: Final = "*"
+SOURCE: Final = "the scenario"
+"""Who writes the input records."""
 EVENTS_MAX: Final = 500_000
+BATCH_BYTES_MAX: Final = 64 << 20
+"""The events of one run keep at most this many bytes of record batches."""
+
+
+class Message(NamedTuple):
+    """A committed record of a topic."""
+
+    partition: int
+    offset: int
+    key: bytes | None
+    value: bytes | None
+
+
+class Change(NamedTuple):
+    """A change is something that a service has done outside of Kafka."""
+
+    target: str
+    """The name under which changes of the same sort are counted, such as `ledger-1` or `INSERT INTO orders`."""
+    content: str
+    """The values of the change. The report searches them for the values of records."""
+    description: str
+    idempotency_key: str = ""
+
+
+class LogRead(NamedTuple):
+    """This is what the scenario saw when it last read a partition."""
+
+    position: int
+    """The number of events before the read."""
+    messages: Sequence[Message]
 
 
 class Event(NamedTuple):
@@ -44,6 +104,11 @@ class Event(NamedTuple):
     empty range."""
     detail: str
     """The kind of the fault, or the name of the group or the database."""
+    tag: str = ""
+    """One of the tags above, if the kind alone does not say enough."""
+    changes: tuple[Change, ...] = ()
+    batches: Mapping[Partition, bytes] = {}
+    """The record batches that were sent or delivered. Only a report decodes them."""
 
 
 class Observed:
@@ -54,17 +119,55 @@ class Observed:
         """Returns the milliseconds since the scenario began."""
         self.events: list[Event] = []
         self.triggers: dict[tuple[str, str], list[Callable[[], object]]] = {}
-        """The callbacks to run at the next event, by process name and kind of event."""
+        """The callbacks for the next event, by the name of a life, a service or `ANY_SERVICE`, and by kind."""
+        self.logs: dict[Partition, LogRead] = {}
+        self.is_complete = True
+        """False if a bound has kept records or changes out of the events."""
+        self.before_event: Callable[[], None] = lambda: None
+        """Called first by `add`, to record what has happened before that event."""
+        self._batch_bytes = 0
+        self._lives: dict[str, str] = {}
 
     def add(
-        self, who: str, kind: str, text: str, offsets: dict[Partition, range] | None = None, detail: str = ""
+        self,
+        who: str,
+        kind: str,
+        text: str,
+        offsets: dict[Partition, range] | None = None,
+        detail: str = "",
+        *,
+        tag: str = "",
+        changes: tuple[Change, ...] = (),
+        batches: Mapping[Partition, bytes] | None = None,
     ) -> None:
         """Record an event.  Raises OverflowError beyond `EVENTS_MAX`."""
+        self.before_event()
         if len(self.events) >= EVENTS_MAX:
             raise OverflowError(f"the run has more than {EVENTS_MAX:,} events: send fewer records")
-        self.events.append(Event(self.clock(), who, kind, text, offsets or {}, detail))
-        for call in self.triggers.pop((who, kind), ()):
-            call()
+        self._batch_bytes += sum(map(len, (batches or {}).values()))
+        if self._batch_bytes > BATCH_BYTES_MAX:
+            self.is_complete = False
+            batches = None
+        self.events.append(Event(self.clock(), who, kind, text, offsets or {}, detail, tag, changes, batches or {}))
+        if kind == START:
+            self._lives[service_of(who)] = who
+        if self.triggers and who != SOURCE:
+            for name in (who, service_of(who), ANY_SERVICE):
+                for call in self.triggers.pop((name, kind), ()):
+                    call()
+
+    def add_log(self, partition: Partition, messages: Sequence[Message]) -> None:
+        """Note the committed records of a partition, as the scenario has just read them."""
+        self.logs[partition] = LogRead(len(self.events), messages)
+
+    def latest_life(self, service: str) -> str:
+        """Return the name of the latest life of a service, or the given name if it is not that of a service."""
+        return self._lives.get(service, service)
+
+
+def service_of(life: str) -> str:
+    """Return `billing-2` for `billing-2#1`."""
+    return life.partition("#")[0]
 
 
 def named(partition: Partition) -> str:

@@ -14,7 +14,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing, suppress
 from functools import partial
@@ -147,6 +147,9 @@ class RealStage:
 
     def add_host(self, host: str, service: str) -> None:
         """Real services have no host names: they all listen on this machine."""
+
+    def watch(self, values: Iterable[object]) -> None:
+        """Real services run at the same time, so nothing tells which of them has changed a ledger."""
 
     def can(self, fault: str) -> bool:
         return fault in FAULTS

@@ -14,7 +14,7 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from odradek.sim.testing.faults import OF_DATABASES, Fault
-from odradek.sim.testing.observed import Event, Partition
+from odradek.sim.testing.observed import Event, LogRead, Partition
 from odradek.sim.testing.stage import Launch
 from odradek.sim.testing.virtual import patches
 from odradek.sim.testing.virtual.cluster import VirtualStage
@@ -34,6 +34,8 @@ CONFIG: Final = {
 LIMIT_S: Final = 1800.0
 """A scenario that has not ended this long after its period of faults never will."""
 FAILURE_CHARS_MAX: Final = 3000
+OUTPUT_FILE: Final = "output"
+"""The file in the directory of a run that gets all standard output and standard error."""
 
 
 class Setup(NamedTuple):
@@ -64,6 +66,20 @@ class Run(NamedTuple):
     warnings: tuple[str, ...] = ()
     output: str = ""
     processor_s: float = 0.0
+    records_max: int | None = None
+    """If set, each call of `World.produce` writes only its first so many records. Shrinking sets it."""
+    records_produced: int = 0
+    """The most records that one call of `World.produce` had to write."""
+    message: str = ""
+    """The message of the scenario's own exception, without its traceback. It may name the records concerned."""
+    logs: dict[Partition, LogRead] = {}  # noqa: RUF012 - it is never changed
+    """The partitions that the scenario has read."""
+    is_complete: bool = True
+    """False if a bound has kept records or changes out of `events`."""
+
+    def planned(self) -> "Run":
+        """Return the input of this run, without its result."""
+        return Run(self.seed, self.faults, records_max=self.records_max)
 
 
 def failed(run: Run, error: BaseException) -> Run:
@@ -74,7 +90,8 @@ def failed(run: Run, error: BaseException) -> Run:
     own = [frame for frame in frames if not frame.filename.startswith(_HIDDEN)] or frames
     message = "".join(traceback.format_exception_only(error))[:FAILURE_CHARS_MAX]
     where = f"{own[-1].filename}:{own[-1].lineno}" if own else ""
-    return run._replace(failure="".join([*traceback.format_list(own[-4:]), message]), rule=f"{type(error)} {where}")
+    failure = "".join([*traceback.format_list(own[-4:]), message])
+    return run._replace(failure=failure, rule=f"{type(error)} {where}", message=message)
 
 
 _HIDDEN: Final = (os.path.dirname(__file__), os.path.dirname(asyncio.__file__), threading.__file__)
@@ -84,9 +101,10 @@ def simulated(scenario: Scenario, setup: Setup, run: Run, home: str) -> Run:
     """Run the seed and the faults of `run` on simulated time."""
     gc.disable()  # A finalizer would run in whichever thread holds the baton.
     began, escapes = time.process_time(), Escapes()
-    stage = VirtualStage(run.seed, setup.nodes, CONFIG | setup.config, escapes, Lives(scenario, home, escapes))
+    lives, output_path = Lives(scenario, home, escapes), os.path.join(home, OUTPUT_FILE)
+    stage = VirtualStage(run.seed, setup.nodes, CONFIG | setup.config, escapes, lives, output_path)
     patches.before_run(str(run.seed), home)
-    world = World(stage, run.seed, run.faults, setup.seconds, home)
+    world = World(stage, run.seed, run.faults, setup.seconds, home, run.records_max)
     process = stage.start(SCENARIO, SCENARIO, partial(world.play, scenario), Launch({}))
     try:
         if not stage.run_until(lambda: process.ending() is not None, setup.seconds + LIMIT_S):
@@ -102,7 +120,10 @@ def simulated(scenario: Scenario, setup: Setup, run: Run, home: str) -> Run:
         world.warnings.append("no fault struck: all chosen faults are of databases, and the scenario has no database")
     return run._replace(
         faults=tuple(fault for fault in run.faults if world.databases or fault.kind not in OF_DATABASES),
-        events=tuple(stage.observed.events),
+        events=tuple(stage.observed.events) if run.failure else (),
+        logs=stage.observed.logs if run.failure else {},
+        is_complete=stage.observed.is_complete,
+        records_produced=world.records_produced,
         digest=stage.digest,
         warnings=(*escapes.warnings, *world.warnings),
         processor_s=time.process_time() - began + os.times().children_user + os.times().children_system,

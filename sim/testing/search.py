@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 
 from odradek.core.wire.compile import compiled, decoder, encoder
 from odradek.sim.testing.librdkafka.watchdog import describe_death
-from odradek.sim.testing.runs import Run, Scenario, Setup, simulated
+from odradek.sim.testing.runs import OUTPUT_FILE, Run, Scenario, Setup, simulated
 from odradek.sim.testing.shipping import Parcel, unpacked
 from odradek.sim.testing.virtual import patches
 
@@ -94,7 +94,7 @@ class Forks:
                 os.sched_setaffinity(0, [core])
                 with suppress(OSError):  # A thread that is woken then waits until the one that woke it blocks.
                     os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
-            output = os.open(home / "output", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+            output = os.open(home / OUTPUT_FILE, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
             os.dup2(output, 1)
             os.dup2(output, 2)
             result = simulated(self._scenario, self._setup, run, str(home))
@@ -105,7 +105,7 @@ class Forks:
             os._exit(0)
 
     def _result(self, code: int, home: Path, run: Run) -> Run:
-        output = (home / "output").read_bytes()[-OUTPUT_BYTES_MAX:].decode(errors="replace")
+        output = (home / OUTPUT_FILE).read_bytes()[-OUTPUT_BYTES_MAX:].decode(errors="replace")
         try:
             run, loaded = pickle.loads((home / "result").read_bytes())
             _load(*loaded)

@@ -1,6 +1,6 @@
 """A stage is what a scenario runs on: a cluster, and a way to start processes. It is either simulated or real."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import NamedTuple, Protocol
 
 from odradek.sim.testing.observed import Observed
@@ -63,6 +63,9 @@ class Stage(Protocol):
 
     def add_host(self, host: str, service: str) -> None:
         """Lead connections to a host name to a service."""
+
+    def watch(self, values: Iterable[object]) -> None:
+        """Record what services add to the ledgers, lists and dicts among these values, if this stage can see it."""
 
     def can(self, fault: str) -> bool:
         """Whether this kind of fault can be made here."""

@@ -96,7 +96,7 @@ def _repeats(events: Sequence[Event]) -> Iterator[Line]:
     for event in events:
         if event.kind == COMMIT:
             reasons.pop(event.who, None)
-        elif event.kind == TRANSACTION and event.text.endswith(WITHOUT_OFFSETS):
+        elif event.kind == TRANSACTION and event.tag == WITHOUT_OFFSETS:
             reasons[event.who] = (
                 "had committed a transaction without its offsets, so the output stays and the input is read again: "
                 "send the offsets to the transaction"

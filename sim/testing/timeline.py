@@ -14,7 +14,7 @@ WIDTH, LABELS, LANE = 1100, 150, 26
 ROWS_MAX: Final = 5000
 ROUTINE: Final = (
     *(observed.ACK, observed.DELIVERY, observed.COMMIT_SENT, observed.COMMIT, observed.TRANSACTION),
-    *(observed.STATEMENT, observed.DATABASE_COMMIT),
+    *(observed.STATEMENT, observed.DATABASE_COMMIT, observed.SEND, observed.STORED, observed.HTTP_CALL),
 )
 COLOURS: Final = {
     observed.FAULT: "#c62828",
@@ -31,6 +31,13 @@ COLOURS: Final = {
     observed.STATEMENT: "#80cbc4",
     observed.DELIVERY: "#90a4ae",
     observed.ACK: "#bcaaa4",
+    observed.SEND: "#a1887f",
+    observed.WRITE_REFUSED: "#e65100",
+    observed.LEFT: "#283593",
+    observed.RESET: "#ff8f00",
+    observed.STORED: "#4db6ac",
+    observed.HTTP_CALL: "#7e57c2",
+    observed.OUTPUT: "#616161",
 }
 STYLE: Final = (
     "body{font:14px system-ui,sans-serif;margin:2em;color:#222}pre{background:#f5f5f5;padding:1em;white-space:pre-wrap}"
@@ -44,7 +51,7 @@ def timeline(title: str, report: str, events: Sequence[Event]) -> str:
     if len(events) > ROWS_MAX:
         events = [event for event in events if event.kind != observed.STATEMENT]
     if len(events) > ROWS_MAX:
-        events = [event for event in events if event.kind not in ROUTINE][:ROWS_MAX]
+        events = _without_routine(events)
     legend = "".join(f'<span style="color:{colour}">&#9632; {kind}</span>' for kind, colour in COLOURS.items())
     rows = "".join(
         f'<tr class="{"routine" * (event.kind in ROUTINE)}"><td>{event.ms / 1000:.3f} s<td>{escape(event.who)}'
@@ -57,6 +64,13 @@ def timeline(title: str, report: str, events: Sequence[Event]) -> str:
         '<input type="checkbox" id="routine"><label for="routine">Show deliveries, commits and writes</label>'
         f"<table>\n{rows}</table></html>\n"
     )
+
+
+def _without_routine(events: Sequence[Event]) -> list[Event]:
+    """Keep the first `ROWS_MAX` events that are not routine, and besides them the last `ROWS_MAX` lines of output."""
+    output = [position for position, event in enumerate(events) if event.kind == observed.OUTPUT]
+    others = [position for position, event in enumerate(events) if event.kind not in (*ROUTINE, observed.OUTPUT)]
+    return [events[position] for position in sorted(others[:ROWS_MAX] + output[-ROWS_MAX:])]
 
 
 def _lanes(events: Sequence[Event]) -> Iterator[str]:
@@ -74,7 +88,8 @@ def _lanes(events: Sequence[Event]) -> Iterator[str]:
         yield f'<text x="0" y="{number * LANE + 17}">{escape(lane)}</text>'
     for event in sorted(events, key=lambda event: event.kind not in ROUTINE):
         top = lanes.index(event.who.partition("#")[0]) * LANE
-        y, size = (top + 8, 'width="1.5" height="10"') if event.kind in ROUTINE else (top + 2, 'width="4" height="22"')
+        is_small = event.kind in (*ROUTINE, observed.OUTPUT)
+        y, size = (top + 8, 'width="1.5" height="10"') if is_small else (top + 2, 'width="4" height="22"')
         yield f'<rect x="{x(event.ms)}" y="{y}" {size} fill="{COLOURS[event.kind]}">'
         yield f"<title>{event.ms / 1000:.3f} s: {escape(event.who)} {escape(event.text)}</title></rect>"
     yield "</svg>"

@@ -2,7 +2,7 @@
 
 It works in the same way on simulated time and on real time.
 
-Invariant: no fault begins after `settled` has stopped waiting for the faults.
+Invariant: no drawn fault begins after `settled` has stopped waiting for the faults.
 """
 
 import asyncio
@@ -11,19 +11,20 @@ import os
 import time
 import zlib
 from collections import Counter
-from collections.abc import Callable, Coroutine, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
-from odradek.sim.testing.client import Message, ScenarioClient
+from odradek.sim.testing import aiming
+from odradek.sim.testing.client import ScenarioClient
 from odradek.sim.testing.databases.database import Database
 from odradek.sim.testing.databases.postgres import Postgres
 from odradek.sim.testing.databases.redis import Redis
-from odradek.sim.testing.faults import KINDS, OF_DATABASES, OF_SERVICES, Fault
+from odradek.sim.testing.faults import KINDS, OF_DATABASES, OF_SERVICES, OUTAGE, Fault
 from odradek.sim.testing.http_stand_in import Handler, HttpStandIn, address_of
 from odradek.sim.testing.ledger import Ledger
-from odradek.sim.testing.observed import ACK, ASSIGNED, DELIVERY, FAULT, Partition, named, spans
+from odradek.sim.testing.observed import ACK, ASSIGNED, DELIVERY, FAULT, SOURCE, Message, Partition, named, spans
 from odradek.sim.testing.services import Code, Service, name_of, program_of
 from odradek.sim.testing.stage import Launch, Stage
 
@@ -31,7 +32,6 @@ Value = bytes | str | None
 Input = Value | tuple[Value, Value]
 Pair = tuple[bytes | None, bytes | None]
 
-SOURCE: Final = "the scenario"
 TICK_S: Final = 0.25
 BATCH_BYTES_MAX: Final = 128 << 10
 RECORD_BYTES: Final = 20
@@ -56,12 +56,24 @@ class PromiseBroken(AssertionError):
 class World:
     """A world is passed to a scenario as its argument. The period of faults begins with the first `spawn`."""
 
-    def __init__(self, stage: Stage, seed: int, faults: Sequence[Fault], seconds: float, home: str) -> None:
+    def __init__(
+        self,
+        stage: Stage,
+        seed: int,
+        faults: Sequence[Fault],
+        seconds: float,
+        home: str,
+        records_max: int | None = None,
+    ) -> None:
         self.seed = seed
         """The seed of this run."""
         self.home = home
         """A directory for the files of the services."""
         self.bootstrap_servers = stage.bootstrap_servers
+        self.nodes = list(stage.nodes)
+        """The names of the nodes: `n1`, `n2` and so on."""
+        self.records_produced = 0
+        """The most records that one call of `produce` has written or will write."""
         self.services: list[Service] = []
         self.databases: list[Database] = []
         self.warnings: list[str] = []
@@ -69,6 +81,8 @@ class World:
         self._stage = stage
         self._faults = faults
         self._seconds = seconds
+        self._records_max = records_max
+        """While a run is shrunk, each call of `produce` writes only its first so many records."""
         self._client = ScenarioClient(stage.bootstrap_servers)
         self._pending: list[asyncio.Task[None]] = []
         """The producers and the faults."""
@@ -94,6 +108,7 @@ class World:
         pairs = [record if isinstance(record, tuple) else (None, record) for record in records]
         self._inputs[topic] = None
         encoded = [(_bytes(key), _bytes(value)) for key, value in pairs]
+        self.records_produced = max(self.records_produced, len(encoded[: self._records_max]))
         return self._in_background(self._produce(topic, encoded, self._seconds if seconds is None else seconds))
 
     async def read(self, topic: str, stall_s: float = STALL_S) -> list[Message]:
@@ -108,7 +123,7 @@ class World:
         return messages
 
     async def _read_partition(self, partition: Partition, stall_s: float) -> list[Message]:
-        messages, stable = await self._client.read(partition)
+        messages, stable = await self._read_log(partition)
         if stable:
             return messages
         began, end = time.monotonic(), self._client.unstable[partition].stop
@@ -122,8 +137,13 @@ class World:
                 why = f"a transaction is still open after {stall_s:g} s, and hides the committed records behind it"
                 raise PromiseBroken(f"all records are visible: cannot read {spans(hidden)}: {why}", hidden)
             await asyncio.sleep(QUIET_S)
-            messages, _ = await self._client.read(partition)
+            messages, _ = await self._read_log(partition)
         return messages
+
+    async def _read_log(self, partition: Partition) -> tuple[list[Message], bool]:
+        messages, stable = await self._client.read(partition)
+        self._stage.observed.add_log(partition, messages)
+        return messages, stable
 
     # Services ----------------------------------------------------------------------------------------------------
 
@@ -151,6 +171,7 @@ class World:
                     self._in_background(self._strike(fault))
             if self.databases:
                 self._begin_database_faults()
+        self._stage.watch(arguments)
         stem = name or name_of(code)
         number = 1 + sum(service.name.rpartition("-")[0] == stem for service in self.services)
         self.services.append(Service(self._stage, f"{stem}-{number}", program, launch))
@@ -215,7 +236,48 @@ class World:
     def ledger(self) -> Ledger:
         """A new list that stands for a database."""
         self._ledgers += 1
-        return Ledger(os.path.join(self.home, f"ledger-{self._ledgers}.jsonl"))
+        ledger = Ledger(os.path.join(self.home, f"ledger-{self._ledgers}.jsonl"))
+        self._stage.watch([ledger])
+        return ledger
+
+    # Aimed faults ------------------------------------------------------------------------------------------------
+
+    def stop_node(self, node: str, seconds: float = 60, *, at: float = 0, fault: str = OUTAGE) -> asyncio.Task[None]:
+        """Kill a node `at` seconds from now, and keep it down for `seconds`.  `fault` selects another fault of nodes.
+
+        The task ends when the fault does.  `settled` waits for it.
+        """
+        if node not in self.nodes:
+            raise ValueError(f"there is no node {node!r}: use {', '.join(self.nodes)}")
+        return self._aim(node, "", fault, seconds, at)
+
+    def stop_coordinator(
+        self, group: str, seconds: float = 60, *, at: float = 0, fault: str = OUTAGE
+    ) -> asyncio.Task[None]:
+        """Like `stop_node`, for the node that coordinates the group when the fault strikes."""
+        return self._aim(partial(self.coordinator, group), f"the coordinator of {group}", fault, seconds, at)
+
+    async def coordinator(self, key: str, *, transactional: bool = False) -> str:
+        """Return the name of the node that coordinates a group, or with `transactional` a transactional id."""
+        return self.nodes[await self._client.coordinator(key, transactional) - 1]
+
+    async def leader(self, topic: str, partition: int = 0) -> str:
+        """Return the name of the node that leads a partition."""
+        return self.nodes[await self._client.leader((topic, partition)) - 1]
+
+    async def wait_for(self, moment: str, service: Service | None = None, timeout_s: float = STALL_S) -> None:
+        """Return just after the next such moment of a service, or of any.  Raises TimeoutError if none comes.
+
+        The moments are "assignment", "delivery", "send", "ack", "commit-sent", "commit", "database-commit" and
+        "http-call".
+        """
+        await aiming.wait_for(self._stage, moment, service, timeout_s)
+
+    def _aim(
+        self, node: str | Callable[[], Awaitable[str]], role: str, fault: str, seconds: float, at: float
+    ) -> asyncio.Task[None]:
+        aiming.check_aim(self._stage, fault, seconds, at)
+        return self._in_background(aiming.strike_node(self._stage, node, role, fault, seconds, at))
 
     # Promises ----------------------------------------------------------------------------------------------------
 
@@ -228,7 +290,7 @@ class World:
         while True:
             committed = await self._client.committed(group)
             logs = {
-                partition: await self._client.read(partition)
+                partition: await self._read_log(partition)
                 for topic in names or self._topics_of(group, committed)
                 for partition in await self._client.partitions(topic)
             }
@@ -264,7 +326,8 @@ class World:
             copies = [record for record, its in zip(messages, identities, strict=True) if its == twice]
             locations = " and ".join(f"{named((topic, copy.partition))} at {copy.offset}" for copy in copies[:2])
             text = f"{len(messages) - len(counts)} records of {topic} are duplicates; {twice!r:.80} is in {locations}"
-            raise PromiseBroken(f"nothing twice in the output: {text}")
+            first = {(topic, copies[0].partition): range(copies[0].offset, copies[0].offset + 1)}
+            raise PromiseBroken(f"nothing twice in the output: {text}", first)
 
     def _topics_of(self, group: str, committed: dict[Partition, int]) -> list[str]:
         """A topic of `produce` counts if it is assigned to the group, even if the group never commits any of it."""
@@ -338,7 +401,7 @@ class World:
         partitions, producer = await self._client.partitions(topic), await self._client.producer_id()
         ticks, began = max(1, int(seconds / TICK_S)), time.monotonic()
         queues: dict[Partition, dict[int, list[Pair]]] = {target: {} for target in partitions}
-        for number, pair in enumerate(pairs):
+        for number, pair in enumerate(pairs[: self._records_max]):
             partition = partitions[(number if pair[0] is None else zlib.crc32(pair[0])) % len(partitions)]
             queues[partition].setdefault(number * ticks // len(pairs), []).append(pair)
 

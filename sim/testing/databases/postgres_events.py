@@ -174,9 +174,10 @@ class PostgresDecoder:
             changes = summary(self._changes)
             if committed:
                 self._confirms_commit = True
-                self._recorder.outcome(DATABASE_COMMIT, f"committed in {server}: {changes}")
+                self._recorder.outcome(DATABASE_COMMIT, f"committed in {server}: {changes}", self._changes)
             else:
-                self._recorder.outcome(DATABASE_ROLLBACK, f"was rolled back in {server}, because {reason}: {changes}")
+                text = f"was rolled back in {server}, because {reason}: {changes}"
+                self._recorder.outcome(DATABASE_ROLLBACK, text, self._changes)
         self._changes = []
         self._error = ""
 

@@ -1,11 +1,14 @@
 """This module records what the services do in a database, for the timeline and the report."""
 
+import re
 from typing import Final
 
-from odradek.sim.testing.observed import EVENTS_MAX, STATEMENT, Observed
+from odradek.sim.testing.observed import DATABASE_COMMIT, EVENTS_MAX, STATEMENT, Change, Observed
 from odradek.sim.testing.virtual.network import Network
 
 STATEMENTS_SHOWN: Final = 3
+TARGET: Final = re.compile(r"(insert into|update|delete from|merge into) [^\s(]+|\S*", re.IGNORECASE)
+"""The beginning of a statement that says what it changes: the command, and in SQL also the table."""
 
 
 class Recorder:
@@ -24,10 +27,16 @@ class Recorder:
             self._observed.add(self._life, STATEMENT, text, detail=self.server)
         self._last_statement = text
 
-    def outcome(self, kind: str, text: str) -> None:
-        """Record a commit or a rollback."""
+    def outcome(self, kind: str, text: str, statements: list[str]) -> None:
+        """Record a commit or a rollback of these statements."""
         self._last_statement = ""
-        self._observed.add(self._life, kind, text, detail=self.server)
+        verb = "committed" if kind == DATABASE_COMMIT else "had this rolled back"
+        changes = tuple(
+            Change(f"{target[0]} in {self.server}", statement, f"{verb} in {self.server}: {statement}")
+            for statement in statements
+            if (target := TARGET.match(statement))
+        )
+        self._observed.add(self._life, kind, text, detail=self.server, changes=changes)
 
     def warn_of_real_values(self, what: str) -> None:
         """Warn that the connection has used something that depends on the real machine."""

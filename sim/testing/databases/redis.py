@@ -122,7 +122,7 @@ class RedisDecoder:
         self._unanswered = []
         if not commands or not self._engine.changed_in_step():
             return False
-        self._recorder.outcome(DATABASE_COMMIT, f"committed in {self._recorder.server}: {summary(commands)}")
+        self._recorder.outcome(DATABASE_COMMIT, f"committed in {self._recorder.server}: {summary(commands)}", commands)
         return True
 
     def waits(self) -> None:

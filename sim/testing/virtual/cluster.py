@@ -4,7 +4,8 @@ Invariant: `digest` covers every byte that the application sent, and its time. T
 run.
 """
 
-from collections.abc import Callable, Mapping
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from hashlib import blake2b
 from typing import Any, Final
@@ -17,12 +18,14 @@ from odradek.core.types import MS
 from odradek.sim.checkers.settled import unsettled
 from odradek.sim.plans.draw import draw_deaths
 from odradek.sim.plans.plan import PORT, Plan, configured
+from odradek.sim.testing.faults import OUTAGE
 from odradek.sim.testing.observed import Observed
 from odradek.sim.testing.stage import Launch, Program, cluster_variables
 from odradek.sim.testing.virtual.escapes import Escapes
 from odradek.sim.testing.virtual.lives import SCENARIO, Lives, VirtualProcess
 from odradek.sim.testing.virtual.network import LOCALHOST, Endpoint, Network, parse_endpoint
-from odradek.sim.testing.virtual.threads import SECOND, Scheduler, SimulatedProcess
+from odradek.sim.testing.virtual.threads import SECOND, Scheduler, SimulatedProcess, SimulatedThread
+from odradek.sim.testing.virtual.watching import Watcher
 from odradek.sim.testing.virtual.wire import ConnectionTap, Conversation
 from odradek.sim.world import World
 from odradek.sim.world.faults import KINDS, Faults
@@ -82,7 +85,9 @@ class VirtualStage:
 
     sees_wire = True
 
-    def __init__(self, seed: int, nodes: int, config: Mapping[str, str], escapes: Escapes, lives: Lives) -> None:
+    def __init__(
+        self, seed: int, nodes: int, config: Mapping[str, str], escapes: Escapes, lives: Lives, output_path: str
+    ) -> None:
         plan = _plan(seed, nodes, config)
         self.world = World(plan.seed, hashed=False)
         self.net = Net(self.world, plan.net)
@@ -95,11 +100,13 @@ class VirtualStage:
         self._hash = blake2b(digest_size=8)
         self._topics: dict[bytes, str] = {}
         self._conversations: dict[str, Conversation] = {}
+        self._outages: Counter[str] = Counter()
+        """For each node, the number of its outages that have not ended."""
         self.nodes = list(self._hosts)
         self.bootstrap_servers = ",".join(f"{name}:{PORT}" for name in self.nodes)
         Scheduler.active = Scheduler(self.world, escapes.watch)
-        Scheduler.active.before_turn = lives.before_turn
-        Scheduler.active.after_turn = escapes.after_turn
+        Scheduler.active.before_turn = self._before_turn
+        Scheduler.active.after_turn = self._after_turn
         self.network = Network.active = Network(self.net, self._tap, escapes)
         for node in self.nodes:
             self.network.add_host(node, node)
@@ -107,6 +114,15 @@ class VirtualStage:
         self._start_nodes()
         began = self.world.now
         self.observed = Observed(lambda: (self.world.now - began) // MS)
+        self._watcher = Watcher(self.observed, output_path)
+
+    def _before_turn(self, thread: SimulatedThread) -> None:
+        self._lives.before_turn(thread)
+        self._watcher.begin_turn(thread.process.name)
+
+    def _after_turn(self, thread: SimulatedThread) -> None:
+        self._escapes.after_turn(thread)
+        self._watcher.end_turn()
 
     def _start_nodes(self) -> None:
         """One node starts earlier, and stands still until its first election is due.  Nodes that start together would
@@ -156,6 +172,9 @@ class VirtualStage:
     def add_host(self, host: str, service: str) -> None:
         self.network.add_host(host, service)
 
+    def watch(self, values: Iterable[object]) -> None:
+        self._watcher.watch(values)
+
     def can(self, fault: str) -> bool:
         return len(self.nodes) > 1 or fault not in ("node-alone", "node-power")
 
@@ -164,9 +183,26 @@ class VirtualStage:
             self.net.block(way, int(seconds * 1000))
 
     def strike(self, fault: str, node: str, seconds: float) -> None:
+        if fault == OUTAGE:
+            self.world.soon(partial(self._begin_outage, self._hosts[node], int(seconds * SECOND)))
+            return
         kind, options = NODE_FAULTS[fault]
         options = {**options, "ms": int(seconds * 1000), "down_ms": int(seconds * 1000)}
         self.world.soon(partial(KINDS[kind].apply, self._faults, self._hosts[node], options))
+
+    def _begin_outage(self, host: Host, duration_ns: int) -> None:
+        """The node stays down for the whole time, also if a shorter fault of it ends meanwhile."""
+        self._outages[host.name] += 1
+        self._faults.gone[host.name] = None
+        if host.node is not None:
+            host.kill()
+        self.world.after(duration_ns, "fault", partial(self._end_outage, host))
+
+    def _end_outage(self, host: Host) -> None:
+        self._outages[host.name] -= 1
+        if not self._outages[host.name]:
+            del self._faults.gone[host.name]
+            self._faults.up(host)
 
     def _tap(self, process: SimulatedProcess, peer: str) -> ConnectionTap:
         def digest(data: bytes) -> None:

@@ -18,15 +18,22 @@ from odradek.core.wire.primitives import WireError
 from odradek.core.wire.structs import decode_versioned
 from odradek.sim.testing.batches import batches_in
 from odradek.sim.testing.observed import (
+    ABORTED,
     ACK,
     ASSIGNED,
     COMMIT,
     COMMIT_SENT,
     DEFECT,
     DELIVERY,
+    LEFT,
+    READ_UNCOMMITTED,
     REFUSED,
+    RESET,
+    SEND,
     TRANSACTION,
+    WITHOUT_ALL_ACKS,
     WITHOUT_OFFSETS,
+    WRITE_REFUSED,
     Observed,
     Partition,
     named,
@@ -35,6 +42,9 @@ from odradek.sim.testing.observed import (
 
 PRODUCE, FETCH, LIST_OFFSETS, METADATA, OFFSET_COMMIT, OFFSET_FETCH = 0, 1, 2, 3, 8, 9
 HEARTBEAT, SYNC_GROUP, END_TXN, TXN_OFFSET_COMMIT = 12, 14, 26, 28
+LEAVE_GROUP, CONSUMER_GROUP_HEARTBEAT = 13, 68
+LATEST: Final = -1
+"""The timestamp with which ListOffsets asks for the end of a partition."""
 FENCED: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.ILLEGAL_GENERATION, ErrorCode.FENCED_INSTANCE_ID)
 STALE_LOOKUPS_MAX: Final = 30
 
@@ -52,11 +62,23 @@ class Conversation:
         self._unanswered: dict[Partition, str] = {}
         """The partitions whose committed offset it asked for in vain, with the error."""
         self._stale_lookups = 0
+        self._without_commit: set[Partition] = set()
+        """The partitions for which OffsetFetch found no offset, and which it has not fetched since."""
+        self._latest: dict[Partition, int] = {}
+        """The ends of partitions that it has looked up."""
 
     def asked(self, request: Request) -> None:
         """The service has sent this request."""
         if request.api_key == OFFSET_COMMIT and (offsets := self._offsets_of(request)):
             self._add(COMMIT_SENT, f"sent a commit of {spans(offsets)}", offsets)
+        elif request.api_key == PRODUCE:
+            self._sent_records(request)
+        elif request.api_key == FETCH and self._without_commit:
+            self._began_to_fetch(request)
+        elif request.api_key == LEAVE_GROUP or (
+            request.api_key == CONSUMER_GROUP_HEARTBEAT and request.body.member_epoch < 0
+        ):
+            self._add(LEFT, f"left the group {request.body.group_id}")
 
     def answered(self, request: Request, response: Any) -> None:
         """The service has read this response."""
@@ -64,8 +86,29 @@ class Conversation:
         if handler is not None:
             handler(self, request, response)
 
-    def _add(self, kind: str, text: str, offsets: dict[Partition, range] | None = None) -> None:
-        self._observed.add(self._life, kind, text, offsets, self._group)
+    def _add(self, kind: str, text: str, offsets: dict[Partition, range] | None = None, **fields: Any) -> None:
+        self._observed.add(self._life, kind, text, offsets, self._group, **fields)
+
+    def _batches_of(self, request: Request) -> dict[Partition, bytes]:
+        return {
+            (self._name(topic), partition.index): bytes(partition.records or b"")
+            for topic in request.body.topic_data
+            for partition in topic.partition_data
+        }
+
+    def _sent_records(self, request: Request) -> None:
+        batches = self._batches_of(request)
+        tag = "" if request.body.acks == -1 else WITHOUT_ALL_ACKS
+        self._add(SEND, f"sent records to {', '.join(map(named, batches))}", tag=tag, batches=batches)
+
+    def _began_to_fetch(self, request: Request) -> None:
+        for topic in request.body.topics:
+            for wanted in topic.partitions:
+                partition, offset = (self._name(topic), wanted.partition), wanted.fetch_offset
+                if partition in self._without_commit and 0 < offset == self._latest.get(partition):
+                    text = f"found no committed offset for {named(partition)}, and began at its end, at {offset}"
+                    self._add(RESET, text, {partition: range(offset, offset)})
+                self._without_commit.discard(partition)
 
     def _name(self, topic: Any) -> str:
         return getattr(topic, "name", None) or getattr(topic, "topic", None) or self._topics[bytes(topic.topic_id)]
@@ -75,11 +118,8 @@ class Conversation:
         self._stale_lookups = 0
 
     def _produce(self, request: Request, response: Any) -> None:
-        counts = {
-            (self._name(topic), partition.index): sum(parse(batch).count for batch in batches_in(partition.records))
-            for topic in request.body.topic_data
-            for partition in topic.partition_data
-        }
+        sent = self._batches_of(request)
+        counts = {partition: sum(parse(batch).count for batch in batches_in(sent[partition])) for partition in sent}
         written = {
             (self._name(topic), partition.index): range(partition.base_offset, partition.base_offset + count)
             for topic in response.responses
@@ -87,7 +127,13 @@ class Conversation:
             if not partition.error_code and (count := counts[self._name(topic), partition.index])
         }
         if written:
-            self._add(ACK, f"wrote {spans(written)}", written)
+            self._add(ACK, f"wrote {spans(written)}", written, batches={at: sent[at] for at in written})
+        for topic in response.responses:
+            for result in topic.partition_responses:
+                if result.error_code:
+                    partition = self._name(topic), result.index
+                    text = f"had its write to {named(partition)} refused with {_error(result.error_code)}"
+                    self._add(WRITE_REFUSED, text, batches={partition: sent[partition]})
 
     def _fetch(self, request: Request, response: Any) -> None:
         asked = {(self._name(t), one.partition): one.fetch_offset for t in request.body.topics for one in t.partitions}
@@ -98,17 +144,23 @@ class Conversation:
             self._add(DEFECT, f"{_library(request)} {text}", at)
             self._unanswered.clear()
         delivered = {}
+        batches = {}
         for topic in response.responses:
             for one in topic.partitions:
                 partition, headers = (self._name(topic), one.partition_index), list(map(parse, batches_in(one.records)))
                 if any(not header.is_control for header in headers):
                     delivered[partition] = range(self._positions.get(partition, 0), headers[-1].next_offset)
+                    batches[partition] = bytes(one.records)
         if delivered:
-            self._add(DELIVERY, f"received {spans(delivered)}", delivered)
+            tag = "" if request.body.isolation_level else READ_UNCOMMITTED
+            self._add(DELIVERY, f"received {spans(delivered)}", delivered, tag=tag, batches=batches)
 
     def _list_offsets(self, request: Request, response: Any) -> None:
+        timestamps = {(t.name, p.partition_index): p.timestamp for t in request.body.topics for p in t.partitions}
         for topic in response.topics:
             for one in topic.partitions:
+                if not one.error_code and timestamps.get((topic.name, one.partition_index)) == LATEST:
+                    self._latest[topic.name, one.partition_index] = one.offset
                 self._stale_lookups += one.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
                 if self._stale_lookups == STALE_LOOKUPS_MAX and one.error_code:
                     partition = (topic.name, one.partition_index)
@@ -123,6 +175,10 @@ class Conversation:
                 self._unanswered.pop((self._name(topic), index), None)
                 if answer.error_code:
                     self._unanswered[self._name(topic), index] = _error(answer.error_code)
+        for topic in answer.topics:
+            for fetched in topic.partitions:
+                if fetched.committed_offset < 0 and not fetched.error_code:
+                    self._without_commit.add((self._name(topic), fetched.partition_index))
 
     def _offsets_of(self, request: Request) -> dict[Partition, range]:
         self._group = request.body.group_id
@@ -151,11 +207,11 @@ class Conversation:
             return
         offsets, self._in_transaction = self._in_transaction, {}
         if not request.body.committed:
-            self._add(TRANSACTION, "aborted a transaction")
+            self._add(TRANSACTION, "aborted a transaction", tag=ABORTED)
         elif offsets:
             self._add(COMMIT, f"committed a transaction with {spans(offsets)}", offsets)
         else:
-            self._add(TRANSACTION, f"committed a transaction {WITHOUT_OFFSETS}")
+            self._add(TRANSACTION, f"committed a transaction {WITHOUT_OFFSETS}", tag=WITHOUT_OFFSETS)
 
     def _sync_group(self, request: Request, response: Any) -> None:
         self._group = request.body.group_id
@@ -163,6 +219,19 @@ class Conversation:
             given = dict.fromkeys(_assigned(bytes(response.assignment)), range(0))
             names = ", ".join(map(named, sorted(given))) or "nothing"
             self._add(ASSIGNED, f"got {names} in generation {request.body.generation_id}", given)
+
+    def _consumer_group_heartbeat(self, request: Request, response: Any) -> None:
+        self._group = request.body.group_id
+        if response.error_code in (*FENCED, ErrorCode.FENCED_MEMBER_EPOCH):
+            self._add(REFUSED, f"learned that it is no longer a member: {_error(response.error_code)}")
+        elif response.assignment is not None:
+            given = {
+                (self._topics.get(bytes(topic.topic_id), "(unknown topic)"), index): range(0)
+                for topic in response.assignment.topic_partitions
+                for index in topic.partitions
+            }
+            names = ", ".join(map(named, sorted(given))) or "nothing"
+            self._add(ASSIGNED, f"got {names} in epoch {response.member_epoch}", given)
 
     def _heartbeat(self, request: Request, response: Any) -> None:
         if response.error_code in FENCED:
@@ -178,6 +247,7 @@ HANDLERS: Final = {
     OFFSET_FETCH: Conversation._offset_fetch,
     HEARTBEAT: Conversation._heartbeat,
     SYNC_GROUP: Conversation._sync_group,
+    CONSUMER_GROUP_HEARTBEAT: Conversation._consumer_group_heartbeat,
     END_TXN: Conversation._end_transaction,
     TXN_OFFSET_COMMIT: Conversation._commit,
 }

@@ -1,0 +1,143 @@
+"""This module notices what a service prints, and what it adds to a ledger or to a container that it shares.
+
+None of this passes the network. But only one thread runs at a time, so whatever is new after a turn was done by the
+process of that turn. The watcher also looks before each other event, which keeps the order within a turn.
+
+Invariant: it only reads, and runs no code of the application, so it cannot change the steps of a run.
+"""
+
+import os
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from operator import is_
+from typing import Any, Final
+
+from odradek.sim.testing.ledger import Ledger
+from odradek.sim.testing.observed import EVENTS_MAX, OUTPUT, OVERWRITES, STORED, Change, Observed
+from odradek.sim.testing.virtual.lives import SCENARIO
+
+LINE_CHARS_MAX: Final = 300
+OUTPUT_LINES_MAX: Final = 50_000
+DICT_ITEMS_MAX: Final = 200
+"""A dict is compared after each turn, so a larger one is not watched."""
+ITEMS_SHOWN: Final = 12
+_open: Final = os.open
+"""A life closes the files that it opens through the replacement of this function."""
+
+
+class FileTail:
+    """A tail returns the lines that were appended to a file since it last looked."""
+
+    def __init__(self, path: str) -> None:
+        self._path = path
+        self._position = 0
+
+    def new_text(self) -> str:
+        try:
+            size = os.stat(self._path).st_size
+        except FileNotFoundError:
+            return ""
+        if size <= self._position:
+            return ""
+        descriptor = _open(self._path, os.O_RDONLY)
+        try:
+            data = os.pread(descriptor, size - self._position, self._position)
+        finally:
+            os.close(descriptor)
+        self._position = size
+        return data.decode(errors="replace")
+
+
+class Watcher:
+    """The watcher of a run turns output and stored values into events of the process that is running."""
+
+    def __init__(self, observed: Observed, output_path: str) -> None:
+        self._observed = observed
+        self._output = FileTail(output_path)
+        self._output_lines = 0
+        self._unfinished_lines: dict[str, str] = {}
+        """For each process, what it has printed after its last line break."""
+        self._ledgers: dict[str, FileTail] = {}
+        self._containers: dict[int, tuple[str, Any]] = {}
+        """The name and the object of each list and dict, by its address."""
+        self._lengths: dict[int, int] = {}
+        self._copies: dict[int, dict[object, object]] = {}
+        self._process = ""
+        """The name of the process that holds the baton; empty while the world does."""
+        observed.before_event = self._look
+
+    def watch(self, values: Iterable[object]) -> None:
+        """Watch the ledgers, lists and dicts among these values from now on."""
+        for value in values:
+            if isinstance(value, Ledger):
+                self._ledgers.setdefault(os.path.basename(value.path).removesuffix(".jsonl"), FileTail(value.path))
+            elif isinstance(value, list | dict) and id(value) not in self._containers:
+                kind = "list" if isinstance(value, list) else "dict"
+                number = 1 + sum(name.startswith(kind) for name, _ in self._containers.values())
+                self._containers[id(value)] = f"{kind}-{number}", value
+                self._lengths[id(value)] = len(value)
+                self._copies[id(value)] = dict(value) if isinstance(value, dict) else {}
+
+    def begin_turn(self, process: str) -> None:
+        self._process = process
+
+    def end_turn(self) -> None:
+        self._look()
+        self._process = ""
+
+    def _look(self) -> None:
+        if not (process := self._process):
+            return
+        self._process = ""  # The events that are added here must not cause another look.
+        if text := self._output.new_text():
+            self._printed(process, text)
+        for change, tag in self._changes():
+            if process != SCENARIO and len(self._observed.events) < EVENTS_MAX // 2:
+                self._observed.add(process, STORED, change.description, changes=(change,), tag=tag)
+            elif process != SCENARIO:
+                self._observed.is_complete = False
+        self._process = process
+
+    def _printed(self, process: str, text: str) -> None:
+        *lines, rest = (self._unfinished_lines.pop(process, "") + text).split("\n")
+        self._unfinished_lines[process] = rest[:LINE_CHARS_MAX]
+        for line in filter(str.strip, lines):
+            self._output_lines += 1
+            if self._output_lines < OUTPUT_LINES_MAX:
+                self._observed.add(process, OUTPUT, line[:LINE_CHARS_MAX])
+            elif self._output_lines == OUTPUT_LINES_MAX:
+                self._observed.add(process, OUTPUT, f"(the output after {OUTPUT_LINES_MAX:,} lines is left out)")
+
+    def _changes(self) -> Iterator[tuple[Change, str]]:
+        """Yield each new change with the tag of its event."""
+        for name, tail in self._ledgers.items():
+            for line in tail.new_text().splitlines():
+                yield Change(name, line[:LINE_CHARS_MAX], f"added {line[:LINE_CHARS_MAX]} to {name}"), ""
+        for address, (name, container) in self._containers.items():
+            if isinstance(container, list):
+                for text in map(_shown, container[self._lengths[address] :]):
+                    yield Change(name, text, f"added {text} to {name}"), ""
+                self._lengths[address] = len(container)
+            elif len(container) <= DICT_ITEMS_MAX:
+                for key, value in self._new_items(address, container):
+                    description = f"set {name}[{_shown(key)}] to {_shown(value)}"
+                    yield Change(name, f"{_shown(key)} {_shown(value)}", description), OVERWRITES
+
+    def _new_items(self, address: int, container: dict[object, object]) -> list[tuple[object, object]]:
+        before = self._copies[address]
+        if len(before) == len(container) and all(map(is_, before.values(), container.values())):
+            return []
+        self._copies[address] = dict(container)
+        return [(key, value) for key, value in container.items() if key not in before or before[key] is not value]
+
+
+def _shown(value: object, depth: int = 0) -> str:
+    """Return a value as text. `repr` would run code of the application for its own classes."""
+    if value is None or type(value) in (bool, float, str, bytes) or (type(value) is int and value.bit_length() < 999):
+        return repr(value)[:LINE_CHARS_MAX]
+    if depth < 2 and isinstance(value, list | tuple):
+        return "(" + ", ".join(_shown(item, depth + 1) for item in value[:ITEMS_SHOWN]) + ")"
+    if depth < 2 and isinstance(value, dict):
+        items = islice(value.items(), ITEMS_SHOWN)
+        return "{" + ", ".join(f"{_shown(key, 2)}: {_shown(item, depth + 1)}" for key, item in items) + "}"
+    return f"<{type(value).__name__}>"
