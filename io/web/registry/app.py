@@ -14,7 +14,8 @@ from starlette.types import Receive, Scope, Send
 from odradek.io.web.registry.client import MEDIA_TYPE
 from odradek.io.web.registry.dispatch import Asked, Dispatcher
 from odradek.io.web.registry.errors import Code, RegistryError, brief
-from odradek.io.web.registry.rules.records import encoded
+from odradek.io.web.registry.responses import JSON_MEDIA_TYPE, PROTOBUF_MEDIA_TYPE, HttpResponse, failure
+from odradek.io.web.registry.rules.artifacts import is_apicurio
 
 ANSWERED = (MEDIA_TYPE, "application/vnd.schemaregistry+json", "application/json")
 """The media types of responses, in the order of preference."""
@@ -36,32 +37,47 @@ class RegistryApp:
         if scope["type"] != "http":
             return
         request = Request(scope, receive)
-        media_type = MEDIA_TYPE
+        target = (scope["raw_path"] + b"?" + scope["query_string"]).decode("latin-1")
+        media_type = JSON_MEDIA_TYPE if is_apicurio(target) else MEDIA_TYPE
         try:
-            media_type = _negotiated(request.headers.get("accept") or "*/*")
+            if not is_apicurio(target):
+                media_type = _negotiated(request.headers.get("accept") or "*/*")
             if reason := self._failure():
                 raise RegistryError(Code.STORE, f"The registry has stopped: {reason}")
-            reply = await self._dispatcher.answer(await _asked(request))
-            response = Response(reply.body, reply.status, HEADERS, media_type)
+            response = await self._dispatcher.answer(await _asked(request, target))
         except RegistryError as error:
-            response = refusal(error.code, str(error), media_type)
+            response = failure(error, target)
         except Exception:
-            await refusal(Code.INTERNAL, "Internal error: the registry's log has the details")(scope, receive, send)
+            internal = RegistryError(Code.INTERNAL, "Internal error: the registry's log has the details")
+            await _for_asgi(failure(internal, target), media_type)(scope, receive, send)
             raise
-        await response(scope, receive, send)
+        await _for_asgi(response, media_type)(scope, receive, send)
 
 
-def refusal(code: int, text: str, media_type: str = MEDIA_TYPE) -> Response:
-    """The response for an error."""
-    error = RegistryError(code, text)
-    return Response(encoded({"error_code": error.code, "message": text}), error.status, HEADERS, media_type)
+class Refusal(Response):
+    """The response for a request that the web server rejects before it reaches the registry, such as one without a
+    login. Its body takes the form of the request's API when it is sent."""
+
+    def __init__(self, code: int, text: str) -> None:
+        self._error = RegistryError(code, text)
+        super().__init__(failure(self._error).body, self._error.status, HEADERS, MEDIA_TYPE)
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if is_apicurio(scope["path"]):
+            self.body = failure(self._error, scope["path"]).body
+            self.headers.update({"content-type": JSON_MEDIA_TYPE, "content-length": str(len(self.body))})
+        await super().__call__(scope, receive, send)
 
 
-async def _asked(request: Request) -> Asked:
+def _for_asgi(response: HttpResponse, media_type: str) -> Response:
+    return Response(response.body, response.status, {**HEADERS, **response.headers}, media_type)
+
+
+async def _asked(request: Request, target: str) -> Asked:
     body, sent_as = await request.body(), _bare(request.headers.get("content-type", ""))
-    if body and sent_as not in READ:
-        raise RegistryError(Code.MEDIA_TYPE, f"The Content-Type {brief(sent_as)} is not supported: use {MEDIA_TYPE}")
-    target = (request.scope["raw_path"] + b"?" + request.scope["query_string"]).decode("latin-1")
+    if body and sent_as not in READ and not (sent_as == PROTOBUF_MEDIA_TYPE and is_apicurio(target)):
+        usual = JSON_MEDIA_TYPE if is_apicurio(target) else MEDIA_TYPE
+        raise RegistryError(Code.MEDIA_TYPE, f"The Content-Type {brief(sent_as)} is not supported: use {usual}")
     return Asked("GET" if request.method == "HEAD" else request.method, target, request.headers, body)
 
 

@@ -24,9 +24,9 @@ from odradek.io.web.registry.deciding import Decision, NeedsTime
 from odradek.io.web.registry.election import Election, Term
 from odradek.io.web.registry.errors import Code, RegistryError, brief
 from odradek.io.web.registry.lane import Lane
+from odradek.io.web.registry.responses import HttpResponse, success
 from odradek.io.web.registry.rules.call import Change
 from odradek.io.web.registry.rules.library import Library
-from odradek.io.web.registry.rules.records import encoded
 from odradek.io.web.registry.rules.routes import route
 from odradek.io.web.registry.topic import Tail
 from odradek.io.web.registry.writer import Deposed, Writer
@@ -86,7 +86,7 @@ class Dispatcher:
         for lane in (self._deciding, self._deciding_slowly, self._forwarding, self._writing, self._probing):
             lane.close()
 
-    async def answer(self, asked: Asked) -> Reply:
+    async def answer(self, asked: Asked) -> HttpResponse:
         """Handle a request, and return its response. Raises `RegistryError`."""
         own = self._tail.place.topic
         if asked.headers.get(TOPIC, own) != own:
@@ -97,7 +97,7 @@ class Dispatcher:
         try:
             async with asyncio.timeout(ANSWER_S):
                 change = await self._decide(decision, cautious=asked.method != "GET")
-                return await self._change(asked, decision) if change.entries else _reply(change.answer)
+                return await self._change(asked, decision) if change.entries else success(change.answer)
         except TimeoutError:
             why = "a change may or may not have been stored"
             raise RegistryError(Code.TIMEOUT, f"The request took more than {ANSWER_S:.0f} s: {why}") from None
@@ -138,7 +138,7 @@ class Dispatcher:
             async with asyncio.timeout(CATCH_UP_S):
                 await self._probing.run(job)
 
-    async def _change(self, asked: Asked, decision: Decision) -> Reply:
+    async def _change(self, asked: Asked, decision: Decision) -> HttpResponse:
         deadline = time.monotonic() + LEADER_WAIT_S
         failure = RegistryError(Code.NO_LEADER, "The leader is not known: an election is in progress")
         while time.monotonic() < deadline:
@@ -148,7 +148,7 @@ class Dispatcher:
             if term is not None and term.own:
                 try:
                     with suppress(Deposed):
-                        return _reply(await self._writing.run(partial(self._commit, decision, term)))
+                        return success(await self._writing.run(partial(self._commit, decision, term)))
                 except NeedsTime:
                     await self._deciding_slowly.run(decision.slowly)
                     deadline = time.monotonic() + LEADER_WAIT_S
@@ -167,7 +167,7 @@ class Dispatcher:
             raise Deposed
         return self._writer.commit(decision.for_writer, term.generation)
 
-    async def _forward(self, asked: Asked, term: Term) -> Reply:
+    async def _forward(self, asked: Asked, term: Term) -> HttpResponse:
         if FORWARDED in asked.headers:
             raise RegistryError(Code.NO_LEADER, "The leader has just changed: try again")
         if self._secure and not term.url.startswith("https:"):
@@ -183,7 +183,7 @@ class Dispatcher:
         if reply.status == 500 and b'"error_code":%d' % Code.NO_LEADER in reply.body:
             raise NoAnswer("it has changed", sent=False, passing=True)
         await self._catch_up()  # The client may read its own change here next.
-        return reply
+        return HttpResponse(reply.status, reply.body)
 
     async def _while_leading(self, url: str, job: Callable[[], Reply]) -> Reply:
         """Run `job`, which forwards a request to the leader at `url`. A leader that hangs is given up as soon as it has
@@ -199,9 +199,3 @@ class Dispatcher:
             return pending.result()
         finally:
             pending.cancel()
-
-
-def _reply(answer: object) -> Reply:
-    if answer is None:
-        return Reply(204, b"")
-    return Reply(200, answer.encode(errors="replace") if isinstance(answer, str) else encoded(answer))

@@ -27,6 +27,8 @@ class Code(IntEnum):
     NO_CONFIG = 40408
     NO_MODE = 40409
     INCOMPATIBLE = 40901
+    ARTIFACT_EXISTS = 409
+    """Only in Apicurio's API."""
     BAD_SCHEMA = 42201
     BAD_VERSION = 42202
     BAD_LEVEL = 42203

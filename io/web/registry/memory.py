@@ -11,12 +11,11 @@ from odradek.core.types import VERSION
 from odradek.io.web.registry.budget import Budget
 from odradek.io.web.registry.client import MEDIA_TYPE
 from odradek.io.web.registry.errors import RegistryError
+from odradek.io.web.registry.responses import JSON_MEDIA_TYPE, HttpResponse, failure, success
+from odradek.io.web.registry.rules.artifacts import is_apicurio
 from odradek.io.web.registry.rules.library import Library
-from odradek.io.web.registry.rules.records import encoded
 from odradek.io.web.registry.rules.routes import route
 from odradek.io.web.registry.rules.state import State
-
-HEADERS = {"content-type": MEDIA_TYPE}
 
 
 class Request(Protocol):
@@ -42,15 +41,17 @@ class InMemoryRegistry:
 
     def __call__(self, request: Request) -> tuple[int, bytes, dict[str, str]]:
         """Return the status, the body and the headers of the response."""
+        status, body, headers = self._respond(request)
+        return status, body, {"content-type": JSON_MEDIA_TYPE if is_apicurio(request.target) else MEDIA_TYPE, **headers}
+
+    def _respond(self, request: Request) -> HttpResponse:
         method = "GET" if request.method == "HEAD" else request.method
         try:
             with Budget().active():
                 entries, response = route(self._library, method, request.target, request.body).decide()
         except RegistryError as error:
-            return error.status, encoded({"error_code": error.code, "message": str(error)}), HEADERS
+            return failure(error, request.target)
         for entry in entries:
             skipped = self._library.state.apply(entry.key, entry.value, time.time_ns() // 1_000_000)
             assert skipped is None, skipped
-        if response is None:
-            return 204, b"", HEADERS
-        return 200, response.encode(errors="replace") if isinstance(response, str) else encoded(response), HEADERS
+        return success(response)

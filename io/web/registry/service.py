@@ -19,7 +19,7 @@ from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError, Unreachable
-from odradek.io.web.registry.app import RegistryApp, refusal
+from odradek.io.web.registry.app import Refusal, RegistryApp
 from odradek.io.web.registry.client import trusting
 from odradek.io.web.registry.dispatch import Dispatcher
 from odradek.io.web.registry.election import SESSION_TIMEOUT_MS, Election
@@ -107,7 +107,7 @@ class SchemaRegistry:
         )
         parts.callback(self._ending.set)
         app = RegistryApp(dispatcher, lambda: self._failure)
-        parts.enter_context(WebServer(app, site, body_bytes_max=BODY_BYTES_MAX, refusal=refusal))
+        parts.enter_context(WebServer(app, site, body_bytes_max=BODY_BYTES_MAX, refusal=Refusal))
 
     def _repeat(
         self, name: str, step: Callable[[], None], pause_s: float, *last: Callable[[], None]

@@ -96,6 +96,14 @@ def bounded_name(name: str) -> str:
     return name
 
 
+def tags_in(element: Document, location: str) -> set[tuple[str, str]]:
+    """Return (location, tag) for each tag of one element of an Avro schema or a JSON Schema."""
+    tags = element.get("confluent:tags")
+    tags = tags if isinstance(tags, list) else []
+    spend(1 + len(tags))
+    return {(location, tag) for tag in tags if isinstance(tag, str)}
+
+
 def has_maps(source: Source) -> bool:
     """False if no Protobuf map is written as `map<>`."""
     return source.kind == PROTOBUF and re.search(r"map\s*+<", source.text) is not None

@@ -12,7 +12,7 @@ from odradek.io.web.registry.formats.avro_rules import AvroRules
 from odradek.io.web.registry.formats.avro_types import ELEMENT, AvroField, AvroType, Declarations
 from odradek.io.web.registry.formats.comparison import Finding, Sides, Steps
 from odradek.io.web.registry.jsontext import Document, read_json, write_json
-from odradek.io.web.registry.source import Imports
+from odradek.io.web.registry.source import Imports, tags_in
 
 NAME, ASCII_NAME = (re.compile(r"[^\W\d]\w*", flags) for flags in (re.UNICODE, re.ASCII))
 DECIMAL = re.compile(r"[-+]?(\d{1,99}\.?\d{0,99}|\.\d{1,99})([eE][-+]?\d{1,2})?", re.ASCII)
@@ -49,6 +49,20 @@ class AvroSchema:
 
     def former_text(self, normalize: bool) -> str:
         return write_json(AvroWriter(set(self._foreign), normalize, verbatim=True).json(self.root, ""))
+
+    def broad_identity(self) -> str:
+        return ""
+
+    def level_3_text(self, normalize: bool) -> str:
+        return self.normalized() if normalize else self.text
+
+    def tags(self) -> set[tuple[str, str]]:
+        tags = set()
+        for name, named in self._own.items():
+            tags |= tags_in(named.json, name)
+            for field in named.fields:
+                tags |= tags_in(field.json, f"{name}.{field.name}")
+        return tags
 
     def top_fields(self) -> set[str]:
         return {field.name for field in self.root.fields}

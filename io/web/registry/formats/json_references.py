@@ -40,6 +40,8 @@ class Documents:
         """The schemas that have a name, by URI and anchor."""
         self._add("", root)
         named = {name: read_json(text) for name, text in imports}
+        self.imported = named
+        """The referenced schemas, by the name of their reference."""
         for name, document in named.items():
             self._add(name, document)
         homes = dict.fromkeys(_joined(self._base(schema, ""), "_") for schema in (root, *named.values()))

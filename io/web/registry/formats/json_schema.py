@@ -8,13 +8,14 @@ from contextlib import contextmanager
 
 from odradek.io.web.registry.errors import InvalidSchema, brief
 from odradek.io.web.registry.formats.comparison import Finding, Sides
+from odradek.io.web.registry.formats.json_bundle import subschemas
 from odradek.io.web.registry.formats.json_keywords import check_keywords
 from odradek.io.web.registry.formats.json_references import Documents
 from odradek.io.web.registry.formats.json_rules import JsonRules
 from odradek.io.web.registry.formats.json_shapes import Shape, Shapes
 from odradek.io.web.registry.formats.once import once
 from odradek.io.web.registry.jsontext import read_json, write_json
-from odradek.io.web.registry.source import Imports
+from odradek.io.web.registry.source import Imports, tags_in
 
 
 class JsonSchema:
@@ -37,6 +38,16 @@ class JsonSchema:
 
     def former_text(self, normalize: bool) -> str:
         return self.identity(normalize)
+
+    def broad_identity(self) -> str:
+        return ""
+
+    def level_3_text(self, normalize: bool) -> str:
+        return self.normalized() if normalize else self.text
+
+    def tags(self) -> set[tuple[str, str]]:
+        root = self._json if isinstance(self._json, dict) else {}
+        return {tag for pointer, schema in subschemas(root) for tag in tags_in(schema, pointer)}
 
     def top_fields(self) -> set[str]:
         properties = self._json.get("properties") if isinstance(self._json, dict) else None

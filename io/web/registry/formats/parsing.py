@@ -42,8 +42,17 @@ class Parsed(Protocol):
     def identity(self, normalize: bool = False) -> str:
         """A text that is equal for two spellings of one schema."""
 
+    def broad_identity(self) -> str:
+        """For Protobuf only: a text that is equal for schemas with the same `identity` or the same normalized text."""
+
     def former_text(self, normalize: bool) -> str:
-        """The text that earlier releases stored for it."""
+        """The text that releases up to 0.2.0 stored for it."""
+
+    def level_3_text(self, normalize: bool) -> str:
+        """The text that release 0.3.0 stored for it."""
+
+    def tags(self) -> set[tuple[str, str]]:
+        """The tags that are written in the schema, each as (location, tag). Rules select fields by these tags."""
 
     def top_fields(self) -> set[str]:
         """The names of the fields of its outermost types."""

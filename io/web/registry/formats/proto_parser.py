@@ -14,6 +14,7 @@ from google.protobuf.descriptor_pb2 import DescriptorProto, FileDescriptorProto
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto as Field
 from google.protobuf.text_encoding import CEscape
 
+from odradek.io.web.registry.budget import spend
 from odradek.io.web.registry.formats.proto_options import add_written
 from odradek.io.web.registry.formats.proto_positions import MAP_ENTRY, declare_entry
 from odradek.io.web.registry.formats.proto_tokens import INTEGER, Tokens
@@ -21,15 +22,26 @@ from odradek.io.web.registry.jsontext import INT_MAX
 
 NAMED_TYPES = (Field.TYPE_GROUP, Field.TYPE_MESSAGE, Field.TYPE_ENUM)
 SCALARS = {name[5:].lower(): number for name, number in Field.Type.items() if number not in NAMED_TYPES}
+MAP_KEYS = SCALARS.keys() - {"float", "double", "bytes"}
 LABELS = {name[6:].lower(): number for name, number in Field.Label.items()}
 NUMBER_MAX = 2**29 - 1
 NESTING_MAX = 32
+
+ReservedKey = tuple[str, tuple[int, ...], tuple[str, ...]]
+ReservedStatements = dict[ReservedKey, list[tuple[bool, int]]]
+"""How a file divides the reservations of each message or enum into statements, which a descriptor does not keep. Each
+statement is (whether it lists names, the length of its list)."""
 
 
 def parse_proto(text: str, protoc_order: bool = False) -> FileDescriptorProto:
     """Parse a .proto file. The entry message of a `map<>` comes after the declared messages; with `protoc_order` it
     stands where its field does. Raises `InvalidSchema`."""
     return ProtoParser(text, protoc_order).read()
+
+
+def reserved_key(owner: Any) -> ReservedKey:
+    """Identify a message or an enum in `ReservedStatements`, by its name and by what it reserves."""
+    return owner.name, tuple(span.start for span in owner.reserved_range), tuple(owner.reserved_name)
 
 
 def camel(name: str) -> str:
@@ -51,6 +63,7 @@ class ProtoParser:
         self._protoc_order = protoc_order
         self._file = FileDescriptorProto(syntax="proto2")
         self._depth = 0
+        self.reserved_statements: ReservedStatements = {}
 
     def read(self) -> FileDescriptorProto:
         tokens, file = self._tokens, self._file
@@ -114,12 +127,13 @@ class ProtoParser:
         tokens = self._tokens
         map_entries = DescriptorProto().nested_type
         entries = message.nested_type if self._protoc_order else map_entries
+        reservations = []
         for _ in self._block(message):
             if tokens.skip("oneof"):
                 for _ in self._block(message.oneof_decl.add(name=tokens.name())):
                     self._field(message.field.add(oneof_index=len(message.oneof_decl) - 1), message.nested_type)
             elif tokens.skip("reserved"):
-                self._reserved(message, 1, NUMBER_MAX, past=1)
+                reservations.append(self._reserved(message, 1, NUMBER_MAX, past=1))
             elif tokens.skip("extensions"):
                 ranges, shared = self._ranges(1, NUMBER_MAX), DescriptorProto.ExtensionRange()
                 self._bracketed(shared)
@@ -132,6 +146,8 @@ class ProtoParser:
                 self._field(message.field.add(), message.nested_type, entries)
         message.nested_type.extend(map_entries)
         _add_synthetic_oneofs(message)
+        if reservations:
+            self.reserved_statements[reserved_key(message)] = reservations
 
     def _field(self, field: Field, messages: Any, entries: Any = None) -> None:
         tokens = self._tokens
@@ -162,7 +178,7 @@ class ProtoParser:
     def _map(self, field: Field, entry: DescriptorProto) -> None:
         for number, name, after in ((1, "key", ","), (2, "value", ">")):
             kind = self._tokens.dotted()
-            if name == "key" and (kind not in SCALARS or kind in ("float", "double", "bytes")):
+            if name == "key" and kind not in MAP_KEYS:
                 self._tokens.fail("the key of a map must be an integer, a bool or a string")
             _set_type(entry.field.add(name=name, number=number, label=Field.LABEL_OPTIONAL), kind)
             self._tokens.expect(after)
@@ -172,15 +188,18 @@ class ProtoParser:
 
     def _enum(self, enum: descriptor_pb2.EnumDescriptorProto) -> None:
         tokens = self._tokens
+        reservations = []
         for _ in self._block(enum):
             if tokens.skip("reserved"):
-                self._reserved(enum, -INT_MAX - 1, INT_MAX, past=0)
+                reservations.append(self._reserved(enum, -INT_MAX - 1, INT_MAX, past=0))
                 continue
             value = enum.value.add(name=tokens.name())
             tokens.expect("=")
             value.number = tokens.integer(-INT_MAX - 1, INT_MAX)
             self._bracketed(value)
             tokens.expect(";")
+        if reservations:
+            self.reserved_statements[reserved_key(enum)] = reservations
 
     def _service(self, service: descriptor_pb2.ServiceDescriptorProto) -> None:
         tokens = self._tokens
@@ -200,16 +219,20 @@ class ProtoParser:
                 for _ in self._block(method):
                     tokens.lacks("an option")
 
-    def _reserved(self, owner: Any, low: int, high: int, past: int) -> None:
-        """Read a `reserved` statement. `past` is added to the end of each range: the end is exclusive in a message (1),
-        and inclusive in an enum (0)."""
+    def _reserved(self, owner: Any, low: int, high: int, past: int) -> tuple[bool, int]:
+        """Read a `reserved` statement, and return its entry for `ReservedStatements`. `past` is added to the end of
+        each range: the end is exclusive in a message (1), and inclusive in an enum (0)."""
         tokens = self._tokens
+        names, ranges = [], []
         if INTEGER.fullmatch(tokens.next):
-            for first, last in self._ranges(low, high):
-                owner.reserved_range.add(start=first, end=last + past)
+            ranges = self._ranges(low, high)
         else:
-            owner.reserved_name.extend([tokens.string() if tokens.at_string() else tokens.name() for _ in self._list()])
+            names = [tokens.string() if tokens.at_string() else tokens.name() for _ in self._list()]
         tokens.expect(";")
+        for first, last in ranges:
+            owner.reserved_range.add(start=first, end=last + past)
+        owner.reserved_name.extend(names)
+        return bool(names), len(names) + len(ranges)
 
     def _ranges(self, low: int, high: int) -> list[tuple[int, int]]:
         ranges = []
@@ -296,6 +319,8 @@ def _add_synthetic_oneofs(message: DescriptorProto) -> None:
         if field.proto3_optional:
             name = "_" + field.name.removeprefix("_")
             while name in taken:
+                spend()
                 name = f"X{name}"
+            taken.add(name)
             field.oneof_index = len(message.oneof_decl)
             message.oneof_decl.add(name=name)

@@ -26,14 +26,17 @@ from odradek.io.web.registry.errors import InvalidSchema
 from odradek.io.web.registry.formats.comparison import Finding, Sides
 from odradek.io.web.registry.formats.once import once
 from odradek.io.web.registry.formats.proto_builtin import META, META_OPTION, builtin
+from odradek.io.web.registry.formats.proto_normalizing import drop_default_json_names, normal_form
+from odradek.io.web.registry.formats.proto_option_values import as_list, read_value
 from odradek.io.web.registry.formats.proto_options import (
     elements,
     meanings,
     set_options,
     without_written,
     write_options,
+    written,
 )
-from odradek.io.web.registry.formats.proto_parser import parse_proto
+from odradek.io.web.registry.formats.proto_parser import ProtoParser, parse_proto
 from odradek.io.web.registry.formats.proto_positions import declare_entries, displaced
 from odradek.io.web.registry.formats.proto_printer import ProtoPrinter
 from odradek.io.web.registry.formats.proto_rules import Linked, ProtoRules
@@ -65,14 +68,17 @@ class ProtoSchema:
         """The imported files that are neither references nor built in."""
         self._unimported: list[str] = []
         self._seen: set[str] = set()
-        file = _read(text, protoc_order)
+        parser = None if BASE64.fullmatch(text) else ProtoParser(text, protoc_order)
+        file = parser.read() if parser else _read(text)
         self.compiled = file.name not in ("", OWN_NAME)
         """True if the schema was given as a descriptor from protoc. A client that sends such a descriptor counts the
         entry messages of maps in its positions, also when it normalizes."""
         self._import(file)
-        if BASE64.fullmatch(text):
+        if parser is None:
             file = parse_proto(self._text_of_descriptor(file))
-        self.text = ProtoPrinter(file).text()
+        self.text = ProtoPrinter(file, as_written=parser.reserved_statements if parser else None).text()
+        self._import_count = len(file.dependency)
+        """The number of imports in the text. The descriptor may have more, which the text needs but lacks."""
         if META not in self._seen and META_OPTION.search(self.text):  # Confluent's registry needs no import for these.
             file.dependency.append(META)
             self._import(file)
@@ -81,6 +87,20 @@ class ProtoSchema:
         self.displaced = displaced(file)
 
     def normalized(self) -> str:
+        file = deepcopy(self._file)
+        del file.dependency[self._import_count :]
+        write_options(file, DescriptorPool())  # Custom options stay as the text has them.
+        return normal_form(file, self._imported, keep_entries=self.compiled and bool(self.displaced))
+
+    def broad_identity(self) -> str:
+        file = deepcopy(self._uniform)
+        drop_default_json_names(file)
+        return normal_form(file, self._imported)
+
+    def level_3_text(self, normalize: bool) -> str:
+        if not normalize:
+            unchanged = "reserved " not in self.text and "json_name" not in self.text
+            return self.text if unchanged else ProtoPrinter(parse_proto(self.text)).text()
         if not (self.compiled and self.displaced):
             return self.identity(normalize=True)
         file = deepcopy(self._uniform)
@@ -97,6 +117,16 @@ class ProtoSchema:
             if isinstance(element, DescriptorProto) and element.options.map_entry:
                 element.options.ClearField("uninterpreted_option")
         return re.sub(r"(?m)^ +$", "", ProtoPrinter(file, sort=normalize).text())
+
+    def tags(self) -> set[tuple[str, str]]:
+        tags = set()
+        for scope, element in elements(self._uniform):
+            for name, text in written(element):
+                meta = read_value(text) if META_OPTION.fullmatch(name) else None
+                if isinstance(meta, dict):
+                    location = "the file" if element is self._uniform else f"{scope}.{element.name}"[1:]
+                    tags |= {(location, str(tag).strip('"')) for tag in as_list(meta.get("tags", []))}
+        return tags
 
     def top_fields(self) -> set[str]:
         return {field.name for message in self._file.message_type for field in message.field}
@@ -159,6 +189,8 @@ class ProtoSchema:
     def _loadable(self, file: FileDescriptorProto) -> FileDescriptorProto:
         """A copy for a runtime: without written options, and without imports that no reference has."""
         copy = without_written(file)
+        if file.syntax == "proto3":
+            _put_zero_first(copy)
         if any(name in self._missing for name in file.dependency):
             kept = [n for n, name in enumerate(file.dependency) if name not in self._missing]
             public = set(file.public_dependency)
@@ -256,9 +288,9 @@ class ProtoSchema:
             element.type = Field.TYPE_ENUM if is_enum else Field.TYPE_MESSAGE
 
 
-def _read(text: str, protoc_order: bool = False) -> FileDescriptorProto:
+def _read(text: str) -> FileDescriptorProto:
     if not BASE64.fullmatch(text):
-        return parse_proto(text, protoc_order)
+        return parse_proto(text)
     spend(len(text) // 4)
     try:
         file = FileDescriptorProto.FromString(b64decode(text))
@@ -266,6 +298,13 @@ def _read(text: str, protoc_order: bool = False) -> FileDescriptorProto:
     except (ValueError, TypeError, DecodeError):
         raise InvalidSchema("it is neither a .proto file nor a FileDescriptorProto in base64") from None
     return without_written(file)
+
+
+def _put_zero_first(file: FileDescriptorProto) -> None:
+    """Undo what normalization does to an enum with negative values: in proto3, the first value must be zero."""
+    for _, element in elements(file):
+        if isinstance(element, EnumDescriptorProto) and element.value and element.value[0].number < 0:
+            element.value.sort(key=lambda value: value.number != 0)
 
 
 def _pairs(file: FileDescriptorProto) -> int:

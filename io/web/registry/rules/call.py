@@ -26,8 +26,8 @@ class Change(NamedTuple):
 
     entries: list[Entry]
     answer: object
-    """The response, which is valid once `entries` are in the topic. A string is sent as it is, None as status 204, and
-    anything else as JSON."""
+    """The response, which is valid once `entries` are in the topic. A string or a `SchemaText` is sent as it is, None
+    as status 204, and anything else as JSON."""
 
 
 class Call:
@@ -79,6 +79,16 @@ class Call:
         if not isinstance(document, dict):
             raise RegistryError(Code.BAD_REQUEST, "The body must be a JSON object")
         return document
+
+    @cached_property
+    def body_text(self) -> str:
+        """The body of a request that sends a schema as it is, and not inside a JSON object."""
+        if not self._body.strip():
+            raise RegistryError(Code.NO_BODY, "The request needs a schema as its body")
+        try:
+            return self._body.decode()
+        except UnicodeError:
+            raise RegistryError(Code.BAD_REQUEST, "The body is not encoded as UTF-8") from None
 
     @property
     def scope(self) -> str:

@@ -17,7 +17,7 @@ from odradek.io.web.registry.rules.call import Call
 from odradek.io.web.registry.rules.content import Content, check_rules, completed
 from odradek.io.web.registry.rules.library import Fingerprint, Unit, fingerprint
 from odradek.io.web.registry.rules.records import LEVEL, Stored
-from odradek.io.web.registry.source import AVRO, SCHEMA_BYTES_MAX
+from odradek.io.web.registry.source import AVRO, PROTOBUF, SCHEMA_BYTES_MAX
 
 QUOTED_CHARS_MAX = 10 * 1024
 RESERVED = "confluent:reserved"
@@ -29,14 +29,14 @@ class Candidate:
     """The schema of a request, parsed and prepared for one subject. The constructor raises `RegistryError` if the
     schema is too large or cannot be parsed."""
 
-    def __init__(self, call: Call, subject: str, given: Content) -> None:
+    def __init__(self, call: Call, subject: str, given: Content, normalize: bool) -> None:
         if len(given.source.text.encode(errors="replace")) > SCHEMA_BYTES_MAX:
             raise RegistryError(Code.TOO_LARGE, f"The schema is too large: the limit is {SCHEMA_BYTES_MAX} bytes")
         self.config = call.state.config(subject)
         self.live = call.state.versions(subject)
         """The versions of the subject that are not deleted."""
         self._call, self._library = call, call.library
-        self._normalize = call.flag("normalize") or self.config.get("normalize", False)
+        self._normalize = normalize or self.config.get("normalize", False)
         self._unit = call.library.unit(given.source, subject)
         self._targets = [call.library.target(reference, subject) for reference in given.source.references]
         self._parsed: Parsed = self._computed("parsed", partial(call.library.parsed, self._unit))
@@ -55,31 +55,37 @@ class Candidate:
         config."""
 
     def spellings(self) -> list[Content]:
-        """Return the contents under which this schema may already have an id. If an earlier release wrote to the topic,
-        that release's spelling comes first."""
-        if not self._call.state.protoc_order or self._parsed.displaced:
-            return [self.content]
-        text = self._computed("former", partial(self._parsed.former_text, self._normalize))
-        return [self.content._replace(source=self.content.source._replace(text=text)), self.content]
+        """Return the contents under which this schema may already have an id. The spellings of earlier releases come
+        first, so that a schema keeps the id that they gave it."""
+        texts = []
+        if self._call.state.protoc_order and not self._parsed.displaced:
+            texts.append(self._computed("former", partial(self._parsed.former_text, self._normalize)))
+        if self.content.source.kind == PROTOBUF:
+            texts.append(self._computed("level 3", partial(self._parsed.level_3_text, self._normalize)))
+        sources = [self.content.source._replace(text=text) for text in texts if text != self.content.source.text]
+        return [*(self.content._replace(source=source) for source in sources), self.content]
 
     def among(self, versions: list[Stored]) -> Stored | None:
         """Return the newest of these versions that is this schema, or None. A live version is preferred, and then a
-        version with the same text."""
+        version with the same text. A version that only Confluent's normalization makes equal comes last."""
         alike = [stored for stored in reversed(versions) if self._same_but_for_text(stored.content)]
         wanted = [content.source for content in self.spellings()] if alike else []
-        for stored in sorted(
-            alike, key=lambda version: (version.deleted, *(version.content.source != source for source in wanted))
-        ):
+        alike.sort(key=lambda version: (version.deleted, *(version.content.source != source for source in wanted)))
+        for stored in alike:
             same = stored.content.source in wanted and not self._call.state.in_protoc_order(stored)
             if same or self._respells(stored):
                 return stored
+        if self._normalize and self.content.source.kind == PROTOBUF:
+            return next((stored for stored in alike if self._respells(stored, broadly=True)), None)
         return None
 
     def may_share_id(self, stored: Stored) -> bool:
         """Return whether this schema may have the id of `stored`, a version with one of its `spellings`. It may not if
         that text is served with other positions of its Protobuf messages."""
+        state, own_text = self._call.state, self.content.source.text
+        earlier_spelling = self._normalize and not self._parsed.compiled and stored.content.source.text != own_text
         try:
-            return not self._call.state.in_protoc_order(stored) or not self._fingerprint(stored).positions
+            return not (state.in_protoc_order(stored) or earlier_spelling) or not self._fingerprint(stored).positions
         except InvalidSchema:
             return False
 
@@ -144,20 +150,21 @@ class Candidate:
             *(f"The new schema has field that conflicts with the reserved field {brief(name)}." for name in used[:50]),
         ]
 
-    def _respells(self, stored: Stored) -> bool:
-        """Whether the version is this schema, with the positions by which the client will name Protobuf messages."""
+    def _respells(self, stored: Stored, broadly: bool = False) -> bool:
+        """Whether the version is this schema, with the positions by which the client will name Protobuf messages.
+        With `broadly`, the schemas are compared by `Fingerprint.broad_identity`."""
         try:
             theirs = self._fingerprint(stored)
         except InvalidSchema:
             return False
         own = self._computed("fingerprint", partial(fingerprint, self._parsed, self._normalize))
-        if own.identity != theirs.identity:
+        if own.broad_identity != theirs.broad_identity if broadly else own.identity != theirs.identity:
             return False
         if self._call.state.in_protoc_order(stored) and not self._parsed.compiled:
             return True  # A client that sends text counts in the text that it gets back.
         if self._normalize:
-            return not theirs.positions or (self._parsed.compiled and own == theirs)
-        return own == theirs
+            return not theirs.positions or (self._parsed.compiled and own.positions == theirs.positions)
+        return own.positions == theirs.positions
 
     def _fingerprint(self, stored: Stored) -> Fingerprint:
         unit = self._library.unit_of(stored)

@@ -38,6 +38,8 @@ class Fingerprint(NamedTuple):
     identity: bytes
     """A hash that is equal for two spellings of one schema, such as this registry's and that of the registry that wrote
     the topic."""
+    broad_identity: bytes
+    """With `normalize`, a hash that is also equal for all schemas that have the same normalized text."""
     positions: bytes
     """A hash of the positions of the Protobuf messages that follow the entry message of a map. It is empty if there are
     none."""
@@ -89,7 +91,8 @@ class Library:
 
 def fingerprint(parsed: Parsed, normalize: bool) -> Fingerprint:
     positions = _hash(" ".join(parsed.displaced)) if parsed.displaced else b""
-    return Fingerprint(_hash(parsed.identity(normalize)), positions)
+    broad_identity = _hash(parsed.broad_identity()) if normalize else b""
+    return Fingerprint(_hash(parsed.identity(normalize)), broad_identity, positions)
 
 
 def _hash(text: str) -> bytes:

@@ -13,6 +13,7 @@ from odradek.io.web.registry.rules.content import RULE_MODES
 from odradek.io.web.registry.rules.names import ANY_CONTEXT, DEFAULT, context_of, has_prefix, qualified, split
 from odradek.io.web.registry.rules.records import Stored
 from odradek.io.web.registry.rules.state import size_of
+from odradek.io.web.registry.rules.unsupported import check_no_tag_search
 
 SCHEMAS_MAX = 1000
 PAGE_BYTES_MAX = 64 << 20
@@ -37,6 +38,7 @@ def versions(call: Call) -> list[int]:
 
 
 def version(call: Call) -> Document:
+    check_no_tag_search(call)
     return call.shown(call.version(call.namesakes(call.subject), call.flag("deleted")))
 
 
@@ -74,6 +76,7 @@ def schemas(call: Call) -> list[Document]:
 
 
 def by_id(call: Call) -> Document:
+    check_no_tag_search(call)
     name = split(_asked_subject(call))[1]
     stored = max(_uses(call), key=lambda one: (split(one.subject)[1] == name, not one.deleted, one.version))
     fields = _schema_only(call, stored)

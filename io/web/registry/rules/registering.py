@@ -3,6 +3,8 @@
 Invariant: known content keeps its id; new content gets an id above all that its context ever had.
 """
 
+from typing import NamedTuple
+
 from odradek.io.web.registry.errors import Code, InvalidSchema, RegistryError, brief
 from odradek.io.web.registry.jsontext import INT_MAX, Document, member
 from odradek.io.web.registry.rules.call import Call, Change, no_version, not_permitted
@@ -12,14 +14,47 @@ from odradek.io.web.registry.rules.library import LATEST
 from odradek.io.web.registry.rules.names import ALL_CONTEXTS, DEFAULT, check_name, context_of
 from odradek.io.web.registry.rules.records import Entry, Stored, context_entry, schema_entry
 from odradek.io.web.registry.rules.state import State
+from odradek.io.web.registry.rules.unsupported import check_schema_request, check_tags_kept
 from odradek.io.web.registry.source import has_maps
 
 STATE_BYTES_MAX = 1 << 30
 
 
+class Registration(NamedTuple):
+    """A request of either API to add a schema to a subject."""
+
+    subject: str
+    given: Content
+    schema_id: int | None = None
+    """The id that the schema must get. Only the mode IMPORT allows one."""
+    version: int = 0
+    """The number that the version must have, 0 for any number, or `LATEST` if it must be the newest version."""
+    normalize: bool = False
+    force: bool = False
+    """True if the compatibility check is skipped."""
+    propagate_tags: bool = False
+    """True if the schema must have the tags of the previous version."""
+
+
 def register(call: Call) -> Change:
-    given, subject, state = _given(call), call.subject, call.state
-    schema_id, version = member(call.body, "id", int), member(call.body, "version", int) or 0
+    registration = Registration(
+        call.subject,
+        _given(call),
+        schema_id=member(call.body, "id", int),
+        version=member(call.body, "version", int) or 0,
+        normalize=call.flag("normalize"),
+        force=call.flag("force"),
+        propagate_tags=bool(member(call.body, "propagateSchemaTags", bool)),
+    )
+    entries, stored = store(call, registration)
+    return Change(entries, _receipt(call, stored))
+
+
+def store(call: Call, registration: Registration) -> tuple[list[Entry], Stored]:
+    """Return the records that add a version, and that version. There are no records if the subject has the schema
+    already. Raises `RegistryError`."""
+    subject, given, state = registration.subject, registration.given, call.state
+    schema_id, version = registration.schema_id, registration.version
     importing = state.mode(subject) == "IMPORT"
     if schema_id is not None and schema_id < (0 if importing else 1):
         schema_id = None
@@ -28,12 +63,16 @@ def register(call: Call) -> Change:
     if subject.startswith(ALL_CONTEXTS):
         raise RegistryError(Code.BAD_SUBJECT, f"The context {ALL_CONTEXTS} has only a config and a mode")
     if not given.source.text.strip() and (live := state.versions(subject)):
+        if given.source.references not in ((), live[-1].content.source.references):
+            raise InvalidSchema("it has references, but no text")
         given = given._replace(source=live[-1].content.source)
-    candidate = Candidate(call, subject, given)
+    candidate = Candidate(call, subject, given, registration.normalize)
+    if registration.propagate_tags and candidate.live:
+        check_tags_kept(call, call.library.unit(given.source, subject), candidate.live[-1])
     live = candidate.live[-1:] if version == LATEST else candidate.live
     possible = [one for one in live if schema_id in (None, one.id) and (version < 1 or version == one.version)]
     if known := candidate.among(possible):
-        return Change([], _receipt(call, known))
+        return [], known
     call.check_writable(subject)
     if importing != (schema_id is not None):
         why = "read-write mode: an import needs an id" if importing else "import mode: leave out the id"
@@ -43,7 +82,7 @@ def register(call: Call) -> Change:
     if schema_id is not None:
         stored = _imported(call, candidate, Stored(subject, version if version > 0 else following, schema_id, given))
     else:
-        stored = _admitted(call, candidate, following)
+        stored = _admitted(call, candidate, registration, following)
         if version > 0 and version != following:
             raise InvalidSchema(
                 f"Version is not one more than previous version: the next is {following}, not {version}"
@@ -57,7 +96,7 @@ def register(call: Call) -> Change:
     else:
         stored = stored._replace(maps_last=state.protoc_order and has_maps(stored.content.source))
     first = [] if context == DEFAULT or context in state.contexts else [context_entry(context)]
-    return Change([*first, schema_entry(stored), *_twins_removal(state, stored)], _receipt(call, stored))
+    return [*first, schema_entry(stored), *_twins_removal(state, stored)], stored
 
 
 def look_up(call: Call) -> Document:
@@ -66,7 +105,7 @@ def look_up(call: Call) -> Document:
     failure = None
     for subject in holders or [call.subject]:
         try:
-            candidate = Candidate(call, subject, given)
+            candidate = Candidate(call, subject, given, call.flag("normalize"))
             if found := candidate.among(call.state.versions(subject, deleted)):
                 return call.shown(found)
             candidate.validate(new=False)
@@ -86,7 +125,7 @@ def check(call: Call) -> Document:
         if not versions and number != LATEST:
             raise no_version(number)
     try:
-        candidate = Candidate(call, call.subject, _given(call))
+        candidate = Candidate(call, call.subject, _given(call), call.flag("normalize"))
         candidate.validate()
         messages = candidate.objections(versions)
     except InvalidSchema as error:
@@ -96,10 +135,10 @@ def check(call: Call) -> Document:
     return {"is_compatible": not messages, **({"messages": messages} if call.flag("verbose") else {})}
 
 
-def _admitted(call: Call, candidate: Candidate, version: int) -> Stored:
-    subject, state = call.subject, call.state
+def _admitted(call: Call, candidate: Candidate, registration: Registration, version: int) -> Stored:
+    subject, state = registration.subject, call.state
     candidate.validate()
-    if not call.flag("force") and (reasons := candidate.objections(candidate.live)):
+    if not registration.force and (reasons := candidate.objections(candidate.live)):
         text = f'Schema being registered is incompatible with an earlier schema for subject "{brief(subject, 300)}"'
         raise RegistryError(Code.INCOMPATIBLE, f"{text}, details: [{', '.join(reasons)}]")
     context = context_of(subject)
@@ -134,7 +173,11 @@ def _twins_removal(state: State, stored: Stored) -> list[Entry]:
 
 
 def _given(call: Call) -> Content:
-    return call.computed("content", lambda: content_of(call.body))
+    def read() -> Content:
+        check_schema_request(call.body)
+        return content_of(call.body)
+
+    return call.computed("content", read)
 
 
 def _receipt(call: Call, stored: Stored) -> Document:

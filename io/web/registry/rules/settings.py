@@ -12,6 +12,7 @@ from odradek.io.web.registry.rules.content import check_rules
 from odradek.io.web.registry.rules.deleting import erasure
 from odradek.io.web.registry.rules.names import ALL_CONTEXTS, check_name, has_prefix, split
 from odradek.io.web.registry.rules.records import LEVEL, config_of, subject_entry
+from odradek.io.web.registry.rules.unsupported import check_config_request
 
 MODES = ("READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT")
 
@@ -34,6 +35,7 @@ def set_config(call: Call) -> Change:
     check_rules(merged.get("overrideRuleSet"))
     check_name(call.scope)
     call.check_writable(call.scope)
+    check_config_request(call.body)
 
     answer = {"compatibility" if name == LEVEL else name: value for name, value in merged.items()}
     return Change([subject_entry("CONFIG", call.scope, merged)], answer)

@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 
 from odradek.io.web.registry.errors import RegistryError
 from odradek.io.web.registry.jsontext import Document, member
+from odradek.io.web.registry.rules.artifacts import content_hash
 from odradek.io.web.registry.rules.content import content_of
 from odradek.io.web.registry.rules.names import ALL_CONTEXTS, DEFAULT, context_of, qualified, split
 from odradek.io.web.registry.rules.records import (
@@ -61,6 +62,7 @@ class State:
         self.size_bytes = 0
         self._by_id: Index[tuple[str, int]] = {}
         self._by_digest: Index[bytes] = {}
+        self._by_content_hash: Index[bytes] = {}
         self._by_target: Index[SubjectVersion] = {}
         self._spellings: dict[bytes, dict[bytes, None]] = {}
         """For each key as this registry writes it, the other spellings of that key that the topic has."""
@@ -84,6 +86,10 @@ class State:
 
     def with_digest(self, digest: bytes) -> list[Stored]:
         return self._found(self._by_digest, digest)
+
+    def with_content_hash(self, sha256: bytes) -> list[Stored]:
+        """Return the versions that have this hash in Apicurio's API."""
+        return self._found(self._by_content_hash, sha256)
 
     def referring_to(self, target: Stored) -> list[Stored]:
         return self._found(self._by_target, (target.subject, target.version))
@@ -198,6 +204,7 @@ class State:
         return [
             (self._by_id, (context, stored.id)),
             (self._by_digest, stored.content.digest()),
+            (self._by_content_hash, content_hash(stored)),
             *((self._by_target, target) for target in targets),
         ]
 
