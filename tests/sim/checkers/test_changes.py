@@ -12,10 +12,10 @@ from odradek.sim.run import Run
 
 OF_LOGS = ("end", "written", "durable", "start", "quarantined", "config", "active", "generation", "cutting", "rebuild")
 OF_PARTS = ("epochs.latest", "active.base", "active.next", "active.stale")
-OF_BOTH = ("high", "epoch", *[f"log.{name}" for name in (*OF_LOGS, *OF_PARTS)])
+OF_BOTH = ("high_watermark", "epoch", *[f"log.{name}" for name in (*OF_LOGS, *OF_PARTS)])
 OWN = {
-    Leader: ("isr", "partition_epoch", "replicas", "min_isr", "failure", "followers.asked"),
-    Follower: ("fenced", "leader_high", "cut_to"),
+    Leader: ("isr", "partition_epoch", "replicas", "min_isr", "failure", "followers.proposed_isr"),
+    Follower: ("fenced", "leader_high_watermark", "cut_to"),
 }
 
 

@@ -49,12 +49,12 @@ def test_a_decision_by_another_name_is_refused(case):
 
 def test_an_isr_that_was_asked_for_before_another_change_is_refused(case):
     case.becomes(isr=(1, 2))
-    case.decided("AlterIsr", 1, 0, case.proposed_isr((1, 2)))
+    case.decided("AlterIsr", 1, 0, case.asked((1, 2)))
     case.known(1)
     case.becomes(isr=(1, 3))
 
     with pytest.raises(Violation, match=r"then.pepoch = now.pepoch is false"):
-        case.decided("AlterIsr", 1, 0, case.proposed_isr((1, 3)))
+        case.decided("AlterIsr", 1, 0, case.asked((1, 3)))
 
 
 def comes_back(case, node, epoch):
@@ -66,7 +66,7 @@ def comes_back(case, node, epoch):
 
 def test_a_replica_that_was_restarted_since_it_was_asked_for_is_refused(case):
     case.becomes(isr=(1, 2))
-    case.decided("AlterIsr", 1, 0, case.proposed_isr((1, 2)))
+    case.decided("AlterIsr", 1, 0, case.asked((1, 2)))
     case.known(*NODES)
     comes_back(case, 3, 20)
     case.known(*NODES)
@@ -75,20 +75,20 @@ def test_a_replica_that_was_restarted_since_it_was_asked_for_is_refused(case):
     case.becomes(isr=NODES)
 
     with pytest.raises(Violation, match=r"then.reg\[f\] = now.reg\[f\]"):
-        case.decided("AlterIsr", 1, 1, case.proposed_isr(NODES))
+        case.decided("AlterIsr", 1, 1, case.asked(NODES))
 
 
 def test_an_isr_may_have_been_asked_for_before_one_of_it_was_fenced_and_came_back(case):
     """Seeds 7310061 and m-GB-110 of three nodes."""
     case.becomes(isr=(1, 2))
-    case.decided("AlterIsr", 1, 0, case.proposed_isr((1, 2)))
+    case.decided("AlterIsr", 1, 0, case.asked((1, 2)))
     case.broker(3, fenced=True)
     case.decided("Fence", 3)
     case.known(*NODES)
     case.broker(3, fenced=False)
     case.decided("Unfence", 3)
     case.becomes(isr=NODES)
-    case.decided("AlterIsr", 1, 1, case.proposed_isr(NODES))
+    case.decided("AlterIsr", 1, 1, case.asked(NODES))
 
     assert case.counted[-1] == "spec Controller.AlterIsr"
 
@@ -103,14 +103,14 @@ def test_an_isr_with_a_broker_that_was_fenced_all_the_time_is_refused(case):
     case.becomes(isr=NODES)
 
     with pytest.raises(Violation, match="matches no committed state"):
-        case.decided("AlterIsr", 1, 1, case.proposed_isr(NODES))
+        case.decided("AlterIsr", 1, 1, case.asked(NODES))
 
 
 def test_a_leader_that_asks_by_what_never_was_is_found(case):
     case.becomes(isr=(1, 2))
 
     with pytest.raises(Violation, match="matches no committed state"):
-        case.decided("AlterIsr", 1, 0, case.proposed_isr((1, 2), {2: 77}))
+        case.decided("AlterIsr", 1, 0, case.asked((1, 2), {2: 77}))
 
 
 def test_a_broker_that_does_not_know_its_own_registration_is_not_let_in(case):
@@ -158,7 +158,7 @@ def test_nobody_is_eligible_any_more_when_fewer_must_be_in_sync(case, elr):
 def test_a_partition_does_not_wait_for_a_last_leader_with_an_empty_disk(case, last):
     case.judge.settings_changed(ElectionSettings(min_insync=1, unclean=False, synced=False))
     case.becomes(isr=(1,))
-    case.decided("AlterIsr", 1, 0, case.proposed_isr((1,)))
+    case.decided("AlterIsr", 1, 0, case.asked((1,)))
     for node in (2, 3):
         case.broker(node, fenced=True)
         case.decided("Fence", node)
@@ -176,18 +176,18 @@ def test_a_partition_does_not_wait_for_a_last_leader_with_an_empty_disk(case, la
 def test_a_decision_that_was_undone_leaves_no_trace(case):
     before = case.partition
     case.becomes(isr=(1, 2))
-    case.decided("AlterIsr", 1, 0, case.proposed_isr((1, 2)))
+    case.decided("AlterIsr", 1, 0, case.asked((1, 2)))
     case.judge.undone(10)
     case.image.topics["t"].partitions[0] = before
     case.becomes(isr=(1, 3))
-    case.decided("AlterIsr", 1, 0, case.proposed_isr((1, 3)))
+    case.decided("AlterIsr", 1, 0, case.asked((1, 3)))
 
     assert case.counted[-2:] == ["spec Controller.Failover", "spec Controller.AlterIsr"]
 
 
 def test_what_is_committed_is_not_undone(case):
     case.becomes(isr=(1, 2))
-    case.decided("AlterIsr", 1, 0, case.proposed_isr((1, 2)))
+    case.decided("AlterIsr", 1, 0, case.asked((1, 2)))
     case.known(1)
 
     with pytest.raises(Violation, match=r"Failover\(1\) is not allowed"):

@@ -60,11 +60,11 @@ def test_a_leader_whose_disk_is_full_is_not_relied_upon(case):
     case.broker(1, fenced=False)
     case.decided("Unfence", 1)
     case.becomes(isr=(1, 3), elr=())
-    case.decided("AlterIsr", 3, 2, case.proposed_isr((1, 3)))
+    case.decided("AlterIsr", 3, 2, case.asked((1, 3)))
     case.becomes(isr=(1,), elr=(2,), leader=1, leader_epoch=3)
 
     with pytest.raises(Violation, match="after AlterIsr"):
-        case.decided("AlterIsr", 3, 3, case.proposed_isr((1,)))
+        case.decided("AlterIsr", 3, 3, case.asked((1,)))
 
 
 def test_what_was_decided_and_undone_is_as_before(case):

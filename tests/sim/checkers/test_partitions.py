@@ -75,9 +75,9 @@ class Cluster:
 
 
 def log(count, epoch=0):
-    """So many batches of one record, all of them firm."""
+    """So many batches of one record, all of them durable."""
     batches = [record(epoch, f"{number}") for number in range(count)]
-    return {"batches": batches, "length": count, "firm": count}
+    return {"batches": batches, "length": count, "durable": count}
 
 
 @pytest.fixture
@@ -123,14 +123,14 @@ def test_a_record_goes_from_the_leader_to_a_client_by_actions(cluster):
     cluster.shows(1, **log(1))
     assert cluster.took() == ["Produce", "Flush"]
 
-    cluster.shows(2, sender=1, **log(1) | {"firm": 0})
+    cluster.shows(2, sender=1, **log(1) | {"durable": 0})
     assert cluster.took() == ["Answer"]
-    cluster.shows(2, firm=1)
+    cluster.shows(2, durable=1)
     assert cluster.took() == ["Flush"]
 
     cluster.shows(1, sender=2, ends={2: (1, EPOCH)})
     cluster.shows(3, sender=1, **log(1))
-    cluster.shows(1, sender=3, ends={2: (1, EPOCH), 3: (1, EPOCH)}, high=1)
+    cluster.shows(1, sender=3, ends={2: (1, EPOCH), 3: (1, EPOCH)}, high_watermark=1)
     assert cluster.took() == ["Fetch", "Answer", "Flush", "Fetch", "AdvanceHw"]
 
     cluster.kept.acked[0] = "text"
@@ -138,9 +138,9 @@ def test_a_record_goes_from_the_leader_to_a_client_by_actions(cluster):
     assert cluster.took() == ["Tell"]
 
 
-def test_a_fetch_promises_what_is_firm(cluster):
+def test_a_fetch_promises_what_is_durable(cluster):
     cluster.shows(1, **log(1))
-    cluster.shows(2, sender=1, **log(1) | {"firm": 0})
+    cluster.shows(2, sender=1, **log(1) | {"durable": 0})
 
     with pytest.raises(Violation, match=r"Fetch\(2, 1\) is not allowed(.|\n)*Promised\(f\) = Len\(log\[f\]\)"):
         cluster.shows(1, sender=2, ends={2: (1, EPOCH)})
@@ -150,7 +150,7 @@ def test_a_fetch_is_what_its_sender_was(cluster):
     replicate(cluster, 1)
     cluster.took()
     was = cluster.walk.roles[2].shown
-    cluster.shows(2, sender=1, high=0, **log(1))
+    cluster.shows(2, sender=1, high_watermark=0, **log(1))
     cluster.shows(1, **log(2))
     cluster.shows(2, sender=1, **log(2))
     cluster.took()
@@ -208,7 +208,7 @@ def test_a_follower_cuts_its_log_where_the_logs_part(cluster):
 
 def test_a_full_disk_takes_back_what_a_follower_has_not_promised(cluster):
     cluster.shows(1, **log(2))
-    cluster.shows(2, sender=1, **log(2) | {"firm": 1})
+    cluster.shows(2, sender=1, **log(2) | {"durable": 1})
     cluster.took()
 
     cluster.shows(2, **log(1))
@@ -217,7 +217,7 @@ def test_a_full_disk_takes_back_what_a_follower_has_not_promised(cluster):
 
 @pytest.mark.parametrize(("left", "allowed"), [(3, True), (2, True), (1, False)])
 def test_a_crash_leaves_what_was_promised(cluster, left, allowed):
-    cluster.shows(1, **log(3) | {"firm": 2})
+    cluster.shows(1, **log(3) | {"durable": 2})
     cluster.took()
     cluster.walk.roles[1].deaths = [True]
     state = State(leader=2, leader_epoch=1, isr=(2, 3), partition_epoch=1)
@@ -232,7 +232,7 @@ def test_a_crash_leaves_what_was_promised(cluster, left, allowed):
 
 @pytest.mark.parametrize(("power", "allowed"), [(True, True), (False, False)])
 def test_a_power_cut_may_show_what_had_been_cut_off(cluster, power, allowed):
-    cluster.shows(1, **log(2) | {"firm": 0})
+    cluster.shows(1, **log(2) | {"durable": 0})
     old, role = cluster.walk.roles[1].shown.batches, cluster.walk.roles[1]
     state = State(leader=2, leader_epoch=1, isr=(2, 3), partition_epoch=1)
     cluster.go(leader=2, leader_epoch=1, isr=(2, 3), partition_epoch=1)
@@ -240,9 +240,9 @@ def test_a_power_cut_may_show_what_had_been_cut_off(cluster, power, allowed):
     cluster.shows(2, ctl=state, **log(1, epoch=1))
     cluster.shows(1, ctl=state, seen=seen(2, 1))
     cluster.shows(1, sender=2, **log(0))
-    cluster.shows(1, sender=2, **log(1, epoch=1) | {"firm": 0})
+    cluster.shows(1, sender=2, **log(1, epoch=1) | {"durable": 0})
     role.stale, role.deaths = [old], [power]
-    back = {"batches": old[:1], "length": 1, "firm": 1, "epoch": EPOCH + 1}
+    back = {"batches": old[:1], "length": 1, "durable": 1, "epoch": EPOCH + 1}
 
     if allowed:
         cluster.shows(1, ctl=state, **back)
@@ -257,7 +257,7 @@ def told():
     """A cluster that promises only what kills leave; clients were told of two records, which all replicas have."""
     cluster = Cluster(sync=False)
     replicate(cluster, 2)
-    cluster.shows(1, high=2)
+    cluster.shows(1, high_watermark=2)
     cluster.kept.acked[1] = "text"
     cluster.go()
     return cluster
@@ -277,7 +277,7 @@ def test_nothing_may_be_lost_while_an_eligible_replica_has_kept_its_power(told):
     loses_power(told, 1)
     told.reg = (EPOCH + 1, EPOCH, EPOCH)
     told.go(leader=2, leader_epoch=1, isr=(2, 3), partition_epoch=1)
-    told.shows(1, ctl=state, seen=seen(2, 1), high=0, **LEFT, **log(0))
+    told.shows(1, ctl=state, seen=seen(2, 1), high_watermark=0, **LEFT, **log(0))
 
     with pytest.raises(Violation) as caught:
         told.go(leader=1, leader_epoch=2, isr=(1,), partition_epoch=2)
@@ -292,13 +292,13 @@ def test_what_survived_a_loss_may_not_be_lost_again(told):
 
     state = State(leader=1, leader_epoch=2, isr=(1, 2), partition_epoch=2)
     told.go(leader=1, leader_epoch=2, isr=(1, 2), partition_epoch=2)
-    told.shows(2, ctl=state, seen=seen(1, 2), high=0, **LEFT, **log(1))
-    told.shows(3, ctl=state, seen=seen(1, 2), high=0, **LEFT, **log(0))
-    told.shows(1, seen=seen(1, 2, (1, 2), 2), start=1, high=0, **LEFT, **log(1))
+    told.shows(2, ctl=state, seen=seen(1, 2), high_watermark=0, **LEFT, **log(1))
+    told.shows(3, ctl=state, seen=seen(1, 2), high_watermark=0, **LEFT, **log(0))
+    told.shows(1, seen=seen(1, 2, (1, 2), 2), start=1, high_watermark=0, **LEFT, **log(1))
     assert (told.walk.unclean, told.walk.received_end) == (False, 0)
     assert "spec partitions judged anew after a loss" in told.tallies
 
-    told.shows(1, sender=2, ends={2: (1, EPOCH + 1)}, high=1)
+    told.shows(1, sender=2, ends={2: (1, EPOCH + 1)}, high_watermark=1)
     told.kept.acked, told.kept.forgiven = {0: "text"}, 1
     told.go()
     with pytest.raises(Violation) as caught:
@@ -308,20 +308,20 @@ def test_what_survived_a_loss_may_not_be_lost_again(told):
 
 def test_a_loss_is_not_over_while_a_replica_serves_the_lost_records(told):
     """Seed 8300328 of three nodes."""
-    told.shows(3, sender=1, high=2)
+    told.shows(3, sender=1, high_watermark=2)
     told.go(isr=(1, 2), partition_epoch=1)
     loses_power(told, 1, 2)
     told.reg = (EPOCH + 1, EPOCH + 1, EPOCH)
     told.go(leader=1, leader_epoch=1, isr=(1,), partition_epoch=2)
-    told.shows(1, seen=seen(1, 1, (1,), 2), start=1, high=0, **LEFT, **log(1))
+    told.shows(1, seen=seen(1, 1, (1,), 2), start=1, high_watermark=0, **LEFT, **log(1))
     assert told.walk.unclean
 
     told.shows(3, seen=seen(1, 1))
-    told.shows(3, sender=1, high=1, **log(1))
+    told.shows(3, sender=1, high_watermark=1, **log(1))
     assert not told.walk.unclean
 
 
-def test_what_became_firm_was_told_in_the_role_before():
+def test_what_became_durable_was_told_in_the_role_before():
     before, now = Shown(), Shown()
     before.seen, now.seen = seen(1, 0), seen(2, 1, NODES)
     now.length, now.durable = 2, 2
@@ -337,7 +337,7 @@ def test_a_leader_that_asks_for_a_follower_that_is_behind_is_found(cluster):
     cluster.shows(1, seen=seen(1, 0, (1, 2), 1), **log(2))
     cluster.shows(2, sender=1, **log(2))
     cluster.shows(3, sender=1, **log(1))
-    cluster.shows(1, sender=2, ends={2: (2, EPOCH)}, high=2)
+    cluster.shows(1, sender=2, ends={2: (2, EPOCH)}, high_watermark=2)
     cluster.shows(1, sender=3, ends={2: (2, EPOCH), 3: (1, EPOCH)})
 
     with pytest.raises(
@@ -364,10 +364,10 @@ def test_a_leader_that_hears_of_another_isr_may_decide_before_that(cluster, chan
     cluster.go(isr=(1,), partition_epoch=changes)
 
     if allowed:
-        cluster.shows(1, seen=seen(1, 0, (1,), changes), high=2)
+        cluster.shows(1, seen=seen(1, 0, (1,), changes), high_watermark=2)
     else:
         with pytest.raises(Violation, match=r"AdvanceHw\(1, 2\) is not allowed"):
-            cluster.shows(1, seen=seen(1, 0, (1,), changes), high=2)
+            cluster.shows(1, seen=seen(1, 0, (1,), changes), high_watermark=2)
 
 
 def test_a_leader_may_commit_more_in_the_step_in_which_it_ends(cluster):
@@ -379,7 +379,7 @@ def test_a_leader_may_commit_more_in_the_step_in_which_it_ends(cluster):
     cluster.go(leader=3, leader_epoch=1, partition_epoch=3)
     cluster.took()
 
-    cluster.shows(1, seen=seen(3, 1), ends={}, pend=frozenset(), high=2)
+    cluster.shows(1, seen=seen(3, 1), ends={}, pend=frozenset(), high_watermark=2)
 
     assert cluster.took() == ["LearnLeader", "AdvanceHw", "LearnFollower"]
 
@@ -393,7 +393,7 @@ def test_a_leader_that_is_refused_waits_for_the_isr_alone_again(cluster):
     cluster.shows(1, sender=2, ends={2: (1, EPOCH), 3: (0, EPOCH)})
     cluster.took()
 
-    cluster.shows(1, pend=frozenset(), high=1)
+    cluster.shows(1, pend=frozenset(), high_watermark=1)
 
     assert cluster.took() == ["RefuseAlter", "AdvanceHw"]
 
@@ -433,7 +433,7 @@ def replicate_all(cluster, count):
     cluster.kept.acked, told = {}, cluster.kept.acked
     replicate(cluster, count)
     cluster.kept.acked = told
-    cluster.shows(1, high=count)
+    cluster.shows(1, high_watermark=count)
 
 
 def test_a_replica_that_loses_what_was_left_out_is_seen_whole_again(cluster):
@@ -454,7 +454,7 @@ def test_a_leader_may_send_its_high_watermark_in_the_step_in_which_it_is_replace
     replicate(cluster, 1)
     walk, before = cluster.walk, cluster.walk.roles[1].shown
     cluster.go(leader=2, leader_epoch=1, partition_epoch=1)
-    cluster.shows(1, seen=seen(2, 1), ends={}, high=1)
+    cluster.shows(1, seen=seen(2, 1), ends={}, high_watermark=1)
     walk.remember("n1", 9, before, walk.roles[1].shown)
     follower = walk.roles[3]
     before, follower.shown = follower.shown, copy.copy(follower.shown)
@@ -468,7 +468,7 @@ def test_a_leader_may_send_its_high_watermark_in_the_step_in_which_it_is_replace
 def test_a_leader_may_send_a_record_and_then_commit_older_ones_in_one_step(cluster):
     replicate(cluster, 1)
     walk, before = cluster.walk, cluster.walk.roles[1].shown
-    cluster.shows(1, **log(2), high=1)
+    cluster.shows(1, **log(2), high_watermark=1)
     walk.remember("n1", 9, before, walk.roles[1].shown)
     follower = walk.roles[3]
     before, follower.shown = follower.shown, copy.copy(follower.shown)
@@ -512,4 +512,4 @@ def test_a_replica_that_leads_only_within_one_step_commits_if_it_is_the_whole_is
     cluster.go(leader=3 if 3 in isr else NO_ONE, leader_epoch=2, isr=isr[1:], partition_epoch=2)
 
     with nullcontext() if allowed else pytest.raises(Violation, match=r"hw\[2\] is 1"):
-        cluster.shows(2, seen=seen(cluster.state.leader, 2), high=1)
+        cluster.shows(2, seen=seen(cluster.state.leader, 2), high_watermark=1)

@@ -176,7 +176,7 @@ def test_a_leader_may_commit_in_the_step_in_which_it_resigns(quorum):
     quorum.step(2, disk=1)
     quorum.step(1, ("Resigned", 1, 1), by=2, role="resigned", hw=1)
 
-    quorum.step(2, by=1, told=1, hw=1)
+    quorum.step(2, by=1, leader_high_watermark=1, hw=1)
 
     assert quorum.tallies["spec KRaft.HearHw"] == 1
 

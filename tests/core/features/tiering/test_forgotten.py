@@ -13,7 +13,7 @@ from tests.support.tiers import TieredCluster, value
 
 
 def enable_tiering(town):
-    assert town.ask(town.leader, altering(TOPIC, "t", remote_storage_enable="true")).responses[0].error_code == 0
+    assert town.request(town.leader, altering(TOPIC, "t", remote_storage_enable="true")).responses[0].error_code == 0
 
 
 def with_a_forgotten_tier(root, follower_state="in sync"):

@@ -89,7 +89,7 @@ class Travelling:
     def node(self):
         return next(node for node, lab in self.town.labs.items() if GROUPS.of(lab.node.broker).hosts)
 
-    def ask(self, body, version):
+    def request(self, body, version):
         return self.town.request(self.node, body, version)
 
     def elect_another(self):

@@ -95,7 +95,7 @@ def test_a_computation_begins_again_when_the_members_change():
 def test_a_computation_is_not_written_for_a_static_member_that_was_replaced():
     scene, (old,) = large_group("a", instance_id="one")
     old.leave(-2)
-    new = scene.joined("b", **old.fields)
+    new = scene.joined("b", **old.join_fields)
 
     scene.lab.sleep(100)
     new.beat()
