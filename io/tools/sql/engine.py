@@ -115,8 +115,8 @@ class TopicStream:
             )
         for path, shape in mixed_fields(self.fields):
             # A schema declares a column of JSON, so that is no news, unless the statement takes it for text.
-            names = path.lower().split(".")
-            if names[-1] in self._compared or (shape != JSON and names[0] in (self.columns or ())):
+            steps = path.lower().split(".")
+            if steps[-1] in self._compared or (shape != JSON and steps[0] in (self.columns or ())):
                 effect = (
                     "text: cast it to compare numbers" if shape == MIXED_SCALARS else "JSON: ->> '$' gives its text"
                 )
