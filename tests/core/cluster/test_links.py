@@ -101,7 +101,7 @@ class Bench:
         asker.asks += 1
         body = HeartbeatRequest(group_id="g", generation_id=asker.number, member_id="m")
         outer, self.asking = self.asking, True
-        self.do("ask", lane, "there", port, body, timeout_ms, asker)
+        self.do("send_request", lane, "there", port, body, timeout_ms, asker)
         self.asking = outer
         return asker
 
@@ -207,7 +207,7 @@ def test_a_request_that_the_agreed_version_cannot_carry_ends_alone() -> None:
     bench = Bench()
     asked, other = Asked(bench, 0), bench.ask()
     body = DescribeGroupsRequest(groups=("g",), include_authorized_operations=True)
-    bench.do("ask", "a", "there", 1, body, 1000, asked)
+    bench.do("send_request", "a", "there", 1, body, 1000, asked)
     conn = bench.accept()
     bench.answer(conn, {15: (0, 0), HEARTBEAT: (0, 4)})
     bench.answer(conn)

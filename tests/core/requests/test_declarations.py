@@ -132,7 +132,7 @@ def test_the_requests_of_brokers_are_exempt_only_for_a_sender_with_their_right(i
     if is_broker:
         grant(root, "CLUSTER_ACTION CLUSTER")
     first = as_user(lab.connect())
-    first.send_heartbeat(MetadataRequest(topics=()))
+    first.request(MetadataRequest(topics=()))
     lab.feed(Spent(first.conn, 500 * MS))
 
     delayed = {}
