@@ -7,7 +7,10 @@ it is called.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import nullcontext
+from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
@@ -28,6 +31,8 @@ class Seeds(list[int]):
 
     test = ""
     chosen = shrink = keep = False
+    show_progress: Callable[[str], None]
+    """Prints a line while a failing seed is shrunk."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -35,7 +40,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     add = parser.getgroup("odradek", "simulations of Odradek").addoption
     add("--kafka-seed", type=int, action="append", metavar="N", help="run only this seed; may be repeated")
     add("--kafka-seeds", type=int, default=SEEDS, metavar="COUNT", help=f"run so many seeds, from 0 on ({SEEDS})")
-    add("--kafka-shrink", action="store_true", help="find the fewest faults with which a seed still fails")
+    add("--kafka-shrink", action="store_true", help="reduce the faults, records and time of a failing seed")
     add("--kafka-keep", action="store_true", help="keep a failing run in kafka-runs/ beside its test, to run it first")
 
 
@@ -46,7 +51,14 @@ def kafka_seeds(request: pytest.FixtureRequest) -> Seeds:
     seeds = Seeds(option.kafka_seed or range(option.kafka_seeds))
     seeds.test = str(request.config.cwd_relative_nodeid(request.node.nodeid))
     seeds.chosen, seeds.shrink, seeds.keep = bool(option.kafka_seed), option.kafka_shrink, option.kafka_keep
+    seeds.show_progress = partial(_show_progress, request.config)
     return seeds
+
+
+def _show_progress(config: pytest.Config, line: str) -> None:
+    capture = config.pluginmanager.get_plugin("capturemanager")
+    with capture.global_and_fixture_disabled() if capture else nullcontext():
+        print(line, file=sys.stderr)
 
 
 @pytest.fixture(scope="session")

@@ -63,6 +63,10 @@ and to see whether the simulator can be trusted:
   sim mutate log --seeds 1..10        changes of core/log made by machine: how many are found
   sim fleet --seeds 1..100 --jobs 2   many seeds, one table
 
+to test a service of your own, without writing a scenario:
+
+  sim service billing.py --topic orders --records samples.jsonl --group billing
+
 exit codes: 0 all is well, 1 the node crashed, 2 a rule does not hold, 3 the run never finished, 64 no such command
 """
 
@@ -78,6 +82,7 @@ def main(argv: list[str] | None = None) -> int:
     """Run one subcommand and return its exit code."""
     top = parser()
     options = top.parse_args(argv)
+    options.words = sys.argv[1:] if argv is None else argv
     if options.act is None:
         top.print_help()
         return BAD_COMMAND
@@ -114,6 +119,7 @@ def parser() -> Parser:
     add_traces_options(add("traces", review_files, "check that stored traces fail without their fixes"))
     add_mutate_options(add("mutate", mutate_core, "change the core by machine, and count the changes that seeds find"))
     add_fleet_options(add("fleet", fleet_seeds, "run many seeds, print one table"))
+    add_service_options(add("service", run_service, "test your own service against a simulated cluster with faults"))
     return top
 
 
@@ -215,6 +221,31 @@ def add_fleet_options(command: Parser) -> None:
     add_shape_options(command)
 
 
+def add_service_options(command: Parser) -> None:
+    add = command.add_argument
+    add("entry_point", metavar="ENTRY_POINT", help="a script, a module, module:function, or a quoted Python command")
+    add("--topic", required=True, help="the topic that the service reads")
+    add("--records", required=True, metavar="FILE", help="sample records, one on each line; {n} is a running number")
+    add("--group", required=True, help="the consumer group of the service")
+    add("--count", type=count, metavar="N", help="records to write (each line once; 200 if they have {n})")
+    add("--key-separator", metavar="TEXT", help="each line is a key, this text, and a value")
+    add("--partitions", type=count, default=3, metavar="N", help="partitions of each topic (3)")
+    add("--instances", type=count, default=2, metavar="N", help="processes of the service (2)")
+    add("--output", action="append", default=[], metavar="TOPIC", help="a topic that it writes; may be repeated")
+    add("--exactly-once", action="store_true", help="fail if a record is twice in a topic of --output")
+    add("--env", action="append", default=[], metavar="NAME=VALUE", help="an environment variable; may be repeated")
+    about = "a further address of the cluster, besides localhost:9092; may be repeated"
+    add("--cluster-address", action="append", default=[], metavar="HOST:PORT", help=about)
+    add("--postgres", metavar="URL", help="serve an empty PostgreSQL database at this URL")
+    add("--schema", metavar="FILE", help="SQL that prepares that database")
+    add("--seeds", type=count, default=50, metavar="COUNT", help="run the seeds from 0 to COUNT - 1 (50)")
+    add("--seed", type=int, action="append", metavar="N", help="run only this seed; may be repeated")
+    add("--faults", default="all", metavar="KIND[,KIND]", help="all, services, nodes, databases, none, or kinds (all)")
+    add("--seconds", type=count, default=15, metavar="N", help="the period of faults (15)")
+    add("--nodes", type=count, default=3, metavar="N", help="nodes of the cluster (3)")
+    add("--shrink", action="store_true", help="reduce the faults, records and time of a failing seed")
+
+
 def count(text: str) -> int:
     """Parse a positive integer."""
     if not text.isdigit() or int(text) < 1:
@@ -288,6 +319,15 @@ def refuse(why: str) -> NoReturn:
     """Print a usage error and exit."""
     print(f"sim: {why}", file=sys.stderr)
     raise SystemExit(BAD_COMMAND)
+
+
+def run_service(options: argparse.Namespace) -> int:
+    from odradek.sim.testing import command  # noqa: PLC0415 - start-up time of the other commands
+
+    try:
+        return command.run(options)
+    except ValueError as error:
+        refuse(str(error))
 
 
 def run_seed(options: argparse.Namespace) -> int:

@@ -38,6 +38,8 @@ def keep(folder: Path, stem: str, run: Run) -> Path:
     folder.mkdir(exist_ok=True)
     path = folder / f"{stem}-{run.seed}.json"
     content = {"seed": run.seed, "faults": [fault._asdict() for fault in run.faults], "versions": versions()}
+    if run.records_max is not None:
+        content["records_max"] = run.records_max
     path.write_text(json.dumps(content, indent=1) + "\n", "utf-8")
     return path
 
@@ -55,7 +57,10 @@ def kept_runs(folder: Path, stem: str) -> tuple[list[Run], list[str]]:
                     type(n) is int for n in fault if n not in (fault.kind, fault.trigger)
                 ):
                     raise ValueError(f"{fault} is not valid")
-            runs.append(Run(int(content["seed"]), faults))
+            records_max = content.get("records_max")
+            if records_max is not None and not (type(records_max) is int and records_max > 0):
+                raise ValueError(f"records_max is a number from 1 on, not {records_max!r}")
+            runs.append(Run(int(content["seed"]), faults, records_max=records_max))
             others = [f"{name} {was}" for name, was in content["versions"].items() if present.get(name) != was]
         except (ValueError, TypeError, KeyError, AttributeError) as error:
             raise ValueError(f"{path} is not a kept run ({error!r}): mend it or remove it") from None

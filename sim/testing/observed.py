@@ -26,7 +26,7 @@ SEND: Final = "send"
 ACK: Final = "ack"
 WRITE_REFUSED: Final = "write refused"
 STORED: Final = "stored"
-"""A service has added a value to a ledger, or to a list or dict that it shares with the scenario."""
+"""A service has added a value to a ledger, or to a container that it shares with the scenario."""
 HTTP_CALL: Final = "HTTP call"
 """A stand-in has handled a request."""
 OUTPUT: Final = "output"
@@ -47,13 +47,18 @@ READ_UNCOMMITTED: Final = "read_uncommitted"
 """A delivery may contain records of open or aborted transactions."""
 WITHOUT_ALL_ACKS: Final = "without acks=all"
 OVERWRITES: Final = "overwrites"
-"""A value has replaced another. Only the last value of a turn is seen, so a missing one proves nothing."""
+"""The container also loses values. Only its state after a turn is seen, so a missing value proves nothing."""
 FAILED: Final = "failed"
 """An HTTP call was answered with an error status."""
 
 LOST_RESPONSE: Final = "lost-response"
 """The `detail` of the fault in which a stand-in has acted, and its response was lost."""
 LOST_REPLIES: Final = (LOST_RESPONSE, "db-lost-reply")
+
+NO_STALL: Final = "no partition stalls"
+NOTHING_SKIPPED: Final = "nothing skipped"
+GROUP_PROMISES: Final = (NO_STALL, NOTHING_SKIPPED)
+"""The names of the promises whose `offsets` are those of a group's input."""
 
 ANY_SERVICE: Final = "*"
 SOURCE: Final = "the scenario"

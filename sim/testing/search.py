@@ -11,7 +11,7 @@ import signal
 import sys
 import tempfile
 import traceback
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, suppress
 from importlib import import_module
 from pathlib import Path
@@ -21,8 +21,10 @@ from odradek.core.wire.compile import compiled, decoder, encoder
 from odradek.sim.testing.librdkafka.watchdog import describe_death
 from odradek.sim.testing.runs import OUTPUT_FILE, Run, Scenario, Setup, simulated
 from odradek.sim.testing.shipping import Parcel, unpacked
+from odradek.sim.testing.shrinking import Shrinker
 from odradek.sim.testing.virtual import patches
 
+PROGRESS_FILE: Final = "progress"
 OUTPUT_BYTES_MAX: Final = 20_000
 AHEAD_PER_CORE: Final = 4
 """How many runs may begin or wait with their results behind one that is slow."""
@@ -59,7 +61,7 @@ class Forks:
         self._home = home
         self._cores = sorted(os.sched_getaffinity(0)) if sys.platform == "linux" else list(range(os.cpu_count() or 1))
 
-    def results(self, runs: Sequence[Run]) -> Iterator[Run]:
+    def results(self, runs: Sequence[Run]) -> Generator[Run, None, None]:
         """Yield the results in the order of `runs`."""
         turn = os.getpid() % len(self._cores)  # Searches that run side by side begin on different cores.
         free, ahead_max = self._cores[turn:] + self._cores[:turn], AHEAD_PER_CORE * len(self._cores)
@@ -134,10 +136,10 @@ def _load(modules: list[str], decoders: Codecs, encoders: Codecs) -> None:
             make(declared, version)
 
 
-def searched(forks: Forks, search: Search) -> Findings:
-    """Run the seeds up to the first that fails, and that one again."""
+def searched(forks: Forks, search: Search, show: Callable[[str], object]) -> Findings:
+    """Run the seeds up to the first that fails, and that one again. `show` gets the progress of shrinking."""
     passed = []
-    with closing(forks.results(search.runs)) as results:  # type: ignore[type-var]
+    with closing(forks.results(search.runs)) as results:
         for run in results:
             if run.failure:
                 break
@@ -146,32 +148,21 @@ def searched(forks: Forks, search: Search) -> Findings:
             return Findings(passed)
     if run.rule in ("escape", "process"):
         return Findings(passed, run)
-    (repeated,) = forks.results([Run(run.seed, run.faults)])
-    return Findings(passed, run, repeated._replace(events=()), shrunk(forks, run) if search.shrink else None)
-
-
-def shrunk(forks: Forks, run: Run) -> Run:
-    """Remove faults from a failing run until every remaining fault is needed for the same failure."""
-    size = max(1, len(run.faults) // 2)
-    while run.faults:
-        faults = run.faults
-        smaller = [Run(run.seed, faults[:at] + faults[at + size :]) for at in range(0, len(faults), size)]
-        with closing(forks.results(smaller)) as results:  # type: ignore[type-var]
-            failing = next((result for result in results if result.rule == run.rule), None)
-        if failing is not None:
-            run = failing
-        elif size == 1:
-            break
-        else:
-            size //= 2
-    return run
+    (repeated,) = forks.results([run.planned()])
+    shrunk = Shrinker(run, forks.results, show).shrunk() if search.shrink else None
+    return Findings(passed, run, repeated._replace(events=(), logs={}), shrunk)
 
 
 def main(home: Path) -> None:
-    """Read `search` from the directory, and write `findings`."""
+    """Read `search` from the directory, and write `findings`. Meanwhile lines are added to `PROGRESS_FILE`."""
     search: Search = pickle.loads((home / "search").read_bytes())
     patches.before_imports()
     scenario = unpacked(search.parcel)
     patches.after_imports(scenario)
     forks = Forks(scenario, search.setup, home)
-    (home / "findings").write_bytes(pickle.dumps(searched(forks, search)))
+
+    def show(line: str) -> None:
+        with open(home / PROGRESS_FILE, "a", encoding="utf-8") as file:
+            print(line, file=file)
+
+    (home / "findings").write_bytes(pickle.dumps(searched(forks, search, show)))

@@ -16,7 +16,8 @@ from functools import partial
 from importlib.util import find_spec
 from typing import Final
 
-from odradek.sim.testing.observed import CRASH, START
+from odradek.sim.testing.faults import OF_SERVICES
+from odradek.sim.testing.observed import CRASH, FAULT, START
 from odradek.sim.testing.stage import Launch, Process, Program, Stage
 
 LOOK_S: Final = 0.25
@@ -115,6 +116,7 @@ class Service:
 
     def kill(self, down_s: float = RESTART_S) -> None:
         """`kill -9`: no `finally` block runs.  It starts again after `down_s`."""
+        self._record_fault("kill")
         self._down_s = down_s
         self._process.kill()
 
@@ -122,18 +124,24 @@ class Service:
         """SIGTERM; without a handler, its task is cancelled or its thread gets `SystemExit`.  It starts again `down_s`
         after its end."""
         if self._down_s is None:
+            self._record_fault("stop")
             self._down_s = down_s
             self._process.terminate()
             self._deadline = asyncio.get_running_loop().call_later(GRACE_S, self._process.kill)
 
     def pause(self, seconds: float) -> None:
         """Suspend the process, as a long garbage collection or a frozen machine would."""
+        self._record_fault("pause", seconds)
         self._process.pause(seconds)
 
     def upgrade(self, code: Code, *arguments: object) -> None:
         """Stop the service gracefully, and run this code from its next start on."""
         self._program = program_of(code, arguments, self._launch.directory)
         self.stop()
+
+    def _record_fault(self, kind: str, seconds: float = 0) -> None:
+        if self.running:
+            self._stage.observed.add(self.life, FAULT, OF_SERVICES[kind].text.format(s=f"{seconds:.1f}"), detail=kind)
 
     def _start(self) -> Process:
         self.lives += 1

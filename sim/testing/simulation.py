@@ -16,25 +16,34 @@ import tempfile
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Final
 
 from odradek.sim.testing.faults import draw, kinds_named
 from odradek.sim.testing.kept import FOLDER, keep, kept_runs, stem_of
 from odradek.sim.testing.real_time import RealCluster, in_real_time
+from odradek.sim.testing.report import explanation
 from odradek.sim.testing.runs import CONFIG, Run, Scenario, Setup
-from odradek.sim.testing.search import Findings, Search
+from odradek.sim.testing.search import PROGRESS_FILE, Findings, Search
 from odradek.sim.testing.shipping import packed
-from odradek.sim.testing.story import story
+from odradek.sim.testing.shrinking import fault_period_s
 from odradek.sim.testing.timeline import timeline
 from odradek.sim.testing.virtual.cluster import check_config
 from odradek.sim.testing.warden import Warden
 
 NODES_MAX: Final = 9
-OUTPUT_LINES: Final = 8
+PROGRESS_S: Final = 0.5
 ADDR_NO_RANDOMIZE: Final = 0x0040000
 PROXY_VARIABLES: Final = ("http_proxy", "https_proxy", "all_proxy")
 """The simulation does not inherit these, because its network has no such proxy."""
+
+
+class Seeds(list[int]):
+    """These are the seeds of a command. The fixture `kafka_seeds` has a similar class."""
+
+    repeat = ""
+    """The command that runs a single seed, without that seed at its end."""
 
 
 class ScenarioFailed(AssertionError):
@@ -43,7 +52,7 @@ class ScenarioFailed(AssertionError):
     def __init__(self, report: str, run: Run, timeline: Path) -> None:
         super().__init__(report)
         self.run = run
-        """The result of the seed, with the fewest faults if it was shrunk."""
+        """The result of the seed, or of its smallest variant if it was shrunk."""
         self.timeline = timeline
         """The path of the HTML timeline of the run."""
 
@@ -62,7 +71,7 @@ def simulate(
     """Run `scenario(world)` once for each seed, and return the runs.  Raises `ScenarioFailed` at the first that fails.
 
     `faults` names kinds, or the sets "all", "services", "nodes" and "none"; they come within `seconds`.  `config` has
-    settings of the nodes.  `shrink` searches for the fewest faults of a failing seed.  With `real=Cluster` (of
+    settings of the nodes.  `shrink` reduces the faults, records and time of a failing seed.  With `real=Cluster` (of
     `odradek.io.testing`) the scenario runs in real time on real processes.
     """
     __tracebackhide__ = True
@@ -84,7 +93,8 @@ def simulate(
     if not runs:
         raise ValueError("there is no seed to run")
     if real is None:
-        findings = _searched(Search(parcel, setup, runs, shrink or getattr(seeds, "shrink", False)))
+        search = Search(parcel, setup, runs, shrink or getattr(seeds, "shrink", False))
+        findings = _searched(search, getattr(seeds, "show_progress", partial(print, file=sys.stderr)))
     else:
         findings = _in_turn(runs, lambda run: in_real_time(scenario, setup, run, real))
     seen = [text for run in (*findings.passed, findings.repeated) if run is not None for text in run.warnings]
@@ -93,7 +103,8 @@ def simulate(
     if findings.failure is None:
         return findings.passed
     run = findings.shrunk or findings.failure
-    report = _report(findings, run, test, real is not None)
+    command = f"pytest {shlex.quote(test)} --kafka-seed" if test else getattr(seeds, "repeat", "")
+    report = _report(findings, run, command, real is not None)
     page = Path(tempfile.mkdtemp(prefix="odradek-timeline-"), f"{stem}-{run.seed}.html")
     page.write_text(timeline(f"{_name(scenario)}, seed {run.seed}", report, run.events), "utf-8")
     kept = f"\nkept:     {keep(folder, stem, run)}" if getattr(seeds, "keep", False) else ""
@@ -114,7 +125,7 @@ def _name(scenario: Callable[..., object]) -> str:
     return str(getattr(getattr(scenario, "func", scenario), "__name__", "scenario"))
 
 
-def _searched(search: Search) -> Findings:
+def _searched(search: Search, show: Callable[[str], object]) -> Findings:
     """The order of sets of strings is part of a run, so the search has a process with a fixed hash seed."""
     with tempfile.TemporaryDirectory(prefix="odradek-scenario-") as home, Warden(home) as warden:
         Path(home, "search").write_bytes(pickle.dumps(search))
@@ -128,7 +139,7 @@ def _searched(search: Search) -> Findings:
         with process:
             try:
                 warden.watch(process.pid)
-                errors = process.communicate()[1].decode(errors="replace")
+                errors = _errors_at_end(process, Path(home, PROGRESS_FILE), show)
             except BaseException:
                 with suppress(ProcessLookupError):
                     os.killpg(process.pid, signal.SIGKILL)
@@ -139,6 +150,19 @@ def _searched(search: Search) -> Findings:
             raise RuntimeError(f"the scenario's module could not be run in the simulation:\n{errors[-3000:]}")
         findings: Findings = pickle.loads(Path(home, "findings").read_bytes())
         return findings
+
+
+def _errors_at_end(process: "subprocess.Popen[bytes]", progress: Path, show: Callable[[str], object]) -> str:
+    """Show the progress of the search until it ends, and return its standard error."""
+    progress.touch()
+    errors = None
+    with progress.open(encoding="utf-8") as lines:
+        while errors is None:
+            with suppress(subprocess.TimeoutExpired):
+                errors = process.communicate(timeout=PROGRESS_S)[1]
+            for line in lines.read().splitlines():
+                show(line)
+    return errors.decode(errors="replace")
 
 
 @contextmanager
@@ -168,17 +192,18 @@ def _in_turn(runs: list[Run], perform: Callable[[Run], Run]) -> Findings:
     return Findings(passed)
 
 
-def _report(findings: Findings, run: Run, test: str, real: bool) -> str:
+def _report(findings: Findings, run: Run, command: str, real: bool) -> str:
     assert findings.failure is not None
     lines = [f"seed {run.seed} failed, after {len(findings.passed)} that passed", "", run.failure.rstrip(), ""]
     if findings.shrunk is not None:
-        lines.append(f"It needs {len(run.faults)} of its {len(findings.failure.faults)} faults:")
-    lines += [*(story(run.events) or ["No fault had come."]), ""]
-    if last := run.output.splitlines()[-OUTPUT_LINES:]:
-        lines += ["The last output of the services:", *(f"  {line[:200]}" for line in last), ""]
+        full = findings.failure
+        faults = f"{len(run.faults)} of its {len(full.faults)} faults"
+        time = f"{fault_period_s(run):.1f} of their {fault_period_s(full):.1f} s"
+        lines += [f"It needs {faults}, {time}, and {run.records_produced} of {full.records_produced} records.", ""]
+    lines += explanation(run)
     if real:
         lines.append("In real time a seed repeats the faults, not the run.")
     elif findings.repeated is not None and findings.repeated.digest != findings.failure.digest:
         lines.append("A second run of this seed took other steps: the code reads something outside of the simulation.")
-    again = f"pytest {shlex.quote(test)} --kafka-seed {run.seed}" if test else f"simulate(…, [{run.seed}])"
+    again = f"{command} {run.seed}" if command else f"simulate(…, [{run.seed}])"
     return "\n".join([*lines, f"repeat:   {again}"])

@@ -65,7 +65,7 @@ class Stage(Protocol):
         """Lead connections to a host name to a service."""
 
     def watch(self, values: Iterable[object]) -> None:
-        """Record what services add to the ledgers, lists and dicts among these values, if this stage can see it."""
+        """Record what services add to the ledgers and containers among these values, if this stage can see it."""
 
     def can(self, fault: str) -> bool:
         """Whether this kind of fault can be made here."""

@@ -21,10 +21,24 @@ from odradek.sim.testing.client import ScenarioClient
 from odradek.sim.testing.databases.database import Database
 from odradek.sim.testing.databases.postgres import Postgres
 from odradek.sim.testing.databases.redis import Redis
+from odradek.sim.testing.diagnosis import LOST, Diagnosis
 from odradek.sim.testing.faults import KINDS, OF_DATABASES, OF_SERVICES, OUTAGE, Fault
+from odradek.sim.testing.following import History
 from odradek.sim.testing.http_stand_in import Handler, HttpStandIn, address_of
 from odradek.sim.testing.ledger import Ledger
-from odradek.sim.testing.observed import ACK, ASSIGNED, DELIVERY, FAULT, SOURCE, Message, Partition, named, spans
+from odradek.sim.testing.observed import (
+    ACK,
+    ASSIGNED,
+    DELIVERY,
+    FAULT,
+    NO_STALL,
+    NOTHING_SKIPPED,
+    SOURCE,
+    Message,
+    Partition,
+    named,
+    spans,
+)
 from odradek.sim.testing.services import Code, Service, name_of, program_of
 from odradek.sim.testing.stage import Launch, Stage
 
@@ -311,8 +325,17 @@ class World:
                 return self._check_received(group, {partition: log for partition, (log, _) in logs.items()})
             elif time.monotonic() - changed_at >= stall_s:
                 what = f"has not committed {spans(lag)}" if lag else "waits for a transaction that stays open"
-                raise PromiseBroken(f"no partition stalls: {stall_s:g} s after its last commit, {group} {what}", lag)
+                raise PromiseBroken(f"{NO_STALL}: {stall_s:g} s after its last commit, {group} {what}", lag)
             await asyncio.sleep(QUIET_S)
+
+    async def eventually(self, condition: Callable[[], object], timeout_s: float = STALL_S) -> None:
+        """Wait until `condition()` is true, such as that an outbox is empty.  Its result is awaited if it is awaitable.
+        Raises `PromiseBroken` after `timeout_s` seconds."""
+        began = time.monotonic()
+        while not (await result if inspect.isawaitable(result := condition()) else result):
+            if time.monotonic() - began >= timeout_s:
+                raise PromiseBroken(f"a condition comes true: not within {timeout_s:g} s, at {self.waits_at()}")
+            await asyncio.sleep(1)
 
     async def nothing_twice(self, topic: str, identity: Callable[[Message], Hashable] | None = None) -> None:
         """Raises `PromiseBroken` if two committed records of a topic have the same identity (key and value)."""
@@ -328,6 +351,23 @@ class World:
             text = f"{len(messages) - len(counts)} records of {topic} are duplicates; {twice!r:.80} is in {locations}"
             first = {(topic, copies[0].partition): range(copies[0].offset, copies[0].offset + 1)}
             raise PromiseBroken(f"nothing twice in the output: {text}", first)
+
+    async def nothing_lost(self, *topics: str) -> None:
+        """Raises `PromiseBroken` if the events prove that a record never reached one of these topics, or a table, a
+        stand-in or a ledger that the other records reached.  Call it after `settled`."""
+        for topic in topics:
+            if not await self.read(topic):
+                self.warnings.append(f"nothing_lost checked nothing in the topic {topic}: it has no committed record")
+        observed = self._stage.observed
+        if not (self._stage.sees_wire and observed.is_complete):
+            return self.warnings.append("nothing_lost checked nothing: the run is in real time, or has too much data")
+        history = History(observed.events, observed.logs)
+        if not history.links:
+            self.warnings.append("no loss could be seen: no write, row or call repeats an id of an input record")
+        for finding in Diagnosis(history).findings():
+            if finding.kind == LOST and finding.cause:
+                offsets = {partition: range(offset, offset + 1) for partition, offset in finding.record.copies}
+                raise PromiseBroken(f"nothing lost: the record {finding.record} {finding.symptom}", offsets)
 
     def _topics_of(self, group: str, committed: dict[Partition, int]) -> list[str]:
         """A topic of `produce` counts if it is assigned to the group, even if the group never commits any of it."""
@@ -351,7 +391,7 @@ class World:
             for at, messages in logs.items()
         }
         if skipped := {partition: range(some[0], some[-1] + 1) for partition, some in missed.items() if some}:
-            raise PromiseBroken(f"nothing skipped: no member of {group} received {spans(skipped)}", skipped)
+            raise PromiseBroken(f"{NOTHING_SKIPPED}: no member of {group} received {spans(skipped)}", skipped)
 
     # The run -----------------------------------------------------------------------------------------------------
 
@@ -428,7 +468,8 @@ class World:
             await self._triggered(service, fault)
             if not service.running:
                 return
-            stage.observed.add(service.life, FAULT, text, detail=fault.kind)
+            if fault.kind == "cut":  # A service records its other faults itself.
+                stage.observed.add(service.life, FAULT, text, detail=fault.kind)
             acts: dict[str, Callable[[float], None]] = {
                 "kill": service.kill,
                 "stop": service.stop,

@@ -1,22 +1,28 @@
-"""What a seed of a user's scenario costs, and whether it repeats: `python -m tests.bench.scenarios [--seeds N]`.
+"""This bench measures what a seed of a user's scenario costs: `python -m tests.bench.scenarios [--seeds N] [--repeat]`.
 
-Knows: three nodes, three aiokafka services and 1,000 records, with all faults; with `--postgres`, each record is a
-transaction on a row for which the services contend.
-Invariant: each seed runs twice, in searches of their own and in opposite orders.
+It runs two correct applications on three nodes with all faults. `billing` is three aiokafka services with 1,000
+records. `orders` is the manual's order service, with confluent-kafka, PostgreSQL and a payment provider. The time of a
+seed includes that of its database server. With `--repeat`, each seed runs again in another process, in opposite order.
+The exit code is 1 if a seed fails or does not repeat.
 """
 
 import argparse
 import json
 import os
+import sys
+import tempfile
 import time
 from functools import partial
+from importlib import import_module
+from pathlib import Path
 from statistics import mean, median
 
 from odradek.sim.testing import simulate
+from tests.docs.markdown import ROOT, blocks
 from tests.sim.testing.bugs import bill, with_orders
-from tests.sim.testing.databases.payments import all_are_booked_once
 
 RECORDS = 1000
+ORDER_SERVICE = ROOT / "docs" / "using" / "simulation-order-service.md"
 
 
 async def billing(world):
@@ -25,30 +31,49 @@ async def billing(world):
     assert set(ledger) == set(range(RECORDS))
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seeds", type=int, default=100)
-    parser.add_argument("--postgres", action="store_true")
-    options = parser.parse_args()
-    seeds = range(options.seeds)
-    scenario = partial(all_are_booked_once, True, RECORDS) if options.postgres else billing
+def order_scenario(folder: str):
+    """Save the files of the manual's page in a folder, and return its scenario without any bug."""
+    for block in blocks(ORDER_SERVICE.read_text("utf-8")):
+        if block.file:
+            Path(folder, block.file).write_text(block.text, "utf-8")
+    sys.path.insert(0, folder)
+    return partial(import_module("test_orders").scenario, "")
 
+
+def measure(scenario, seeds: range, repeat: bool) -> dict:
     began = time.perf_counter()
-    first = simulate(scenario, seeds)
+    runs = simulate(scenario, seeds)
     seconds = time.perf_counter() - began
-    second = simulate(scenario, reversed(seeds))[::-1]
-
-    costs = [run.processor_s for run in first]
-    found = {
-        "seeds": len(seeds),
-        "different": len({run.digest for run in first}),
-        "repeated": sum(one.digest == other.digest for one, other in zip(first, second, strict=True)),
+    costs = [run.processor_s for run in runs]
+    figures = {
+        "seeds": len(runs),
+        "different": len({run.digest for run in runs}),
         "processor_s": {"median": round(median(costs), 2), "mean": round(mean(costs), 2), "max": round(max(costs), 2)},
         "cores_used": round(sum(costs) / seconds, 2),
         "cores": os.cpu_count(),
     }
-    print(json.dumps(found))
+    if repeat:
+        again = simulate(scenario, reversed(seeds))[::-1]
+        figures["repeated"] = sum(run.digest == second.digest for run, second in zip(runs, again, strict=True))
+    return figures
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seeds", type=int, default=50)
+    parser.add_argument("--repeat", action="store_true", help="check that each seed repeats in another process")
+    parser.add_argument("--only", choices=("billing", "orders"))
+    options = parser.parse_args()
+
+    all_repeat = True
+    with tempfile.TemporaryDirectory() as folder:
+        for name in [options.only] if options.only else ["billing", "orders"]:
+            scenario = billing if name == "billing" else order_scenario(folder)
+            figures = measure(scenario, range(options.seeds), options.repeat)
+            print(json.dumps({"scenario": name, "postgres": name == "orders", **figures}), flush=True)
+            all_repeat &= figures.get("repeated", options.seeds) == options.seeds
+    return 0 if all_repeat else 1
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

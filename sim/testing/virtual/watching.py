@@ -59,24 +59,27 @@ class Watcher:
         """For each process, what it has printed after its last line break."""
         self._ledgers: dict[str, FileTail] = {}
         self._containers: dict[int, tuple[str, Any]] = {}
-        """The name and the object of each list and dict, by its address."""
+        """The name and the object of each list, set and dict, by its address."""
         self._lengths: dict[int, int] = {}
-        self._copies: dict[int, dict[object, object]] = {}
+        self._copies: dict[int, Any] = {}
+        """Each set and dict as it was at the last look."""
+        self._shrunk: set[int] = set()
+        """The lists and sets from which something was removed. Their lengths do not show every addition."""
         self._process = ""
         """The name of the process that holds the baton; empty while the world does."""
         observed.before_event = self._look
 
     def watch(self, values: Iterable[object]) -> None:
-        """Watch the ledgers, lists and dicts among these values from now on."""
+        """Watch the ledgers, lists, sets and dicts among these values from now on."""
         for value in values:
             if isinstance(value, Ledger):
                 self._ledgers.setdefault(os.path.basename(value.path).removesuffix(".jsonl"), FileTail(value.path))
-            elif isinstance(value, list | dict) and id(value) not in self._containers:
-                kind = "list" if isinstance(value, list) else "dict"
+            elif isinstance(value, list | set | dict) and id(value) not in self._containers:
+                kind = "list" if isinstance(value, list) else "set" if isinstance(value, set) else "dict"
                 number = 1 + sum(name.startswith(kind) for name, _ in self._containers.values())
                 self._containers[id(value)] = f"{kind}-{number}", value
                 self._lengths[id(value)] = len(value)
-                self._copies[id(value)] = dict(value) if isinstance(value, dict) else {}
+                self._copies[id(value)] = None if isinstance(value, list) else value.copy()
 
     def begin_turn(self, process: str) -> None:
         self._process = process
@@ -114,14 +117,26 @@ class Watcher:
             for line in tail.new_text().splitlines():
                 yield Change(name, line[:LINE_CHARS_MAX], f"added {line[:LINE_CHARS_MAX]} to {name}"), ""
         for address, (name, container) in self._containers.items():
-            if isinstance(container, list):
-                for text in map(_shown, container[self._lengths[address] :]):
-                    yield Change(name, text, f"added {text} to {name}"), ""
-                self._lengths[address] = len(container)
+            if not isinstance(container, dict):
+                for text in self._added(address, container):
+                    yield Change(name, text, f"added {text} to {name}"), OVERWRITES if address in self._shrunk else ""
             elif len(container) <= DICT_ITEMS_MAX:
                 for key, value in self._new_items(address, container):
                     description = f"set {name}[{_shown(key)}] to {_shown(value)}"
                     yield Change(name, f"{_shown(key)} {_shown(value)}", description), OVERWRITES
+
+    def _added(self, address: int, container: list[object] | set[object]) -> list[str]:
+        length_before = self._lengths[address]
+        if len(container) == length_before:
+            return []
+        self._lengths[address] = len(container)
+        if len(container) < length_before:
+            self._shrunk.add(address)
+        if isinstance(container, list):
+            return list(map(_shown, container[length_before:]))
+        added = container - self._copies[address]
+        self._copies[address] |= added
+        return sorted(map(_shown, added))
 
     def _new_items(self, address: int, container: dict[object, object]) -> list[tuple[object, object]]:
         before = self._copies[address]

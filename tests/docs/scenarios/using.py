@@ -31,6 +31,11 @@ def simulation_databases(page):
     page.run()
 
 
+def simulation_order_service(page):
+    require(find_postgres)
+    page.run()
+
+
 def faults(page):
     page.run("In Python")
     page.step()

@@ -163,7 +163,7 @@ BUGS = {
     transaction_without_offsets: ("all", "transaction without its offsets"),
     state_across_revocation: ("all", "kept across the revocation"),
 }
-"""For each scenario: its faults, and the words by which the story names the cause."""
+"""For each scenario: its faults, and the words by which the report names the cause."""
 
 
 def prove(seeds):
@@ -172,7 +172,7 @@ def prove(seeds):
             simulate(partial(scenario, False), range(50), faults=faults)
             print(f"{scenario.__name__}: NOT FOUND")
         except ScenarioFailed as failure:
-            print(f"{scenario.__name__}: seed {failure.run.seed}; the story names the cause: {cause in str(failure)}")
+            print(f"{scenario.__name__}: seed {failure.run.seed}; the report names the cause: {cause in str(failure)}")
         try:
             runs = simulate(partial(scenario, True), range(seeds), faults=faults)
             print(f"  mended: {len(runs)} seeds pass, {sum(run.processor_s for run in runs) / len(runs):.2f} s each")

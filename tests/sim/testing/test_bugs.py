@@ -1,4 +1,4 @@
-"""Each of the four bugs is found with a story that names its cause, and its mended service passes that seed."""
+"""Each of the four bugs is found with a report that names its cause, and its mended service passes that seed."""
 
 from functools import partial
 

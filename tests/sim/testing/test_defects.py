@@ -1,4 +1,4 @@
-"""Two defects of aiokafka are found, and the story tells them apart from the faults of the service."""
+"""Two defects of aiokafka are found, and the report tells them apart from the faults of the service."""
 
 import asyncio
 from contextlib import suppress
