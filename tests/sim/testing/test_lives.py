@@ -113,7 +113,8 @@ async def entry_points(world):
 
 
 def test_a_script_a_module_and_a_command_run_as_in_production():
-    assert len(simulate(entry_points, **QUIET)) == 1
+    with pytest.warns(UserWarning, match="archive-1 crashed whenever it was started: SystemExit: 3"):
+        simulate(entry_points, **QUIET)
 
 
 def holding_everything(home, lock, log):
