@@ -32,20 +32,20 @@ class Warden:
 
     def watch(self, group: int, number: int = signal.SIGKILL) -> None:
         """`group` is the id of a process that leads its group; `number` is the signal for it."""
-        self._say(f"{group} {number:d}")
+        self._send(f"{group} {number:d}")
 
     def forget(self, group: int) -> None:
         """Call this when the process has ended: another one may get its id."""
-        self._say(f"{group} 0")
+        self._send(f"{group} 0")
 
     def __enter__(self) -> "Warden":
         return self
 
     def __exit__(self, *details: object) -> None:
-        self._say("")  # A fork of this process may keep the pipe open.
+        self._send("")  # A fork of this process may keep the pipe open.
         self._process.communicate()
 
-    def _say(self, line: str) -> None:
+    def _send(self, line: str) -> None:
         assert self._process.stdin is not None
         with suppress(BrokenPipeError):
             self._process.stdin.write(f"{line}\n".encode())
