@@ -171,6 +171,11 @@ class ProtoSchema:
         return message_factory.GetMessageClass(self.pool.FindMessageTypeByName(name.lstrip(".")))
 
     @once
+    def top_level_positions(self) -> dict[str, int]:
+        """The position of each top-level message, by its name without the package."""
+        return {message.name: position for position, message in enumerate(self._file.message_type)}
+
+    @once
     def pool(self) -> Any:
         """The runtime's descriptors of all files.  Raises `InvalidSchema`."""
         return self._pool_with(self._file)

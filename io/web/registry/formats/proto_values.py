@@ -22,17 +22,16 @@ from odradek.io.web.registry.formats.proto_writing import MessageTypes
 
 DEPTH_MAX = 100
 VARINT, FIXED64, SIZED, GROUP, GROUP_END, FIXED32 = range(6)
+FIRST_FIELD_SIZED = 1 << 3 | SIZED
+"""The tag of a string in the field with the number 1."""
 LOSSES_MAX = 20
 
 
 def proto_value(schema: ProtoSchema, types: MessageTypes, payload: bytes) -> tuple[Any, list[Loss], tuple[int, ...]]:
-    """Decode a payload that begins with the positions of its message type. Return the value, what it does not show, and
-    those positions. Raises ValueError, LookupError and the errors of the Protobuf runtime."""
+    """Decode a payload that begins by naming its message type. Return the value, what it does not show, and the
+    positions of the type. Raises ValueError, LookupError and the errors of the Protobuf runtime."""
     wire = Wire(payload, schema.pool)
-    count = wire.zigzag()
-    positions = [wire.zigzag() for _ in range(min(count, NESTING_MAX))] or [0]
-    if not 0 <= count <= NESTING_MAX or min(positions) < 0:
-        raise ValueError("it names no message type")
+    positions = _type_by_name(schema, payload, wire) or _type_by_positions(wire)
     kind, start = schema.message_class(positions), wire.at
     wire.charge(kind.DESCRIPTOR, len(payload), ())
     message = kind.FromString(payload[start:])
@@ -49,6 +48,30 @@ def proto_value(schema: ProtoSchema, types: MessageTypes, payload: bytes) -> tup
     if wire.has_unknown_any or wire.has_map:
         value = _Shown(schema.pool).message(kind.DESCRIPTOR, value, ())
     return types.shown(tuple(positions), value), wire.losses, tuple(positions)
+
+
+def _type_by_positions(wire: "Wire") -> list[int]:
+    """Read the message indexes that Confluent's serializers write."""
+    count = wire.zigzag()
+    positions = [wire.zigzag() for _ in range(min(count, NESTING_MAX))] or [0]
+    if not 0 <= count <= NESTING_MAX or min(positions) < 0:
+        raise ValueError("it names no message type")
+    return positions
+
+
+def _type_by_name(schema: ProtoSchema, payload: bytes, wire: "Wire") -> list[int] | None:
+    """Read the prefix that Apicurio's serializer writes: the size of a message, and that message, whose field 1 is the
+    name of a top-level type. Return None, and read nothing, unless the payload names a type of the schema so."""
+    if len(payload) < 4 or payload[1] != FIRST_FIELD_SIZED or payload[0] != payload[2] + 2:
+        return None
+    end = 1 + payload[0]
+    position = schema.top_level_positions.get(payload[3:end].decode(errors="replace"))
+    if position is None:
+        return None
+    wire.at = end
+    if payload[end : end + 1] in (b"\x00", b"\x02"):  # No field begins so: the serializer also wrote message indexes.
+        _type_by_positions(wire)
+    return [position]
 
 
 class _Shown(JsonWalk):

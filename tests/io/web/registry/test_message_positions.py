@@ -77,6 +77,16 @@ def test_each_reader_finds_the_type_that_the_writer_counted(counts_entries, memb
     assert shown(api, schema_id, counted.index(PAID)) == {"cents": 5}
 
 
+@pytest.mark.parametrize("indexes", [b"", b"\x02\x02"], ids=["name", "name and position"])
+def test_apicurios_records_name_their_type(indexes):
+    api = Machine()
+    add(api, "s", f'syntax = "proto3"; {BACK} {PAID}')
+
+    decoded = Decoder(client_of(api)).decode(b"\0\0\0\0\x01" + b"\x06\x0a\x04Paid" + indexes + b"\x08\x05")
+
+    assert decoded.value["cents"] == 5
+
+
 def test_a_file_and_its_descriptor_are_one_version_only_if_they_count_alike():
     api = Machine()
     assert add(api, "a", order(PAID, MAP)) == add(api, "a", compiled(order(PAID, MAP)))

@@ -123,9 +123,10 @@ def test_the_normal_form_has_confluents_order_and_layout():
             "message M { optional float f = 1 [default = 15e-1]; }",
         ),
         ("option (unknown) = { b: 'x', a: 0x10 c: 1.0f };", 'option (unknown) = { a: [16] b: "x" c: 1 };'),
+        ("message M { optional bytes b = 1 [default = ab]; }", 'message M { optional bytes b = 1 [default = "ab"]; }'),
         (META + META + "message M {}", META + "message M {}"),
     ],
-    ids=["aliases", "enum", "entry name", "shared entry", "ranges", "number", "option", "imports"],
+    ids=["aliases", "enum", "entry name", "shared entry", "ranges", "number", "option", "bytes", "imports"],
 )
 def test_spellings_that_confluent_normalizes_alike_are_one_version(first, second, stored_with):
     for stored, wanted in ((first, second), (second, first)):
