@@ -5,7 +5,7 @@ python -m tests.support.downloads
 
 from tests.support import go, jvm, seaweed
 
-POMS = ("kafka", "flink", "debezium")
+POMS = ("kafka", "flink", "debezium", "apicurio")
 """The Maven projects whose jars are downloaded. The suite does not need those of Spark and Spring."""
 
 if __name__ == "__main__":
