@@ -124,8 +124,11 @@ class Diagnosis:
         for record, count in counts.items():
             expected = usual * (1 if record.topic == target else max(1, len(record.copies)))
             if count > expected:
-                cause = self._why_doubled(record, attempts[record])
-                yield Finding(DOUBLED, record, target, f"reached {target} {count} times", *cause)
+                text, evidence = self._why_doubled(record, attempts[record])
+                finding = Finding(DOUBLED, record, target, f"reached {target} {count} times", text, evidence)
+                if text and attempts[record][-1].may_be_idempotent:
+                    finding = finding._replace(cause="", possibility=f"If this change is not idempotent: {text}")
+                yield finding
             elif count == 0 and record.topic == target:
                 if self._history.was_read_after(target, record.sends[-1].position):
                     yield Finding(LOST, record, target, f"never reached {target}", *self._why_unwritten(record.sends))
@@ -227,13 +230,14 @@ class Diagnosis:
             return UNKNOWN
         if attempt.location is not None:
             return self._why_unwritten([attempt])
-        outcome = "was not acknowledged" if attempt.response is None or attempt.response > commit else "was refused"
-        return f"{text} its write {outcome}. Flush the producer before you commit. {CHECK_SENDS}", (commit,)
+        if attempt.response is not None and attempt.response < commit:
+            return f"{text} its write was refused. {CHECK_SENDS}", (commit,)
+        return f"{text} its write was not acknowledged. Flush the producer before you commit. {CHECK_SENDS}", (commit,)
 
     def _half_done(self, record: Followed, target: str, delivery: int) -> Cause:
         """One attempt changed another target and was interrupted, and the next attempt did nothing."""
         earlier = [action for actions in record.actions.values() for action in actions if action.took_effect]
-        if any(action.position > delivery for action in earlier) or not self._all_records_reach(target, record):
+        if any(action.position > delivery for action in earlier) or target not in self._unfiltered:
             return UNKNOWN
         for action in earlier:
             end = self._end_of(action.who, action.position)
@@ -246,11 +250,16 @@ class Diagnosis:
                 return text, (end,)
         return UNKNOWN
 
-    def _all_records_reach(self, target: str, record: Followed) -> bool:
-        """Whether the service filters nothing out: each record that was received only once has reached the target."""
-        others = self._history.topics[record.topic].values()
-        once = [other for other in others if len({self._events[at].who for at in other.deliveries}) == 1]
-        return bool(once) and all(target in other.actions for other in once)
+    @cached_property
+    def _unfiltered(self) -> set[str]:
+        """The targets for which no record is filtered out: each record that only one life received has reached them."""
+        targets = set()
+        for target, link in self._history.links.items():
+            records = self._history.topics[link.topic].values()
+            once = [record for record in records if len({self._events[at].who for at in record.deliveries}) == 1]
+            if once and all(target in record.actions for record in once):
+                targets.add(target)
+        return targets
 
     def _why_not_relayed(self, record: Followed, attempts: list[Action]) -> Cause:
         history = self._history
@@ -300,6 +309,8 @@ class Diagnosis:
         second_delivery = self._history.last_delivery(record, second.who, second.position)
         if first_delivery is None or second_delivery is None or first_delivery == second_delivery:
             return self._repeated_by_sender(first, second)
+        if self._events[first_delivery].detail != self._events[second_delivery].detail:
+            return UNKNOWN  # Two groups have each acted once.
         if second_delivery < first_delivery:
             cause = self._too_slow(record, second_delivery, second.position)
             return self._zombie(second, second_delivery, first_delivery) if cause == UNKNOWN else cause

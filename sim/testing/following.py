@@ -9,10 +9,11 @@ Invariant: a link exists only if nearly all actions on the target carry the id o
 """
 
 import re
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from heapq import merge
 from itertools import pairwise
 from typing import Final, NamedTuple
 
@@ -54,6 +55,7 @@ class Action:
     took_effect: bool | None
     """None for a write to a topic whose outcome the producer never learned."""
     idempotency_key: str = ""
+    may_be_idempotent: bool = False
     written: "Followed | None" = None
     """The record, if the target is a topic. The remaining fields are only for such actions."""
     header: Header | None = None
@@ -123,8 +125,8 @@ class History:
         self.actions: dict[str, list[Action]] = {}
         """All actions by target. The target of a write is the name of its topic."""
         self.links: dict[str, Link] = {}
-        self._positions: dict[str, list[int]] = {}
-        """The indexes of the events of each life."""
+        self._positions: dict[tuple[str, str], list[int]] = {}
+        """The indexes of the events, by life and kind."""
         for partition, log in logs.items():
             for message in log.messages:
                 record = self.at[partition, message.offset] = self._record(partition[0], message.key, message.value)
@@ -143,12 +145,9 @@ class History:
 
     def of_life(self, life: str, kinds: tuple[str, ...], after: int, before: int | None = None) -> Iterator[int]:
         """Yield the indexes of a life's events of these kinds, between two indexes."""
-        positions = self._positions.get(life, [])
-        for index in range(bisect_right(positions, after), len(positions)):
-            if before is not None and positions[index] >= before:
-                return
-            if self.events[positions[index]].kind in kinds:
-                yield positions[index]
+        end = len(self.events) if before is None else before
+        by_kind = (self._positions.get((life, kind), []) for kind in kinds)
+        return merge(*(_between(positions, after, end) for positions in by_kind))
 
     def last_delivery(self, record: Followed, life: str, before: int) -> int | None:
         """Return the index of the last event before another in which a life received the record."""
@@ -179,12 +178,13 @@ class History:
         return known[key, value]
 
     def _add(self, position: int, event: Event) -> None:
-        self._positions.setdefault(event.who, []).append(position)
+        self._positions.setdefault((event.who, event.kind), []).append(position)
         for change in event.changes:
             took_effect = event.kind != observed.DATABASE_ROLLBACK and event.tag != observed.FAILED
             fields = fields_of(change.content)
             action = Action(position, event.who, change.target, change.description, fields, took_effect)
             action.idempotency_key = change.idempotency_key
+            action.may_be_idempotent = change.may_be_idempotent
             self.actions.setdefault(change.target, []).append(action)
         for partition, data in event.batches.items():
             for index, (header, raw) in enumerate(_decoded(data)):
@@ -259,6 +259,10 @@ class History:
             elif (misses := misses + 1) > (1 - AGREEMENT) * len(actions):
                 return 0
         return len(named) if len(named) >= max(LINKED_RECORDS_MIN, len(actions) // 4) else 0
+
+
+def _between(positions: list[int], after: int, before: int) -> Iterator[int]:
+    return map(positions.__getitem__, range(bisect_right(positions, after), bisect_left(positions, before)))
 
 
 def _identifying_fields(known: list[Followed]) -> dict[Field, dict[str, Followed]]:

@@ -146,7 +146,8 @@ class HttpStandIn:
         text = f"called {request.method} {self.address}{request.target} {body}".rstrip()
         text += (f" with the idempotency key {key}" if key else "") + ("" if status is None else f": {status}")
         route = re.sub(r"/[^/]*\d[^/]*(?<!/v\d)", "/…", request.path)  # A segment with a digit is most likely an id.
-        change = Change(f"{request.method} {self.address}{route}", f"{request.target} {body}", text, key)
+        target = f"{request.method} {self.address}{route}"
+        change = Change(target, f"{request.target} {body}", text, key, may_be_idempotent=request.method != "POST")
         changes = () if request.method in ("GET", "HEAD", "OPTIONS") else (change,)
         observed = self._stage.observed
         tag = FAILED if status is not None and status >= 400 else ""

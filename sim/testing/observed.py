@@ -86,6 +86,8 @@ class Change(NamedTuple):
     """The values of the change. The report searches them for the values of records."""
     description: str
     idempotency_key: str = ""
+    may_be_idempotent: bool = False
+    """Whether a repetition may be harmless, as that of an UPDATE or a PUT."""
 
 
 class LogRead(NamedTuple):

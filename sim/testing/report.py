@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from odradek.sim.testing import observed
-from odradek.sim.testing.diagnosis import REORDERED, Diagnosis, Finding
+from odradek.sim.testing.diagnosis import LOST, REORDERED, Diagnosis, Finding
 from odradek.sim.testing.following import WORD, Followed, History
 from odradek.sim.testing.observed import COMMIT, COMMIT_SENT, CRASH, FAULT, OUTPUT, REFUSED, Event, Partition, named
 from odradek.sim.testing.runs import Run
@@ -54,7 +54,7 @@ def _findings(run: Run) -> tuple[list[str], bool]:
         if chosen := [finding for finding in explained if finding.kind != REORDERED] or explained:
             lines += ["The failure names no record. This happened in the run, and may have led to it:", ""]
     sorts: dict[tuple[str, str], Finding] = {}
-    for finding in sorted(chosen, key=lambda finding: not finding.cause):
+    for finding in sorted(chosen, key=lambda finding: (not finding.cause, finding.kind != LOST)):
         if finding.cause or not sorts:
             sorts.setdefault((finding.kind, finding.target), finding)
     counts = Counter((finding.kind, finding.target) for finding in findings)

@@ -9,6 +9,7 @@ from odradek.sim.testing.virtual.network import Network
 STATEMENTS_SHOWN: Final = 3
 TARGET: Final = re.compile(r"(insert into|update|delete from|merge into) [^\s(]+|\S*", re.IGNORECASE)
 """The beginning of a statement that says what it changes: the command, and in SQL also the table."""
+ADDS_ROW: Final = re.compile(r"insert into (?!.*\bdo update\b)", re.IGNORECASE)
 
 
 class Recorder:
@@ -32,7 +33,12 @@ class Recorder:
         self._last_statement = ""
         verb = "committed" if kind == DATABASE_COMMIT else "had this rolled back"
         changes = tuple(
-            Change(f"{target[0]} in {self.server}", statement, f"{verb} in {self.server}: {statement}")
+            Change(
+                f"{target[0]} in {self.server}",
+                statement,
+                f"{verb} in {self.server}: {statement}",
+                may_be_idempotent=not ADDS_ROW.match(statement),
+            )
             for statement in statements
             if (target := TARGET.match(statement))
         )
