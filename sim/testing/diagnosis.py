@@ -179,7 +179,7 @@ class Diagnosis:
         commits_first = any(_program(name) == _program(life) for name in self._early_committers[target])
         was_cut_short = commits_first and self._ended_before_catching_up(record, target, commit)
         if was_cut_short or (own and own[-1].position > commit):
-            text = f"{life} committed past it before it was in {target}"
+            text = f"{life} committed past it before it reached {target}"
             text += ", and then that attempt failed." if end is None else f", and then {self._ending(end)}."
             if history.actions[target][0].written is None:
                 advice = "It is lost: commit after processing."
@@ -243,7 +243,7 @@ class Diagnosis:
             end = self._end_of(action.who, action.position)
             if end is not None and end < delivery and self._history.links[action.target].is_direct:
                 text = (
-                    f"{action.who} had it in {action.target}, and {self._ending(end)} before it was in {target}. "
+                    f"{action.who} took it to {action.target}, and {self._ending(end)} before it reached {target}. "
                     f"{self._events[delivery].who} received it again, and did neither. Make both changes in one "
                     "transaction, for example with an outbox."
                 )

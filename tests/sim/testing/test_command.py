@@ -43,7 +43,7 @@ def test_a_loss_is_found_shrunk_and_explained_without_a_scenario(capsys):
     assert code == 2, report
     assert re.search(r"nothing lost: the record .* never reached invoices", report)
     assert re.search(r"It needs 1 of its \d faults, .* and [12]?\d of 30 records", report)
-    assert re.search(r"Cause: billing-1#1 committed past it before it was in invoices, and then was killed", report)
+    assert re.search(r"Cause: billing-1#1 committed past it before it reached invoices, and then was killed", report)
     assert re.search(r"repeat:   sim service billing.py .*COMMIT=first --shrink --seed \d\n", report)
     assert "shrinking the records of seed" in progress
 
