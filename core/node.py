@@ -318,7 +318,7 @@ class Node:
 
     def _returned(self, fact: Returned, now: Now, out: Out) -> None:
         if isinstance(fact.body, RequestFailure):
-            fact.requester.damage_unconfirmed(fact.body, now, out)
+            fact.requester.on_no_response(fact.body, now, out)
         else:
             fact.requester.on_response(fact.body, now, out)
 

@@ -87,7 +87,7 @@ class ControllerRegistration:
         else:
             self.done = True
 
-    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+    def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         """Schedule a retry, because the active controller did not respond."""
         self._retry_later(now)
 

@@ -133,7 +133,7 @@ class DamagedReplicas:
         if self._waiting:
             self._broker.timers.set(self, now.mono)
 
-    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+    def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         """Schedule a retry, because the controller did not respond."""
         self._retry_later(now)
 

@@ -101,7 +101,7 @@ class IsrChanges:
                     leader.isr_settled(proposal, isr, result.partition_epoch, now, out)
         self._requeue(now)
 
-    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+    def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         """Schedule a retry, because the controller did not respond."""
         self._requeue(now)
 

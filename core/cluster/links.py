@@ -63,14 +63,14 @@ class RequestFailure(Enum):
 class Requester(Protocol):
     """A requester is the sender of a request, and receives its result.
 
-    Exactly one of its two methods is called, once.  After `damage_unconfirmed`, back off before sending another
+    Exactly one of its two methods is called, once.  After `on_no_response`, back off before sending another
     request: an immediate retry only wakes the node in vain.
     """
 
     def on_response(self, body: Any, now: Now, out: Out) -> None:
         """Handle the response. `body` is an object of the API's response class."""
 
-    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+    def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         """Handle a request that has no response, and will get none."""
 
 
@@ -166,7 +166,7 @@ class LinkLogin(NamedTuple):
     def on_response(self, body: Any, now: Now, out: Out) -> None:
         self.links.on_login_response(self, body, now, out)
 
-    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+    def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         """The connection has ended, and the next one logs in again."""
 
 
@@ -449,7 +449,7 @@ class Links:
 
     def _end(self, request: LinkRequest, why: RequestFailure, now: Now, out: Out) -> None:
         self._cancel(request)
-        request.requester.damage_unconfirmed(why, now, out)
+        request.requester.on_no_response(why, now, out)
 
     # Time --------------------------------------------------------------------------------------------------------
 
@@ -476,13 +476,13 @@ class Links:
 
     def _overdue(self, request: LinkRequest, now: Now, out: Out) -> None:
         if request.why is not None:
-            request.requester.damage_unconfirmed(request.why, now, out)
+            request.requester.on_no_response(request.why, now, out)
             return
         link = request.link
         assert link is not None
         if request.version < 0:
             link.queued.remove(request)
-            request.requester.damage_unconfirmed(
+            request.requester.on_no_response(
                 RequestFailure.CROWDED if link.stage is LinkStage.READY else RequestFailure.UNREACHABLE, now, out
             )
         else:

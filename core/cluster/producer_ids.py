@@ -74,7 +74,7 @@ class ProducerIds:
         if self._waiting:
             self.request_id(self._waiting.popleft(), now, out)
 
-    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+    def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         """Fail all waiters, because the controller did not respond."""
         self._in_flight = False
         self._deny(out)

@@ -171,7 +171,7 @@ class BrokerRegistration:
         when = now.mono + ms * MS
         self._broker.timers.set(self, min(when, self._leave_by) if self.state is RegistrationState.LEAVING else when)
 
-    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+    def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         """Schedule a retry, because the controller did not respond."""
         self._in_flight = False
         if self.state is not RegistrationState.GONE:

@@ -67,7 +67,7 @@ class LeaderlessWarning:
             out.note(FOREIGN, level="error", controller=address, cluster_id=self._broker.cluster_id)
         self._check(now, out)
 
-    def damage_unconfirmed(self, endpoint: Endpoint, now: Now, out: Out) -> None:
+    def on_no_response(self, endpoint: Endpoint, now: Now, out: Out) -> None:
         """Record that the node at `endpoint` did not respond."""
         if len(self._silent) < ENDPOINTS_MAX:
             self._silent[f"{endpoint.host}:{endpoint.port}"] = None

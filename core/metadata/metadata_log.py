@@ -118,10 +118,10 @@ class QuorumRequest:
         self._raft.on_response(self._token, body, now, out)
         self._leaderless.on_response(self._to, body, now, out)
 
-    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+    def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         """Report that no response will come, and whether the reason is a failed connection."""
-        self._raft.damage_unconfirmed(self._token, now, out, why in (RequestFailure.BROKEN, RequestFailure.UNREACHABLE))
-        self._leaderless.damage_unconfirmed(self._to, now, out)
+        self._raft.on_no_response(self._token, now, out, why in (RequestFailure.BROKEN, RequestFailure.UNREACHABLE))
+        self._leaderless.on_no_response(self._to, now, out)
 
 
 class MetadataLog:
@@ -344,7 +344,7 @@ class MetadataLog:
     def _send_request(self, fact: ports.SendRequest, now: Now, out: Out) -> None:
         assert self.raft is not None
         if not fact.endpoints:
-            self.raft.damage_unconfirmed(fact.token, now, out)
+            self.raft.on_no_response(fact.token, now, out)
             return
         address = address_of(fact.to, fact.endpoints, self.raft.voters, self._broker.config)
         timeout_ms = self.raft.config.request_timeout_ms

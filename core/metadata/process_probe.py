@@ -46,7 +46,7 @@ class ProcessProbe:
     def on_response(self, body: Any, now: Now, out: Out) -> None:
         """End the probe: the response shows that the process runs."""
 
-    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+    def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         """Count a refused connection, and try again or report the process as gone. Other failures do not count."""
         if why is RequestFailure.UNREACHABLE:
             self._refused += 1

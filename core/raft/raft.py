@@ -331,7 +331,7 @@ class Raft:
                     reconfig.versions_known(self, token, body, now, out)
         self._drive(now, out)
 
-    def damage_unconfirmed(self, token: Token, now: Now, out: Out, disconnected: bool = False) -> None:
+    def on_no_response(self, token: Token, now: Now, out: Out, disconnected: bool = False) -> None:
         """Handle a request that will get no response. `disconnected` means that the connection closed or could not be
         opened."""
         if self.peers.expects(token):

@@ -30,7 +30,7 @@ class ReplicaRequester(Protocol):
     """The sender of a request to another node."""
 
     def on_response(self, body: Any, now: Now, out: Out) -> None: ...
-    def damage_unconfirmed(self, why: object, now: Now, out: Out) -> None: ...
+    def on_no_response(self, why: object, now: Now, out: Out) -> None: ...
 
 
 class NodeLink(Protocol):
@@ -234,7 +234,7 @@ class Fetcher:
         else:
             self._back_off(now)
 
-    def damage_unconfirmed(self, why: object, now: Now, out: Out) -> None:
+    def on_no_response(self, why: object, now: Now, out: Out) -> None:
         """The connection closed, or no response arrived in time: it is unknown whether the leader received the
         fetch."""
         out.note("replica fetch not answered", why=why)

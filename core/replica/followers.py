@@ -179,7 +179,7 @@ class Followers:
             follower.node, follower.broker_epoch
         )
 
-    def send_request(self, isr: tuple[NodeId, ...], now: Instant) -> tuple[IsrMember, ...]:
+    def propose(self, isr: tuple[NodeId, ...], now: Instant) -> tuple[IsrMember, ...]:
         """Note that this ISR was requested from the controller; returns its replicas with their broker epochs."""
         assert not self.proposed_isr, "one ISR change is open at a time"
         self.proposed_isr = isr

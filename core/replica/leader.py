@@ -465,7 +465,7 @@ class Leader:
         return tuple([node for node in isr if node != self.context.id])
 
     def _propose_isr(self, isr: tuple[NodeId, ...], followers: Followers, now: Now, out: Out) -> None:
-        proposal = IsrProposed(self.partition, self.epoch, self.partition_epoch, followers.send_request(isr, now.mono))
+        proposal = IsrProposed(self.partition, self.epoch, self.partition_epoch, followers.propose(isr, now.mono))
         out.emit(proposal)
         out.note(ISR_CHANGE_REQUESTED, topic=self.name, partition=self.partition.partition, isr=self.isr, wanted=isr)
 

@@ -136,7 +136,7 @@ class Witness:
             self._leadership.on_replica_response(check, self._node, codes.get(check.leader.partition), now, out)
         self._send_next(now, out)
 
-    def damage_unconfirmed(self, why: object, now: Now, out: Out) -> None:
+    def on_no_response(self, why: object, now: Now, out: Out) -> None:
         """The request got no response (see `links.Requester`). `Leadership.wake` repeats it."""
         self._in_flight = ()
 

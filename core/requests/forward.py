@@ -142,7 +142,7 @@ class ForwardedCall:
         else:
             call.session.finish(call, encoded, out)
 
-    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+    def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         """Retry after a pause, because the controller cannot be reached or the connection to it closed."""
         self.lost(why.value, now.mono, out)
 

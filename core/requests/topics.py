@@ -129,7 +129,7 @@ class AutoCreateCall:
             del errors[name]
         self.resume(self.broker, self.call, errors, out)
 
-    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+    def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         """There is no active controller now: the client must retry."""
         self.resume(self.broker, self.call, dict.fromkeys(self.names, ErrorCode.LEADER_NOT_AVAILABLE), out)
 

@@ -218,7 +218,7 @@ class DeadLetters:
         else:
             self._finish(code.name if code else "", now, out)
 
-    def damage_unconfirmed(self, why: object, now: Now, out: Out) -> None:
+    def on_no_response(self, why: object, now: Now, out: Out) -> None:
         """Retry later, because the produce request got no response."""
         self._retry("the leader of the topic does not answer", now, out)
 

@@ -155,7 +155,7 @@ class ShareOffsetsView:
                     known[0].lag = max(0, end.offset - known[1])
         self._count_completed(now, out)
 
-    def damage_unconfirmed(self, why: object, now: Now, out: Out) -> None:
+    def on_no_response(self, why: object, now: Now, out: Out) -> None:
         """A leader has not responded, so the lag of its partitions stays -1."""
         self._count_completed(now, out)
 

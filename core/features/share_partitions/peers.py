@@ -71,5 +71,5 @@ class SharePeers:
                 why = result.error_message or ErrorCode(result.error_code).name
                 out.note("a topic that share groups need was not created", level="warning", topic=result.name, why=why)
 
-    def damage_unconfirmed(self, why: object, now: Now, out: Out) -> None:
+    def on_no_response(self, why: object, now: Now, out: Out) -> None:
         """Ignore that there is no active controller: the request is sent again when the topic is next needed."""

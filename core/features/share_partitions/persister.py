@@ -189,5 +189,5 @@ class SentStateRequest:
         }
         self.persister.deliver_results(self.entries, results, now, out)
 
-    def damage_unconfirmed(self, why: object, now: Now, out: Out) -> None:
+    def on_no_response(self, why: object, now: Now, out: Out) -> None:
         self.persister.deliver_results(self.entries, {}, now, out)

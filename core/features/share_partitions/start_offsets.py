@@ -44,6 +44,6 @@ class StartLookup:
             None if result.error_code else self.end if result.offset < 0 else result.offset, now, out
         )
 
-    def damage_unconfirmed(self, why: object, now: Now, out: Out) -> None:
+    def on_no_response(self, why: object, now: Now, out: Out) -> None:
         """Report to the share partition that the lookup failed."""
         self.partition.started(None, now, out)

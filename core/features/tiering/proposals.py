@@ -93,4 +93,4 @@ class TierProposals:
         if self._waiting:
             self.schedule(now)
 
-    damage_unconfirmed = on_response
+    on_no_response = on_response

@@ -88,5 +88,5 @@ class SentBatch(Generic[T]):
     def on_response(self, body: Any, now: Now, out: Out) -> None:
         self.batcher.ended(self, body, now, out)
 
-    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+    def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         self.batcher.ended(self, None, now, out)

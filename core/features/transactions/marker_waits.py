@@ -144,6 +144,6 @@ class MarkerWait:
         if self.broker.parked.get(self.call) is self and self._is_over():
             self._serve(out)
 
-    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+    def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         """A remote coordinator did not respond. The request is sent again after the pause."""
         self._in_flight -= 1

@@ -39,7 +39,7 @@ class Listening:
         assert not self.asking
         self.heard.append(body)
 
-    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+    def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         assert not self.asking
         self.heard.append(why)
 

@@ -95,7 +95,7 @@ def test_the_controller_is_told_again_when_it_did_not_hear(desk: Desk, code: Err
     desk.find(0)
     desk.told()
     if code is None:
-        desk.damaged.damage_unconfirmed(RequestFailure.UNREACHABLE, desk.now, Out())
+        desk.damaged.on_no_response(RequestFailure.UNREACHABLE, desk.now, Out())
     else:
         desk.answer(code)
     assert desk.told() == []
@@ -120,7 +120,7 @@ def test_a_log_that_was_mended_meanwhile_is_not_given_up(desk: Desk) -> None:
     desk.find(0)
     desk.told()
     desk.broker.leader_of("t", 0).log.reset(0, desk.now, Out())
-    desk.damaged.damage_unconfirmed(RequestFailure.UNREACHABLE, desk.now, Out())
+    desk.damaged.on_no_response(RequestFailure.UNREACHABLE, desk.now, Out())
     assert desk.told(60_000) == []
 
 

@@ -41,7 +41,7 @@ class Asked:
         assert body.throttle_time_ms == self.number, "the answer to somebody else's request"
         self.ends.append(body)
 
-    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+    def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         assert not self.bench.asking, "an ask ended inside `ask`"
         self.ends.append(why)
         if self.again:

@@ -19,7 +19,7 @@ class Listening:
     def on_response(self, body: Any, now: Now, out: Out) -> None:
         self.heard.append(body)
 
-    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+    def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         self.heard.append(why)
 
 

@@ -146,7 +146,7 @@ def test_a_heartbeat_proves_nothing_about_a_later_time(joined: Desk) -> None:
 def test_it_asks_again_a_little_later_when_there_was_no_answer(desk: Desk) -> None:
     for _ in range(3):
         desk.takes()
-        desk.membership.damage_unconfirmed(RequestFailure.BROKEN, desk.now, desk.out)
+        desk.membership.on_no_response(RequestFailure.BROKEN, desk.now, desk.out)
         assert desk.asked == []
         desk.waits(RETRY_MS)
     desk.registers()
@@ -253,7 +253,7 @@ def test_without_a_controller_it_stops_soon(joined: Desk, broken: bool) -> None:
         assert joined.told == ["joined"]
         if broken and joined.asked:
             joined.takes()
-            joined.membership.damage_unconfirmed(RequestFailure.BROKEN, joined.now, joined.out)
+            joined.membership.on_no_response(RequestFailure.BROKEN, joined.now, joined.out)
         joined.waits(RETRY_MS)
     assert joined.told == ["joined", "left"]
     assert "stopped without the controller's permission" in [effect.text for effect in joined.out.effects]  # type: ignore[union-attr]
@@ -268,7 +268,7 @@ def test_a_broker_that_never_registered_stops_without_a_request(desk: Desk) -> N
 def test_a_broker_that_has_left_ignores_answers_and_sends_nothing(desk: Desk) -> None:
     desk.membership.leave(10_000, desk.now, desk.out)
     desk.registers()
-    desk.membership.damage_unconfirmed(RequestFailure.LATE, desk.now, desk.out)
+    desk.membership.on_no_response(RequestFailure.LATE, desk.now, desk.out)
     desk.membership.poke(desk.now, desk.out)
     desk.waits(HEARTBEAT_MS)
     assert (desk.told, desk.asked, desk.membership.state) == (["left"], [], RegistrationState.GONE)

@@ -757,7 +757,7 @@ class World(Timed):
 
     def _unanswered(self, source: Node, life: int, ask: SendRequest) -> None:
         if source.life == life:
-            source.feed(source.raft.damage_unconfirmed, ask.token)
+            source.feed(source.raft.on_no_response, ask.token)
 
     def deliver(self, node: Node, body: Any, ticket: Any) -> None:
         raft = node.raft

@@ -104,7 +104,7 @@ def test_a_candidate_waits_for_no_dead_voter_once_another_rejected(follower):
     assert isinstance(raft.role, Candidate)
     asked = [fact for fact in store(follower).facts if isinstance(fact, SendRequest)]
 
-    raft.damage_unconfirmed(next(ask.token for ask in asked if ask.to == dead), now, Out(), disconnected=True)
+    raft.on_no_response(next(ask.token for ask in asked if ask.to == dead), now, Out(), disconnected=True)
     assert raft.role.backoff is None
     raft.role.poll.count(follower.other, False)
     raft.wake(now, Out())

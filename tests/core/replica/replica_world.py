@@ -210,7 +210,7 @@ class Way:
         world.later(world.delay() * 3, None, world.nodes[self.target].hang_up, conn)
         askers, self.open = self.open, {}
         for asker in askers.values():
-            self.source.feed(asker.damage_unconfirmed, why)
+            self.source.feed(asker.on_no_response, why)
 
 
 class Node:

@@ -138,7 +138,7 @@ def test_a_leader_that_is_no_longer_followed_is_forgotten() -> None:
 def test_a_lost_answer_is_followed_by_a_rest_and_a_new_session() -> None:
     pair = Pair()
     pair.answer((A, data()), (B, data()))
-    pair.step(lambda asker, out: asker.damage_unconfirmed("closed", pair.world.now, out))
+    pair.step(lambda asker, out: asker.on_no_response("closed", pair.world.now, out))
     assert pair.askers == []
     pair.pass_time(20)
     assert (pair.asked[-1].session_id, pair.asked[-1].session_epoch, pair.last) == (9, 0, {b"a": 0, b"b": 0})

@@ -12,7 +12,7 @@ def test_a_partition_is_fetched_from_the_leader_it_has_now() -> None:
     ways.following.follow(ways.follower(2), THIRD)
     ways.following.settle(ways.world.now, Out())
     assert [node for node, _ in ways.asked] == [SECOND, THIRD]
-    ways.askers[SECOND].damage_unconfirmed("closed", ways.world.now, Out())
+    ways.askers[SECOND].on_no_response("closed", ways.world.now, Out())
     ways.world.pass_time(CONFIG.backoff_ms)
     ways.following.wake(ways.world.now, Out())
     assert len(ways.asked) == 2
@@ -23,7 +23,7 @@ def test_it_wants_to_be_woken_for_whichever_fetcher_is_first() -> None:
     assert ways.following.earliest(None) is None
     ways.following.follow(ways.follower(1), SECOND)
     ways.following.settle(ways.world.now, Out())
-    ways.askers[SECOND].damage_unconfirmed("closed", ways.world.now, Out())
+    ways.askers[SECOND].on_no_response("closed", ways.world.now, Out())
     deadline = ways.following.earliest(None)
     assert deadline is not None
     ways.world.pass_time(20)

@@ -247,7 +247,7 @@ def test_throttled_replicas_are_only_those_that_are_named() -> None:
 def test_a_replica_that_has_lost_its_log_is_refused_while_an_isr_with_it_is_requested() -> None:
     pair = Pair(ME)
     produce(pair.client, "t", batch(b"a"))
-    pair.leader.followers.send_request((ME, OTHER), pair.now.mono)
+    pair.leader.followers.propose((ME, OTHER), pair.now.mono)
     lost = pair.asking(0, part_bytes=0)
     assert fetched(pair.replica.request(lost)).error_code == ErrorCode.REPLICA_NOT_AVAILABLE
     pair.isr(ME)

@@ -53,7 +53,7 @@ class Asked:
     def on_response(self, body: Any, now: Now, out: Out) -> None:
         self.ends.append(body.brokers[0].node_id)
 
-    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+    def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         self.ends.append(why)
 
 

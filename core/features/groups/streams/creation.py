@@ -70,7 +70,7 @@ class TopicCreation:
             out.note(NOT_CREATED, level="warning", group=self.group_id, why=why[:FAILURE_CHARS_MAX])
         self.obstacle_logged = True
 
-    def damage_unconfirmed(self, why: object, now: Now, out: Out) -> None:
+    def on_no_response(self, why: object, now: Now, out: Out) -> None:
         """Count the attempt as failed, because there is no active controller."""
         self.failed("Creation failed: no controller has answered.", now, out)
 

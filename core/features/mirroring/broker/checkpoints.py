@@ -67,7 +67,7 @@ class MirrorCheckpoints:
         self._in_flight = False
         self._schedule(now)
 
-    def damage_unconfirmed(self, why: RequestFailure, now: Now, out: Out) -> None:
+    def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
         """Schedule the next request after one that failed."""
         self._in_flight = False
         self._schedule(now)
