@@ -29,6 +29,8 @@ from odradek.sim.testing.ledger import Ledger
 from odradek.sim.testing.observed import (
     ACK,
     ASSIGNED,
+    COMMIT,
+    DATABASE_COMMIT,
     DELIVERY,
     FAULT,
     NO_STALL,
@@ -417,8 +419,10 @@ class World:
             self._client.close()
 
     def _warn_of_crash_loops(self) -> None:
+        """A service whose latest life has finished some work has recovered, as after a crash of its database."""
+        working = {event.who for event in self._stage.observed.events if event.kind in (COMMIT, ACK, DATABASE_COMMIT)}
         for service in self.services:
-            if service.crashes >= max(2, service.lives - 1):
+            if service.crashes >= max(2, service.lives - 1) and not (service.running and service.life in working):
                 self.warnings.append(f"{service.name} crashed whenever it was started: {service.last_error}")
 
     def _raise_from_background(self) -> None:
