@@ -65,7 +65,7 @@ def run(options: argparse.Namespace) -> int:
     seeds = Seeds(options.seed or range(options.seeds))
     seeds.repeat = shlex.join(_without_seeds(options.words)) + " --seed"
     with warnings.catch_warnings():
-        warnings.showwarning = lambda message, *details: print(f"warning: {message}", file=sys.stderr)  # type: ignore[assignment]
+        warnings.showwarning = lambda message, *details: print(f"warning: {message}", file=sys.stderr)
         try:
             runs = simulate(
                 partial(scenario, test),
