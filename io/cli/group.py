@@ -163,7 +163,10 @@ def _verdicts(args: argparse.Namespace, connected: Client, names: list[str] | No
     from odradek.io.cli import lag_status as glance  # noqa: PLC0415 - start-up time
 
     report = glance.watched(connected, names, args.watch, names is not None and args.read_committed)
-    show_rows(args.output, *(glance.of_groups(report) if names is None else glance.of_partitions(report)))
+    if names is None:
+        show_rows(args.output, *glance.of_groups(report, glance.rebalancing(connected, report)))
+    else:
+        show_rows(args.output, *glance.of_partitions(report))
     return 0
 
 

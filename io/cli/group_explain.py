@@ -10,32 +10,35 @@ from odradek.io.cli.listings import output_option, show_result
 from odradek.io.cli.tables import table
 from odradek.io.cli.terminal import Parser, add_cluster_options, client, put
 from odradek.io.client.admin.group_history import Explanation, PartitionStandstills, explain_group
+from odradek.io.tools.rebalances import Rebalances, summarize
 
 PARTITION_COLUMNS = "TOPIC PARTITION STILL-NOW STANDSTILLS LAST LONGEST TOTAL CAUSE PREVIOUS-OWNER OWNER"
 
 
 def explain(argv: list[str]) -> int:
-    """Run `odradek group explain NAME`, which prints the group's events and the standstills of its partitions."""
+    """Run `odradek group explain NAME`, which prints a summary, the group's events and its partitions' standstills."""
     parser = Parser(
         "odradek group explain",
-        "Show which members joined, left, were late or were fenced, why the group rebalanced, and how long each "
-        "partition stood still. The history is in the coordinator's memory: a restart or a fail-over empties it.",
+        "Show how often the group rebalanced, why, and because of which member; then which members joined, left, were "
+        "late or were fenced, and how long each partition stood still. The history is in the coordinator's memory: a "
+        "restart or a fail-over empties it.",
         "examples:\n  odradek group explain readers\n  odradek group explain readers -o json | jq '.events[]'",
     )
     parser.add_argument("name", metavar="NAME")
-    output_option(parser, "one object with the events and the partitions")
+    output_option(parser, "one object with the summary, the events and the partitions")
     add_cluster_options(parser)
     args = parser.parse_args(argv)
     with client(args) as connected:
         history = explain_group(connected, args.name)
+    summary = summarize(history)
     if args.output == "json":
         lists = {
             "events": [e._asdict() for e in history.events],
             "partitions": [p._asdict() for p in history.partitions],
         }
-        show_result("json", "", **history._asdict() | lists)
+        show_result("json", "", **history._asdict() | lists, summary=summary._asdict())
     else:
-        put("\n".join([_head(history), _events(history), *_partitions(history)]))
+        put("\n".join([_head(history) + _summary(summary), _events(history), *_partitions(history)]))
     return 0
 
 
@@ -47,6 +50,11 @@ def _head(history: Explanation) -> str:
         else "removed, as it has no members and no offsets"
     )
     return shown(f"Group {history.group}: {state}; coordinator {history.coordinator}") + "\n"
+
+
+def _summary(summary: Rebalances) -> str:
+    warning = [("Warning", f"the group {summary.warning}")] if summary.warning else []
+    return "".join(f"{label + ':':<12}{shown(text)}\n" for label, text in [*warning, *summary.lines()])
 
 
 def _events(history: Explanation) -> str:

@@ -5,8 +5,9 @@ Invariant: it waits only while a partition has had a lag at every reading, or ca
 """
 
 import sys
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from time import sleep
+from types import MappingProxyType
 
 from odradek.io.cli.progress import StatusLine
 from odradek.io.cli.terminal import with_connection
@@ -14,6 +15,7 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.lag import lag_of
 from odradek.io.tools.lag.monitor import Monitor, PartitionLag, Report
 from odradek.io.tools.lag.verdict import WINDOW, Status
+from odradek.io.tools.rebalances import RebalanceWatch
 
 UNREAD = "the end of the log cannot be read"
 
@@ -59,13 +61,22 @@ def _unread(report: Report, name: str) -> dict[TopicPartition, int | None]:
     return {at: known[at].offset for at in missing if at.topic in topics}
 
 
-def of_groups(report: Report) -> Table:
-    """Build the status table with one row for each group."""
+def rebalancing(client: Client, report: Report) -> dict[str, str]:
+    """Return a warning for each group that keeps rebalancing. Groups with members are looked at first."""
+    return RebalanceWatch(groups_per_poll=1000, seconds_per_poll=5.0).poll(client, report.reading.groups)
+
+
+def of_groups(report: Report, rebalance_warnings: Mapping[str, str] = MappingProxyType({})) -> Table:
+    """Build the status table with one row for each group. A group that keeps rebalancing is at least WARN."""
     rows: list[tuple[object, ...]] = []
     for name, group in report.groups.items():
         worst = group.worst
         why = f"{worst.place} {worst.status.name}: {_why(worst)}" if worst and _why(worst) else None
-        verdict: tuple[object, ...] = group.lag, group.seconds, group.status.name, why
+        status = group.status
+        if name in rebalance_warnings:
+            status = max(status, Status.WARN)
+            why = "; ".join(filter(None, [why, rebalance_warnings[name]]))
+        verdict: tuple[object, ...] = group.lag, group.seconds, status.name, why
         if group.status is Status.OK and (unread := _unread(report, name)):
             verdict = None, None, None, f"{min(unread)}: {UNREAD}"
         rows.append((name, group.group.state, len(group.group.members), *verdict))

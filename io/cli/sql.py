@@ -18,9 +18,10 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
 from odradek.io.cli.decoder_options import DECODERS_HELP, STRICT_HELP, format_name
 from odradek.io.cli.registry_options import add_registry_options, registry_client
-from odradek.io.cli.sql_csv import CsvRows, copied_formulas
+from odradek.io.cli.sql_csv import copied_formulas
 from odradek.io.cli.tables import table
 from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range, put, run, warn
+from odradek.io.tools.formulas import CsvRows
 from odradek.io.web.extras import require
 
 if TYPE_CHECKING:

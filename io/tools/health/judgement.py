@@ -20,6 +20,7 @@ from odradek.io.tools.health.elections import election_findings
 from odradek.io.tools.health.evidence import Evidence, Gap, NodeEvidence
 from odradek.io.tools.health.findings import KINDS, Finding, Health, Kind, TroubledPartition
 from odradek.io.tools.mirror.status import STOPPED
+from odradek.io.tools.topic_order import is_internal
 
 FETCH_GAP_MS = 5000
 """A member of the quorum that has not fetched for so long is not counted.  An idle one fetches twice a second."""
@@ -297,7 +298,8 @@ _TROUBLES = {
 
 
 def _all_partitions(evidence: Evidence) -> Iterator[tuple[TopicPartition, Partition]]:
-    for name, topic in sorted((evidence.topics or {}).items()):
+    """The partitions of users' topics come first, so that a finding names them."""
+    for name, topic in sorted((evidence.topics or {}).items(), key=lambda item: (is_internal(item[0]), item[0])):
         yield from ((TopicPartition(name, partition.number), partition) for partition in topic.partitions)
 
 

@@ -20,6 +20,7 @@ from odradek.io.client.admin.lag import offsets_in
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_on
 from odradek.io.client.errors import ClientError, ServerError, Unsupported, is_denied
 from odradek.io.client.retries import Results
+from odradek.io.tools.topic_order import is_internal
 
 GROUP_PROBLEMS_MAX = 10
 
@@ -78,7 +79,8 @@ def read(client: Client, only: Collection[str] | None = None, stable: bool = Fal
     leaderless = led.pop(-1, [])
     all_groups = complete and not any(topics[topic_partition.topic].internal for topic_partition in leaderless)
     if leaderless:
-        problems.append(f"partitions without a leader: {len(leaderless)}, such as {leaderless[0]}")
+        example = min(leaderless, key=lambda partition: is_internal(partition.topic))
+        problems.append(f"partitions without a leader: {len(leaderless)}, such as {example}")
     starts: dict[TopicPartition, int] = {}
     ends: dict[TopicPartition, int] = {}
     for node, places in led.items():

@@ -13,7 +13,7 @@ from attrs import evolve
 from odradek.io.client import TopicPartition
 from odradek.io.tools.health import findings
 from odradek.io.tools.health.findings import Health, TroubledPartition
-from odradek.io.web.console.snapshot import TROUBLE_OF, TROUBLES, NodeRow, Snapshot, TopicRow
+from odradek.io.web.console.snapshot import TROUBLE_OF, TROUBLES, NodeRow, Snapshot, TopicRow, urgency
 
 
 def corrected(snapshot: Snapshot, health: Health | None) -> Snapshot:
@@ -44,7 +44,7 @@ def corrected(snapshot: Snapshot, health: Health | None) -> Snapshot:
         return evolve(snapshot, nodes=nodes, described=described)
     rows = [row for row in snapshot.troubled if row.name not in changed]
     rows += [row for topic in changed.values() for row in topic.partitions if row.trouble]
-    rows.sort(key=lambda row: (TROUBLES.index(row.trouble), row.name, row.number))
+    rows.sort(key=urgency)
     return evolve(snapshot, nodes=nodes, described=described, topics=snapshot.topics | changed, troubled=rows)
 
 

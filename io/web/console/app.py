@@ -97,6 +97,7 @@ PAGES: dict[str, tuple[Callable[[Visit], Response], Needs]] = {
     "bytes": (messages.raw, Needs.CONTENTS),
     "produce": (produce.produce, Needs.CONTENTS | Needs.WRITES),
     "query": (query.query, Needs.CONTENTS),
+    "query-download": (query.download, Needs.CONTENTS),
     "groups": (groups.listed, Needs.NOTHING),
     "group": (groups.single, Needs.NOTHING),
     "reset-offsets": (groups.reset, Needs.WRITES),

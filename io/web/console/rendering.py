@@ -12,6 +12,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from odradek.core.types import VERSION
 from odradek.io.tools.lag.verdict import MEANING
 from odradek.io.web.console import wording
+from odradek.io.web.console.banner import headline
 from odradek.io.web.console.contents import hex_dump
 from odradek.io.web.console.jsontext import indented
 from odradek.io.web.console.outcomes import OUTCOMES
@@ -38,5 +39,5 @@ TEMPLATES = Environment(
     lstrip_blocks=True,
     auto_reload=False,
 )
-TEMPLATES.filters.update({one.__name__: one for one in (*WORDING, hex_dump, indented)})
+TEMPLATES.filters.update({one.__name__: one for one in (*WORDING, headline, hex_dump, indented)})
 TEMPLATES.globals.update(url=url, chart=chart, MEANING=MEANING, OUTCOMES=OUTCOMES, VERSION=VERSION)

@@ -21,6 +21,7 @@ from odradek.io.tools.health.judgement import partition_trouble
 from odradek.io.tools.lag.monitor import GroupLag, PartitionLag, Report
 from odradek.io.tools.lag.verdict import Status
 from odradek.io.tools.mirror.status import Standing
+from odradek.io.tools.topic_order import is_internal
 from odradek.io.web.console.history import History
 from odradek.io.web.console.series import Series
 from odradek.io.web.console.survey import Survey
@@ -99,6 +100,22 @@ class GroupRow(NamedTuple):
     is_current: bool = True
     """False if the group's coordinator or one of its partitions could not be read. The numbers are then those of an
     earlier time."""
+    rebalancing: str = ""
+    """The warning that the group keeps rebalancing, or empty."""
+
+    def with_rebalancing(self, warning: str) -> "GroupRow":
+        """The row with this warning. A group that keeps rebalancing is at least WARN, even if it keeps up."""
+        if not warning:
+            return self
+        return self._replace(status=max(self.status or Status.WARN, Status.WARN), rebalancing=warning)
+
+    @property
+    def meaning(self) -> str:
+        """The reason for `status` in words, or empty if there is no status."""
+        worst = self.detail.worst
+        if self.status is None or worst is None or (self.rebalancing and worst.status is Status.OK):
+            return self.rebalancing
+        return "; ".join(filter(None, [worst.meaning, self.rebalancing]))
 
 
 class DiskRow(NamedTuple):
@@ -169,7 +186,7 @@ def snapshot_of(report: Report, survey: Survey, sizes: Sizes, history: History) 
         for name, topic in sorted(report.reading.cluster.topics.items())
     }
     partitions = [row for topic in topics.values() for row in topic.partitions]
-    troubled = sorted((row for row in partitions if row.trouble), key=lambda row: TROUBLES.index(row.trouble))
+    troubled = sorted((row for row in partitions if row.trouble), key=urgency)
     nodes = _nodes(partitions, report, survey, history)
     return Snapshot(
         at=report.reading.at_ms / 1000,
@@ -186,6 +203,11 @@ def snapshot_of(report: Report, survey: Survey, sizes: Sizes, history: History) 
         problems=[*report.reading.problems, *survey.problems],
         mirrors=survey.mirrors,
     )
+
+
+def urgency(row: PartitionRow) -> tuple[int, bool, str, int]:
+    """The sort key of troubled partitions: the worst trouble first, and users' topics before internal ones."""
+    return TROUBLES.index(row.trouble), is_internal(row.name), row.name, row.number
 
 
 def _partitions(topic: Topic, report: Report, survey: Survey, sizes: Sizes) -> list[PartitionRow]:
@@ -207,7 +229,7 @@ def _partitions(topic: Topic, report: Report, survey: Survey, sizes: Sizes) -> l
 def _topic(topic: Topic, partitions: list[PartitionRow], rates: Series | None, lags: Mapping[str, int]) -> TopicRow:
     return TopicRow(
         name=topic.name,
-        internal=topic.internal or topic.name.startswith("_"),
+        internal=topic.internal or is_internal(topic.name),
         partitions=partitions,
         width=len(partitions),
         records=total(partition.records for partition in partitions),

@@ -19,6 +19,7 @@ from odradek.io.client.admin.logs import replica_sizes
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.lag.monitor import Monitor, Report, judged
 from odradek.io.tools.lag.reading import read
+from odradek.io.tools.rebalances import RebalanceWatch
 from odradek.io.web.console.history import History
 from odradek.io.web.console.snapshot import Sizes, Snapshot, snapshot_of
 from odradek.io.web.console.survey import Survey, survey
@@ -44,6 +45,7 @@ class Watch:
         self._client = client
         self._interval_s = interval_s
         self._monitor = Monitor()
+        self._rebalances = RebalanceWatch(groups_per_poll=10, seconds_per_poll=1.0)
         self._cost_s = 0.0
         """The processor time that the last reading took."""
         self._begun = 0.0
@@ -119,7 +121,10 @@ class Watch:
             sizes = replica_sizes(surveyed.dirs)
             if regular:
                 self.history.add(report, surveyed.dirs, _whole(sizes, surveyed))
-            return snapshot_of(report, surveyed, sizes, self.history)
+            snapshot = snapshot_of(report, surveyed, sizes, self.history)
+            warnings = self._rebalances.poll(self._client, report.reading.groups)
+            warned = {name: snapshot.groups[name].with_rebalancing(warning) for name, warning in warnings.items()}
+            return evolve(snapshot, groups=snapshot.groups | warned)
         except ClientError as error:
             return evolve(self.latest, failure=str(error))
         except Exception:  # If the thread ended, pages would call the cluster healthy for ever.

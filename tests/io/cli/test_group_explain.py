@@ -97,6 +97,23 @@ def test_the_console_counts_the_partitions_that_its_user_may_not_describe(node, 
     assert "2 partitions not shown" in body[body.index('id="standstills"') :]
 
 
+def test_a_group_that_keeps_rebalancing_is_summed_up_and_is_not_ok(odradek, node):
+    connect = partial(Client, node.bootstrap_servers)
+    with ExitStack() as stack:
+        for _ in range(4):
+            stack.close()
+            joined(stack, node, "flapping", [], **{"client.id": "worker"})
+        lines = odradek.ok("group", "explain", "flapping", "-b", node.bootstrap_servers).lines
+        listed = odradek.ok("group", "list", "--status", "-b", node.bootstrap_servers).lines
+        with console(connect, Site(bound("127.0.0.1:0")), Options()) as pages:
+            assert "WARN keeps rebalancing: 7 times" in scene.ask(f"{pages.url}/group?group=flapping").text
+            scene.until(lambda: "flapping WARN keeps rebalancing" in scene.ask(f"{pages.url}/groups").text)
+
+    assert lines[1] == "Warning:    the group keeps rebalancing: 7 times in the last 5 min"
+    assert lines[3:5] == ["Why:        4 x member joined, 3 x member left", "Caused by:  7 x worker"]
+    assert ["WARN" in line for line in listed if line.startswith("flapping")] == [True]
+
+
 def test_an_unknown_group_is_an_error(node):
     with Client(node.bootstrap_servers) as client, pytest.raises(ServerError) as raised:
         explain_group(client, "unknown")

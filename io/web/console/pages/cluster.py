@@ -17,7 +17,7 @@ def overview(visit: Visit) -> Response:
     snapshot = visit.snapshot()
     topics = [one for one in snapshot.topics.values() if not one.internal]
     disks = [disk for node in snapshot.nodes for disk in node.disks]
-    behind = [one for one in snapshot.groups.values() if one.lag]
+    behind = [one for one in snapshot.groups.values() if one.lag or one.rebalancing]
     return visit.render(
         "overview",
         snapshot=snapshot,
@@ -27,7 +27,7 @@ def overview(visit: Visit) -> Response:
         stored=total(disk.size for disk in disks),
         fullest=max((one for one in disks if one.used is not None), key=lambda one: one.used or 0, default=None),
         largest=nlargest(SHOWN, topics, key=lambda one: one.size or 0),
-        behind=nlargest(SHOWN, behind, key=lambda one: (one.detail.status, one.lag)),
+        behind=nlargest(SHOWN, behind, key=lambda one: (one.status or one.detail.status, one.lag or 0)),
     )
 
 

@@ -16,6 +16,7 @@ from odradek.io.client.admin.share_groups import set_share_offsets
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.moments import AT, END, START, TIME, Moment
 from odradek.io.tools.offset_reset import SHIFT, new_offsets
+from odradek.io.tools.rebalances import summarize
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.listing import listing
 from odradek.io.web.console.rendering import url
@@ -41,8 +42,11 @@ def single(visit: Visit) -> Response:
     group = _row(visit)
     table = listing(visit, group.detail.partitions.values(), ("place", "lag", "seconds"), lambda one: str(one.place))
     readers = Counter(place for member in group.detail.group.members for place in member.assigned or ())
+    history = _history(visit, group)
+    if summary := history.get("summary"):
+        group = group.with_rebalancing(summary.warning)
     return visit.render(
-        "group", group=group, table=table, by_topic=by_topic, verdict=verdict, readers=readers, **_history(visit, group)
+        "group", group=group, table=table, by_topic=by_topic, verdict=verdict, readers=readers, **history
     )
 
 
@@ -58,7 +62,7 @@ def _history(visit: Visit, group: GroupRow) -> dict[str, Any]:
         return {"history": sentence(error), "standstills": []}
     stopped = [one for one in found.partitions if one.cause]
     stopped.sort(key=lambda one: -max(one.still_ms or 0, one.longest_ms))
-    return {"history": found, "standstills": stopped, "shown_max": HISTORY_ROWS}
+    return {"history": found, "summary": summarize(found), "standstills": stopped, "shown_max": HISTORY_ROWS}
 
 
 def reset(visit: Visit) -> Response:

@@ -1,4 +1,4 @@
-"""The form that writes one message, empty or filled from an existing message.
+"""The form that writes one message, empty, or filled from an existing message or with a sample of the schema.
 
 Invariant: a message that is sent again without an edit has the same bytes.  Where the registry has a schema for
 the topic, data without a schema is written only if the visitor says so.
@@ -8,6 +8,7 @@ import json
 import re
 from base64 import b64decode, b64encode
 from contextlib import suppress
+from datetime import UTC, datetime
 from time import time
 
 from starlette.responses import Response
@@ -19,6 +20,7 @@ from odradek.io.tools.jsonlines import SPELT_OUT
 from odradek.io.tools.values.model import Decoded, Loss, Part, Undecodable
 from odradek.io.web.console.contents import Content, Lens
 from odradek.io.web.console.errors import Rejected
+from odradek.io.web.console.jsontext import indented
 from odradek.io.web.console.pages.messages import message_of
 from odradek.io.web.console.pages.schemas import KINDS
 from odradek.io.web.console.pages.topics import topic_of
@@ -27,19 +29,27 @@ from odradek.io.web.console.visit import Visit
 from odradek.io.web.registry.client import Version
 from odradek.io.web.registry.encoding import Encoder, Unencodable
 from odradek.io.web.registry.errors import RegistryError
+from odradek.io.web.registry.samples import Sample, sample_of
 
 ENCODINGS = {"text": "Text", "json": "JSON", "hex": "Hex", "base64": "Base64", "null": "Null"}
 PARTS = ("key", "value")
 COPY_BYTES_MAX = 1024 * 1024
+INDENTED_CHARS_MAX = 20_000
+"""Longer JSON stays on one line, because its indentation could exceed the size of a form."""
 
 
 def produce(visit: Visit) -> Response:
     topic = topic_of(visit)
     schemas, unknown = _schemas(visit, topic)
     if visit.text("offset") and not visit.posted:
-        visit.given |= _copy(visit, topic, schemas)
+        visit.given |= _copy(visit, topic)
+    samples = _samples(visit, topic, schemas)
+    if (sampled := visit.text("sample")) in samples and not visit.posted:
+        visit.given |= {sampled: samples[sampled].text, f"{sampled}_as": "schema"}
+    copied = [part for part in PARTS if visit.text(f"{part}_original") and visit.backend.decoder]
     losses: list[Loss] = []
-    encodings = {part: ({"schema": "JSON, by the schema"} if part in schemas else {}) | ENCODINGS for part in PARTS}
+    by_schema = {"schema": "JSON, by the schema"}
+    encodings = {part: (by_schema if part in schemas or part in copied else {}) | ENCODINGS for part in PARTS}
 
     def data(part: str, headers: list[RecordHeader]) -> bytes | None:
         if unknown and visit.text(f"{part}_as") == "schema":
@@ -48,7 +58,7 @@ def produce(visit: Visit) -> Response:
         if part == "key" and not visit.text(part) and encoding in ("text", "schema"):
             return None
         if encoding == "schema":
-            return _encoded(visit, topic, part, schemas[part], headers, losses)
+            return _encoded(visit, topic, part, schemas.get(part), headers, losses)
         found = _bytes(visit.text(part), part, encoding)
         framed = encoding in ("hex", "base64") and found and len(found) >= 5 and found[0] == 0
         if found is None or framed or visit.text("plain") or not (unknown or part in schemas):
@@ -71,7 +81,18 @@ def produce(visit: Visit) -> Response:
         inexact = f" It is not exact: {'; '.join(map(str, losses[:3]))}." if losses else ""
         return visit.done(f"Produced a message to {topic.name}, partition {number}, offset {offset}.{inexact}", target)
 
-    return visit.form("produce", act, topic=topic, encodings=encodings, schemas=schemas, unknown=unknown, kinds=KINDS)
+    about_schemas = {"schemas": schemas, "samples": samples, "copied": copied, "unknown": unknown, "kinds": KINDS}
+    return visit.form("produce", act, topic=topic, encodings=encodings, **about_schemas)
+
+
+def _samples(visit: Visit, topic: Topic, schemas: dict[str, Version]) -> dict[str, Sample]:
+    """A sample for each of the key and the value that has a schema, with its text as the form shows it."""
+    samples = {}
+    for part, schema in schemas.items():
+        assert visit.backend.decoder is not None
+        if sample := sample_of(visit.backend.decoder, schema.id, f"{topic.name}-{part}", datetime.now(UTC)):
+            samples[part] = sample._replace(text=_form_text(sample.text, part))
+    return samples
 
 
 def _schemas(visit: Visit, topic: Topic) -> tuple[dict[str, Version], str]:
@@ -88,19 +109,27 @@ def _schemas(visit: Visit, topic: Topic) -> tuple[dict[str, Version], str]:
 
 
 def _encoded(
-    visit: Visit, topic: Topic, part: str, schema: Version, headers: list[RecordHeader], losses: list[Loss]
+    visit: Visit, topic: Topic, part: str, latest: Version | None, headers: list[RecordHeader], losses: list[Loss]
 ) -> bytes:
-    """Encode the JSON of the form. A copy that was not edited keeps its bytes, and so its version of the schema. For
-    any other, a header that names a schema is removed from `headers`: readers would prefer it to the new prefix."""
+    """Encode the JSON of the form with the topic's latest schema or, if it has none, with that of the copied message.
+
+    A copy that was not edited keeps its bytes, and so its version of the schema. For any other, a header that names a
+    schema is removed from `headers`: readers would prefer it to the new prefix.
+    """
     assert visit.backend.decoder is not None
+    schema_id = None if latest is None else latest.id
     if original := _bytes(visit.text(f"{part}_original"), part, "base64"):
         decoded = _decoded(visit, Part(topic.name, part == "key", original, headers))
-        if decoded is not None and _form_text(decoded) == visit.text(part):
+        if decoded is not None and visit.text(part) in (_form_text(decoded.text(), part), decoded.text()):
             return original
+        if decoded is not None and schema_id is None and isinstance(decoded.id, int):
+            schema_id = decoded.id
+    if schema_id is None:
+        raise Rejected(f"The {part} was not encoded: the registry has no subject {topic.name}-{part}.")
     headers[:] = [header for header in headers if header[0] != f"__{part}_schema_id".encode()]
     try:
         encoder = Encoder(visit.backend.decoder, f"{topic.name}-{part}")
-        return encoder.encode_text(schema.id, visit.text(part).encode(), losses=losses)
+        return encoder.encode_text(schema_id, visit.text(part).encode(), losses=losses)
     except Unencodable as error:
         raise Rejected(f"The {part} was not encoded: {error}.") from None
 
@@ -114,8 +143,11 @@ def _decoded(visit: Visit, part: Part) -> Decoded | None:
     return None
 
 
-def _form_text(decoded: Decoded) -> str:
-    return decoded.text().translate(SPELT_OUT).encode(errors="backslashreplace").decode()
+def _form_text(json_text: str, part: str) -> str:
+    """JSON as the form shows it. The field of the key has only one line."""
+    if part == "value" and len(json_text) <= INDENTED_CHARS_MAX:
+        json_text = indented(json_text)
+    return json_text.translate(SPELT_OUT).encode(errors="backslashreplace").decode()
 
 
 def _bytes(text: str, name: str, encoding: str) -> bytes | None:
@@ -148,7 +180,7 @@ def _headers(text: str) -> tuple[RecordHeader, ...]:
     return tuple(found)
 
 
-def _copy(visit: Visit, topic: Topic, schemas: dict[str, Version]) -> dict[str, str]:
+def _copy(visit: Visit, topic: Topic) -> dict[str, str]:
     if visit.options.masks:
         raise Rejected("This console masks fields, so it cannot copy a message.", 403)
     message, _ = message_of(visit, topic, Lens())
@@ -161,12 +193,14 @@ def _copy(visit: Visit, topic: Topic, schemas: dict[str, Version]) -> dict[str, 
         encoding, text = _editable(value, "\r\n")
         lines.append(name.text + {"null": "", "text": "=", "base64": ":="}[encoding] + text)
     fields = {"headers": "\n".join(lines)}
-    fields["key_as"], fields["key"] = _editable(message.key, "\r\n")
+    if message.key.data is not None:  # An empty field means no key, and a key can be typed into it.
+        fields["key_as"], fields["key"] = _editable(message.key, "\r\n")
     fields["value_as"], fields["value"] = _editable(message.value, "\r")
     headers = [(name.data or b"", value.data) for name, value in message.headers]
     for part, data in (("key", message.key.data), ("value", message.value.data)):
-        if data and part in schemas and (decoded := _decoded(visit, Part(topic.name, part == "key", data, headers))):
-            fields |= {f"{part}_as": "schema", part: _form_text(decoded), f"{part}_original": b64encode(data).decode()}
+        if data and (decoded := _decoded(visit, Part(topic.name, part == "key", data, headers))):
+            text = _form_text(decoded.text(), part)
+            fields |= {f"{part}_as": "schema", part: text, f"{part}_original": b64encode(data).decode()}
     return fields
 
 

@@ -1,10 +1,14 @@
 """This page runs one SQL query over topics, with limits on its time, its memory and its rows.
 
+The download of a result and the list of a topic's columns are queries too, with the same masks and limits.
+
 Invariant: if masks are configured, the SQL engine gets a record only through `Lens`, so no query can compute with a
 masked value.
 """
 
-from functools import partial
+import re
+from decimal import Decimal
+from functools import cache, partial
 from importlib.util import find_spec
 from threading import BoundedSemaphore
 from typing import TYPE_CHECKING
@@ -12,10 +16,12 @@ from typing import TYPE_CHECKING
 from starlette.responses import Response
 
 from odradek.core.records.read import Record
+from odradek.io.tools.formulas import CsvRows
+from odradek.io.tools.topic_order import is_internal
 from odradek.io.tools.values.model import json_text
 from odradek.io.web.console.contents import Lens
 from odradek.io.web.console.errors import Rejected
-from odradek.io.web.console.visit import FAILURES, Visit
+from odradek.io.web.console.visit import FAILURES, Visit, explained
 
 if TYPE_CHECKING:
     from odradek.io.tools.sql.engine import Answer
@@ -25,6 +31,7 @@ MEMORY_BYTES = 256 * 1024 * 1024
 ROWS_MAX = 500
 TEXT_CHARS_MAX = 4000
 CELL_CHARS_MAX = 1000
+TOPICS_MAX = 300
 MODULES = ("arro3", "duckdb", "numpy")
 
 _running = BoundedSemaphore(2)
@@ -32,13 +39,54 @@ _running = BoundedSemaphore(2)
 
 
 def query(visit: Visit) -> Response:
-    installed = all(map(find_spec, MODULES))
-    page = partial(visit.render, "query", installed=installed, seconds=QUERY_S, rows_max=ROWS_MAX, cell=_cell)
+    if not _is_installed():
+        return visit.render("query", installed=False, answer=None)
+    wanted = visit.text("q").strip().lower()
+    topics = [name for name in visit.backend.watch.recent().topics if wanted in name.lower()]
+    topics.sort(key=lambda name: (name != visit.text("topic"), is_internal(name), name))
+    limits = {"seconds": QUERY_S, "rows_max": ROWS_MAX, "topics_max": TOPICS_MAX}
+    functions = {"cell": _cell, "quoted": _quoted, "is_number": _is_number}
+    values = {"installed": True, "topics": topics, "columns": _columns(visit), **limits, **functions}
     text = visit.text("sql").strip()
     try:
-        return page(answer=_answer(visit, text) if text and installed else None)
+        answer = _answer(visit, text) if text else None
     except FAILURES as error:
-        return page(failure=error, answer=None)
+        return visit.render("query", failure=error, answer=None, **values)
+    return visit.render("query", failure=None, answer=answer, formulas=_csv(answer)[1] if answer else 0, **values)
+
+
+def download(visit: Visit) -> Response:
+    """Run the query again, and return its rows as CSV. The name of the file says if the result has more rows."""
+    if not _is_installed():
+        raise Rejected("Queries need the extra “sql”: pip install 'odradek[sql]'", 501)
+    answer = _answer(visit, visit.required("sql").strip())
+    name = f"query-first-{len(answer.rows)}-rows.csv" if answer.truncated else "query.csv"
+    data = ("\ufeff" + _csv(answer)[0]).encode(errors="backslashreplace")  # Excel needs the mark to read UTF-8.
+    return Response(data, media_type="text/csv", headers={"Content-Disposition": f'attachment; filename="{name}"'})
+
+
+def _is_installed() -> bool:
+    return all(map(find_spec, MODULES))
+
+
+def _columns(visit: Visit) -> list[tuple[str, str]] | str:
+    """The names and types of the columns of the chosen topic, or a sentence that says why they are not known."""
+    if not visit.text("topic"):
+        return []
+    try:
+        described = _answer(visit, f"describe select * from {_quoted(visit.text('topic'))}")
+    except FAILURES as error:
+        return explained(error)[1]
+    columns = [(name, column_type) for name, column_type, *_ in described.rows]
+    return sorted(columns, key=lambda column: column[0].startswith("_"))
+
+
+def _csv(answer: "Answer") -> tuple[str, int]:
+    """The text of the CSV file, and the number of its cells that are guarded against being run as a formula."""
+    printer = CsvRows()
+    rows = [[None if value is None else _text(value) for value in row] for row in answer.rows]
+    text = printer.text([answer.columns, *rows])
+    return text, printer.guarded
 
 
 def _answer(visit: Visit, text: str) -> "Answer":
@@ -68,6 +116,30 @@ def _masked(lens: Lens, _topic: str, record: Record) -> Record:
     return Record(record.offset, record.timestamp, message.key.data, message.value.data, headers)
 
 
+def _quoted(name: str) -> str:
+    """The name of a topic or a column as it is written in SQL: in quotes only if it needs them."""
+    if re.fullmatch(r"[A-Za-z_][A-Za-z0-9_]*", name) and name.lower() not in _keywords():
+        return name
+    return '"' + name.replace('"', '""') + '"'
+
+
+@cache
+def _keywords() -> frozenset[str]:
+    from odradek.io.tools.sql.database import connect  # noqa: PLC0415 - needs the extra
+
+    with connect(threads=1) as database:
+        rows = database.execute("select keyword_name from duckdb_keywords() where keyword_category != 'unreserved'")
+        return frozenset(name for (name,) in rows.fetchall())
+
+
+def _is_number(value: object) -> bool:
+    return isinstance(value, int | float | Decimal) and not isinstance(value, bool)
+
+
+def _text(value: object) -> str:
+    return value if isinstance(value, str) else json_text(value)
+
+
 def _cell(value: object) -> str:
-    text = json_text(value) if isinstance(value, dict | list | bool) else str(value)
+    text = _text(value)
     return text[:CELL_CHARS_MAX] + " …" * (len(text) > CELL_CHARS_MAX)

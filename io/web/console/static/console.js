@@ -1,4 +1,4 @@
-// Shortcuts, refresh and live tail.  Everything else works without this file.  All markup comes from the server.
+// Shortcuts, refresh, live tail, and aids to typing.  Everything else works without this file.  All markup comes from the server.
 "use strict";
 
 const TAIL_ROWS_MAX = 500;
@@ -52,6 +52,7 @@ async function refresh(seconds) {
 function replace(old, fresh) {
   const focused = old.contains(document.activeElement) && document.activeElement.getAttribute("href");
   const scrolled = [...old.querySelectorAll(".scroll")].map((table) => table.scrollLeft);
+  if (old.id === "problems" && one("[open]", old)) one("details", fresh)?.setAttribute("open", "");
   old.replaceWith(fresh);
   fresh.querySelectorAll(".scroll").forEach((table, index) => (table.scrollLeft = scrolled[index] ?? 0));
   if (focused) one(`a[href="${CSS.escape(focused)}"]`, fresh)?.focus({ preventScroll: true });
@@ -97,7 +98,44 @@ function tail(button) {
   });
 }
 
+// Loads a topic's columns without leaving the page, so that the text of the query stays.
+function workbench(sql) {
+  one("#run-key").hidden = false;
+  sql.addEventListener("keydown", (event) => {
+    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) sql.form.requestSubmit();
+  });
+  one(".catalog").addEventListener("click", ({ target }) => {
+    if (!target.dataset.insert) return;
+    sql.setRangeText(target.dataset.insert, sql.selectionStart, sql.selectionEnd, "end");
+    sql.focus();
+  });
+  for (const topic of document.querySelectorAll("[data-columns]")) {
+    topic.addEventListener("toggle", async () => {
+      if (!topic.open || one("dl", topic)) return;
+      one(".columns", topic).textContent = "Reading the columns…";
+      try {
+        const columns = one("#columns", await load(topic.dataset.columns));
+        columns.removeAttribute("id");
+        one(".columns", topic).replaceWith(columns);
+      } catch {
+        one(".columns", topic).textContent = "The columns cannot be read now.";
+      }
+    });
+  }
+}
+
+// Fills one field of the produce form, and keeps the others.
+function fillSample(event) {
+  const { sample, part } = event.currentTarget.dataset;
+  event.preventDefault();
+  one(`#${part}`).value = sample;
+  one(`#${part}_as`).value = "schema";
+  one(`#${part}`).focus();
+}
+
 shortcuts();
+if (one(".workbench")) workbench(one("#sql"));
+document.querySelectorAll("[data-sample]").forEach((link) => link.addEventListener("click", fillSample));
 one(".finder")?.addEventListener("change", ({ target }) => target.type === "checkbox" && target.form.submit());
 if (one("#live")) refresh(Number(document.body.dataset.interval));
 if (one("button[data-tail]")) tail(one("button[data-tail]"));

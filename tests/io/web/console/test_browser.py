@@ -189,6 +189,14 @@ def test_a_query_is_typed_and_answered(page, monkeypatch):
     page.goto("query")
     submit(page, "Run", sql="select status, count(*), sum(total) from orders group by 1 order by 1")
     look(page, "query", "3 rows", "refunded", "300")
+    page.fill("#sql", "select  from orders")
+    page.evaluate("document.querySelector('#sql').setSelectionRange(7, 7)")
+    page.click("summary[title=orders]")
+    page.click("[data-insert=customer]")
+    submit(page, "Run")
+    look(page, "query-rows", "500 rows", "Zürich")
+    assert page.locator(".result tbody tr").first.bounding_box()["height"] < 40
+    assert saved(page, "#download-rows").decode("utf-8-sig").startswith("customer\n")
 
 
 def test_a_filter_says_how_far_it_looked_and_goes_on(page, monkeypatch):
@@ -387,6 +395,8 @@ def test_schemas_acls_and_purges_have_forms(page, world):
     look(page, "compatibility", "BACKWARD")
     topic(world.client, "notes")
     page.goto("produce?topic=notes")
+    page.get_by_role("link", name="Fill in a sample value").click()
+    assert page.input_value("#value") == '"text"'
     look(page, "produce-schema", "notes-value, version 1")
     page.goto("create-acl")
     look(page, "create-acl")

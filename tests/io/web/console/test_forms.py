@@ -1,6 +1,7 @@
 """Outcomes of transactions, and the forms for schemas, ACLs, purging and producing: over HTTP, against one broker."""
 
 import html
+import json
 import re
 from functools import partial
 from types import SimpleNamespace
@@ -110,3 +111,76 @@ def test_a_message_is_encoded_by_the_schema_and_plain_text_needs_a_tick(world):
     assert [produce(form).status for form in forms] == [303] * 3
     stored, _ = windows(world.client, "stock", False, {0: range(3)}, True)[0]
     assert [(one.key, one.value) for one in stored] == [(None, prefix + b"\x0e"), (None, b"text"), (None, None)]
+
+
+def record_type(name, **fields):
+    return {"type": "record", "name": name, "fields": [{"name": key, "type": kind} for key, kind in fields.items()]}
+
+
+LOGICAL = {"date": "int", "time-millis": "int", "timestamp-nanos": "long", "local-timestamp-micros": "long"}
+LOGICAL |= {"uuid": "string", "big-decimal": "bytes", "decimal": "bytes"}
+AVRO_TREE = record_type(
+    "Tree",
+    parent=["null", "Tree"],
+    children={"type": "array", "items": "Tree"},
+    tags={"type": "map", "values": "double"},
+    colour={"type": "enum", "name": "Colour", "symbols": ["RED"]},
+    digest={"type": "fixed", "name": "Digest", "size": 4},
+    **{name.replace("-", "_"): {"type": kind, "logicalType": name, "precision": 4} for name, kind in LOGICAL.items()},
+)
+PROTO_TREE = """syntax = "proto3"; import "google/protobuf/timestamp.proto"; import "google/protobuf/wrappers.proto";
+message Tree { repeated Tree children = 1; map<bool, bytes> tags = 2; oneof size { int64 small = 3; float large = 4; }
+  google.protobuf.Timestamp at = 5; google.protobuf.StringValue note = 6;
+  enum Colour { RED = 0; } Colour colour = 7; }"""
+JSON_TREE = {
+    "type": "object",
+    "required": ["colour", "height"],
+    "definitions": {"colour": {"enum": ["RED"]}},
+    "properties": {
+        "parent": {"oneOf": [{"type": "null"}, {"$ref": "#"}]},
+        "colour": {"$ref": "#/definitions/colour"},
+        "height": {"type": "number", "exclusiveMinimum": 0.5},
+        "tags": {"type": "array", "minItems": 2, "items": {"type": "string", "minLength": 6}},
+        "note": {"type": "string", "default": MARKUP},
+    },
+}
+
+
+def value_in_form(answer):
+    return html.unescape(re.search(r'name="value"[^>]*>\n(.*?)</textarea>', answer.body.decode(), re.DOTALL)[1])
+
+
+@pytest.mark.parametrize(("kind", "schema"), [("AVRO", AVRO_TREE), ("PROTOBUF", PROTO_TREE), ("JSON", JSON_TREE)])
+def test_the_sample_of_a_schema_can_be_produced_as_it_is(world, kind, schema):
+    topic(world.client, kind)
+    register(world.registry.url, f"{kind}-value", schema, kind)
+    form = ask(f"{world.url}/produce?topic={kind}&sample=value")
+    assert json.loads(value_in_form(form))["colour"] == "RED"
+    assert b"<img src=x" not in form.body
+    assert ask(f"{world.url}/produce?topic={kind}", {"value": value_in_form(form)}).status == 303
+
+
+def test_the_form_says_if_a_sample_does_not_fit_and_offers_none_that_is_huge(world):
+    doubling = record_type("Level0", leaf="int")
+    for level in range(1, 25):
+        doubling = record_type(f"Level{level}", left=doubling, right=f"Level{level - 1}")
+    topic(world.client, "hard")
+    register(world.registry.url, "hard-key", {"type": "string", "pattern": "^[0-9]+$"}, "JSON")
+    register(world.registry.url, "hard-value", doubling)
+    text = ask(f"{world.url}/produce?topic=hard").text
+    assert "does not meet all of its rules. Fill in a sample key" in text
+    assert "sample value" not in text
+
+
+def test_a_copy_is_edited_with_its_own_schema_if_the_topic_has_no_subject(world):
+    prefix = register(world.registry.url, "com.example.Stock", STOCK % "int")
+    topic(world.client, "by-record-name", [record(prefix + b"\x0e")])
+    connect = partial(Client, world.broker.bootstrap_servers)
+    with console(connect, Site(bound("127.0.0.1:0")), Options(writable=True), world.registry) as unmasked:
+        url = f"{unmasked.url}/produce?topic=by-record-name"
+        form = ask(f"{url}&partition=0&offset=0")
+        original = re.search(r'name="value_original" value="([^"]*)', form.body.decode())[1]
+        assert value_in_form(form) == '{\n  "count": 7\n}'
+        assert ask(url, {"value_as": "schema", "value": '{"count": 8}', "value_original": original}).status == 303
+    stored, _ = windows(world.client, "by-record-name", False, {0: range(2)}, True)[0]
+    assert [message.value for message in stored] == [prefix + b"\x0e", prefix + b"\x10"]

@@ -1,5 +1,6 @@
 """The query page: over HTTP, against one broker, with a mask."""
 
+import re
 from functools import partial
 from urllib.parse import urlencode
 
@@ -24,10 +25,11 @@ def run():
         connect, options = partial(Client, broker.bootstrap_servers), Options(masks=("email",), interval_s=3600)
         with connect() as client, SchemaRegistry(connect) as registry:
             topic(client, "orders", map(order, range(10)))
+            topic(client, "group", [record(b'{"<b>": 1}'), record(b"not JSON")])
             person = register(registry.url, "people-value", PERSON) + b"\x1aa@example.com\x08Brno"
             topic(client, "people", [record(person, headers=[(b"email", b"a@example.com")])])
             with console(connect, Site(bound("127.0.0.1:0")), options, RegistryClient(registry.url)) as server:
-                yield lambda text: ask(f"{server.url}/query?{urlencode({'sql': text})}")
+                yield lambda text, page="query", **more: ask(f"{server.url}/{page}?{urlencode({'sql': text, **more})}")
 
 
 def test_a_query_is_answered_and_its_text_stays_text(run):
@@ -60,4 +62,28 @@ def test_a_query_ends_at_its_bounds(run, monkeypatch):
 
 def test_without_the_extra_the_page_says_what_to_install(run, monkeypatch):
     monkeypatch.setattr("odradek.io.web.console.pages.query.MODULES", ("not_installed",))
-    assert "pip install 'odradek[sql]'" in run("select 1").text
+    for page in ("query", "query-download"):
+        assert "pip install 'odradek[sql]'" in run("select 1", page).text
+
+
+def test_the_topics_are_listed_with_the_columns_of_the_chosen_one(run):
+    body = run("", topic="group").body.decode()
+    assert re.findall(r'<summary title="([^"]*)', body)[:3] == ["group", "orders", "people"]
+    assert "sql=from+%22group%22+limit" in body
+    assert ('data-insert="&#34;&lt;b&gt;&#34;"' in body, "<b>" in body) == (True, False)
+
+
+def test_records_that_were_not_read_are_named_above_the_result(run):
+    assert re.search(r"1 record .*group:0@1.* 2 rows", run('from "group"').text)
+
+
+def test_a_download_guards_formulas_and_has_the_masks_and_bounds_of_the_page(run):
+    text = """select '=1+1' as "@a", -1.5 as b, null as c, '' as d, 9007199254740993 as e, [true] as f"""
+    assert (
+        run(text, "query-download").body.decode() == "\ufeff'@a,b,c,d,e,f\n'=1+1,-1.5,,\"\",9007199254740993,[true]\n"
+    )
+    assert "2 cells that a spreadsheet would run" in run(text).text
+    people = run("from people", "query-download").body
+    assert (b"Brno" in people, b"example.com" in people) == (True, False)
+    cut = run("from range(501)", "query-download")
+    assert (cut.body.count(b"\n"), "first-500-rows" in cut.headers["content-disposition"]) == (501, True)

@@ -1,0 +1,42 @@
+"""The summary of a group's history, and the judgement that it keeps rebalancing."""
+
+import pytest
+
+from odradek.core.features.groups.events import JOINED, LEFT, REBALANCE, TIMED_OUT
+from odradek.io.client.admin.group_history import Explanation, HistoryEvent
+from odradek.io.tools.rebalances import RECENT_MS, summarize
+
+REJOINED = "leader rejoined"
+
+
+def summary(causes, now=60_000, instance=None):
+    """The summary of a classic group with one rebalance each second, each caused by a new member id."""
+    events = []
+    for second, cause in enumerate(causes):
+        events.append(HistoryEvent(1000 * second, cause, f"member-{second}", {"instance": instance}))
+        events.append(HistoryEvent(1000 * second, REBALANCE, None, {"why": cause}))
+    return summarize(Explanation("g", "classic", "Stable", 1, "", now, 0, False, events, []))
+
+
+@pytest.mark.parametrize(
+    ("causes", "keeps_rebalancing"),
+    [
+        ([], False),
+        ([JOINED] * 30, False),
+        ([JOINED, REJOINED] * 30, False),
+        ([LEFT] * 30, False),
+        ([JOINED, LEFT] * 2 + [JOINED], False),
+        ([JOINED] * 10 + [TIMED_OUT, JOINED] * 3, True),
+        ([REJOINED] * 6, True),
+    ],
+)
+def test_members_that_only_start_or_only_stop_are_no_cause_for_a_warning(causes, keeps_rebalancing):
+    assert summary(causes).keeps_rebalancing == keeps_rebalancing
+
+
+def test_the_warning_ends_when_the_group_has_been_quiet():
+    assert summary([JOINED, LEFT] * 9, now=18_000 + RECENT_MS).warning == ""
+
+
+def test_a_static_member_is_named_by_its_instance_id():
+    assert summary([JOINED, TIMED_OUT] * 9, instance="pod-3").members == {"pod-3": 18}
