@@ -138,7 +138,7 @@ class RebalanceWatch:
         for name in self._due(groups):
             if not self._paused_until <= monotonic() < deadline:
                 break
-            warning = ""
+            warning = self._watched[name].warning if name in self._watched else ""
             try:
                 with client.deadline.within(self._seconds_per_poll):
                     warning = summarize(explain_group(client, name)).warning

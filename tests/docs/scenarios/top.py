@@ -13,6 +13,6 @@ def readme(page):
     assert sorted(values(page.session.broker, "events")) == [b"hello", b"hi"]
     page.stop_servers()
 
-    page.replace("pip install '.[console]' && ", "")
+    page.replace("pip install '.[console,sql]' && ", "")
     page.run("In a browser")
     assert "Overview" in page.shell("curl -fsS http://127.0.0.1:8080")

@@ -106,7 +106,7 @@ def test_a_group_that_keeps_rebalancing_is_summed_up_and_is_not_ok(odradek, node
         lines = odradek.ok("group", "explain", "flapping", "-b", node.bootstrap_servers).lines
         listed = odradek.ok("group", "list", "--status", "-b", node.bootstrap_servers).lines
         with console(connect, Site(bound("127.0.0.1:0")), Options()) as pages:
-            assert "WARN keeps rebalancing: 7 times" in scene.ask(f"{pages.url}/group?group=flapping").text
+            scene.until(lambda: "Caused by7 x worker" in scene.ask(f"{pages.url}/group?group=flapping").text)
             scene.until(lambda: "flapping WARN keeps rebalancing" in scene.ask(f"{pages.url}/groups").text)
 
     assert lines[1] == "Warning:    the group keeps rebalancing: 7 times in the last 5 min"
