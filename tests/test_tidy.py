@@ -1,6 +1,6 @@
-"""Checks the source for the project's rules that its linters do not know.
+"""These tests check the source for the project's rules that its linters do not cover: the bans of the architecture, and
+the size limits of the style.
 
-Knows: the architecture's bans and the style's sizes.  Does not know: what any of the code does.
 Invariant: each rule is tested with a piece of bad source below.
 """
 

@@ -1,7 +1,9 @@
-"""The storage and the responses of the floor: one file for all partitions, and the position of each batch in it.
+"""This module has the storage and the responses of the floor, the minimal broker that is the baseline of the
+benchmarks.
 
-Knows: five requests in one old layout each, and how to check a batch's CRC.  Does not know: sockets, trio, fsync.
-Invariant: a batch is in the file before its offset is answered.
+It keeps all partitions in one file, and remembers the position of each batch. It serves five requests, each in one old
+version, and checks the CRC of each batch. Sockets and fsync are left to `floor.py`.
+Invariant: a batch is in the file before its offset is returned.
 """
 
 import os

@@ -1,7 +1,4 @@
-"""The processor time and the memory of a process, read from /proc.
-
-Knows: Linux's /proc.  Does not know: what the process runs.
-"""
+"""This module reads the processor time and the memory of a process from Linux's /proc."""
 
 import contextlib
 import math

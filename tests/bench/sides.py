@@ -1,6 +1,5 @@
-"""The kinds of broker that are measured (sides).  Each trial has its own process.
+"""This module starts and stops the kinds of broker that are measured, called sides. Each trial has its own process.
 
-Knows: how each is started, when it answers, how it ends.  Does not know: what is measured.
 Invariant: a side's process ends before `running` returns, and nothing of its data is left.
 """
 

@@ -1,7 +1,7 @@
-"""The figures and how they are shown: one line for each measure of each Odradek, its floor and the mock beside it.
+"""This module prints the results of the benchmarks and holds their targets.
 
-Knows: which figures belong together, and their targets.  Does not know: how a figure was measured.
-Invariant: a ratio is the median of the trials' own ratios, never a ratio of figures from different minutes.
+The table has one line for each measurement of each Odradek, with the floor and the mock cluster beside it.
+Invariant: a ratio is the median of the trials' own ratios, never a ratio of results from different minutes.
 """
 
 from fnmatch import fnmatch

@@ -1,7 +1,7 @@
-"""The few Kafka frames that the bench sends.  They are built without Odradek's codec, so that its bugs show.
+"""This module builds the few Kafka frames that the benchmarks send. It avoids Odradek's codec, so that its bugs show.
 
-Knows: Produce v7, Fetch v4, ListOffsets v1 and ApiVersions v0, which are old layouts.  Does not know: the broker.
-Invariant: a frame is the same bytes each time it is sent; only the broker's answer differs.
+The frames are old versions: Produce v7, Fetch v4, ListOffsets v1 and ApiVersions v0.
+Invariant: a frame is the same bytes each time it is sent; only the broker's response differs.
 """
 
 import socket

@@ -1,7 +1,6 @@
-"""The common parts of the compatibility scenarios: the clients, a worker process per client, and the records.
+"""This module has the common parts of the compatibility scenarios: the clients, their processes, and the records.
 
-Knows: how to start a client in a process of its own and talk to it; which things a client cannot express.
-Does not know: any scenario.
+Each client runs in a worker process of its own. The module also lists what each client cannot express.
 Invariant: the same seed and the same features give the same records.
 """
 

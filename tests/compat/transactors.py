@@ -1,6 +1,6 @@
-"""The client libraries that have transactions, each in a worker process.
+"""This module drives the client libraries that have transactions, each in a worker process.
 
-Knows: their common commands.  Does not know: any scenario.
+All workers accept these commands:
 
     start(name, timeout_ms)   begin()   send(topic, [[partition, value]…])   offsets([[partition, offset]…])
     commit()   abort()   subscribe(group, topic, isolation, session_ms)   leave()

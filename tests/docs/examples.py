@@ -1,7 +1,6 @@
-"""Runs the code blocks of a page of the manual, from the page itself.
+"""This module runs the code blocks of a page of the manual, from the page itself.
 
-Knows: what each kind of block means, and which blocks cannot run.  Does not know: what a page needs, or must achieve;
-that is in its scenario (`scenarios/`).
+What a page needs and must achieve is in its scenario (`scenarios/`).
 Invariant: every block of `README.md` and `docs/` runs, or has its reason in `NOT_RUN`.
 
 | block | what happens |

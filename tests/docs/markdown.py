@@ -1,6 +1,6 @@
-"""The Markdown files of the repository: their headings, links, code blocks and long lines.
+"""This module finds the headings, links, code blocks and long lines in the Markdown files of the repository.
 
-Knows: CommonMark with tables, and how GitHub names anchors.  Does not know: what a page is about.
+It parses CommonMark with tables, and names anchors as GitHub does.
 """
 
 import re

@@ -1,6 +1,6 @@
-"""One bash in an empty directory, with ports of its own, in which commands run as a reader would type them.
+"""This module runs commands as a reader would type them, in one bash with an empty directory and ports of its own.
 
-Knows: which addresses and paths of the docs are replaced.  Does not know: Markdown.
+The addresses and paths of the docs are replaced as the table shows.
 Invariant: commands reach only the loopback ports of this session, and name no path outside of its directory.
 
 | in the docs | here |

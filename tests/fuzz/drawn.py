@@ -1,6 +1,6 @@
-"""From a fuzzer's bytes to request frames: some well-formed, some slightly invalid, some random.
+"""This module turns a fuzzer's bytes into request frames: some well-formed, some slightly invalid, some random.
 
-Knows: the declarations of the wire.  Does not know: the node.
+It builds them from the declarations of the wire protocol.
 Invariant: the same bytes give the same frames.
 """
 

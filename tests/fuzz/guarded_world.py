@@ -1,6 +1,5 @@
-"""The world of the fuzzer with SASL, delegation tokens and ACLs.
+"""This module adds SASL, delegation tokens and ACLs to the node that is fuzzed, and builds messages that nearly log in.
 
-Knows: messages that nearly log in.  Does not know: the fuzzer.
 Invariant: a client without a password or a signed token gets no principal, and changes no file.
 """
 

@@ -1,6 +1,5 @@
-"""Fails a step of a node that is slow or large.
+"""This module counts the calls and the memory of one step of a node, and fails a step that needs too much of either.
 
-Knows: how to count the calls and the memory of one step.  Does not know: what the step is about.
 Invariant: no time is judged, so the same bytes always get the same verdict.
 """
 

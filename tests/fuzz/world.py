@@ -1,9 +1,8 @@
-"""A whole node with its files in memory, and untrusted clients (strangers) that send it what a fuzzer drew.
+"""This module runs a whole node with its files in memory, and untrusted clients (strangers) that send it fuzzed input.
 
-Knows: the node's border (events in, effects out) and what must hold whatever a client sends.  Does not know: the
-fuzzer.
+It drives the node only through events and effects.
 Invariant: after each visit of strangers the node still serves, the bystander writes and reads what it wrote, no table
-is past its limit, and nothing is left of the strangers.  No step for a stranger is slow or large (`meter`).
+is past its limit, and nothing is left of the strangers. No step for a stranger is slow or large (`meter`).
 """
 
 from collections import deque

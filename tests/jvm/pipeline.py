@@ -1,6 +1,7 @@
-"""An application between an input and a topic, on three nodes, while the application and a node get `kill -9`.
+"""This module runs an application between an input and a topic on three nodes, and kills the application and a node
+with `kill -9`.
 
-Knows: when to kill, and how to read what is committed.  Does not know: the application, or what it should write.
+It reads what was committed; the caller judges whether that is the right output.
 Invariant: each kill hits an open transaction, and input keeps coming until the last kill is survived.
 """
 

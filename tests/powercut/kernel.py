@@ -1,7 +1,6 @@
-"""Answers the kernel's FUSE requests (linux/fuse.h, protocol 7.31) from a Volume.
+"""This module mounts a Volume, and serves the kernel's FUSE requests from it (linux/fuse.h, protocol 7.31).
 
-Knows: message layouts, /dev/fuse, mount(2).  Does not know: power.
-Invariant: every message that wants an answer gets one, and nothing is cached on the kernel's side but names in use.
+Invariant: every message that needs a response gets one, and nothing is cached on the kernel's side but names in use.
 """
 
 import ctypes

@@ -1,6 +1,5 @@
-"""A directory whose power can be cut, for a test: a Volume mounted by another process.
+"""This module gives a test a directory whose power can be cut: a Volume that another process mounts.
 
-Knows: how that process is started and controlled.  Does not know: FUSE.
 Invariant: it is unmounted when it is closed or its owner dies.
 """
 

@@ -1,11 +1,10 @@
-"""A mounted Volume in a process of its own, controlled by lines on stdin.
+"""This program mounts a Volume in a process of its own, and is controlled by lines on stdin.
 
     python serve.py DIRECTORY        "ready" once mounted; exit code 1 and the reason if it cannot mount
 
     new SEED        another, empty volume         power MOOD        a power cut, and the volume mounted again
     room BYTES      so much can still be written
 
-Knows: the commands.  Does not know: the kernel's bytes, what is stored.
 Invariant: when stdin ends, however its other end died, nothing stays mounted and the directory is gone.
 """
 

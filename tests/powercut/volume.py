@@ -1,9 +1,10 @@
-"""A file system in memory whose power can be cut: what the broker's directory looks like to a machine that died.
+"""This module is a file system in memory whose power can be cut. It shows what a broker's directory holds after its
+machine has died.
 
-Knows: inodes, directory entries, and for each what no fsync has covered yet; the bytes of files are kept by the
-simulator's disk, so that both power cuts tear alike.  Does not know: how it is mounted, what is stored.
-Invariant: an fsync covers exactly the inode it was asked of.  A file's bytes and its name become durable separately, as
-POSIX allows, though most file systems guarantee more.
+It keeps inodes and directory entries, and for each of them what no fsync has covered yet. The simulator's disk keeps
+the bytes of files, so that a power cut tears writes here as it does in the simulator.
+Invariant: an fsync covers exactly the inode it was called for. A file's bytes and its name become durable separately,
+as POSIX allows, though most file systems guarantee more.
 """
 
 import errno

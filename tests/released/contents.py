@@ -1,6 +1,5 @@
-"""What clients store in a broker to be kept, and what they find there later.
+"""This module stores each kind of data that the first release keeps, through a client library, and reads it back later.
 
-Knows: one client library, and the kinds of data that the first release keeps.  Does not know: releases, directories.
 Invariant: the same data give the same values, whichever release stored them; `expected.json` of each format has them.
 """
 

@@ -1,6 +1,7 @@
-"""What format 2 added to the stored data: a compacted topic, transactions, rights, a user, a quota, schemas, a backup.
+"""This module stores and reads back what format 2 added: a compacted topic, transactions, ACLs, a user, a quota,
+schemas and a backup.
 
-Knows: one client library, the command line and the registry's routes.  Does not know: releases, directories.
+It uses one client library, the command line and the routes of the schema registry.
 Invariant: as in `contents.py`, the same data give the same values, whichever release stored them.
 """
 

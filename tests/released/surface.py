@@ -1,6 +1,6 @@
-"""Prints what programs see of the release that runs this, as JSON: `python surface.py`.
+"""This program prints, as JSON, the public interface of the release that runs it: `python surface.py`.
 
-Knows: where a release keeps what its README describes.  Does not know: other releases.
+The public interface is what the README of that release describes.
 Invariant: it runs with the first release and with every later one, so it imports only what all of them have.
 """
 

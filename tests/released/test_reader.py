@@ -1,6 +1,6 @@
-"""Earlier releases read what this one writes while the cluster has their level.
+"""These tests check that earlier releases read what this one writes while the cluster has their feature level.
 
-Knows: how a controller is asked.  Does not know: which requests write what; it asks for all that it can.
+They make no assumption about which request writes what, and send the controller every request that they can.
 """
 
 import subprocess

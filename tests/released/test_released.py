@@ -1,6 +1,6 @@
-"""What a released version stored opens in this one, whole; also when the cluster has the newest level.
+"""These tests check that what a released version stored opens whole in this one, also at the newest feature level.
 
-Knows: the archives beside this file.  Does not know: what is in a data directory.
+The stored data is in the archives beside this file.
 """
 
 import json

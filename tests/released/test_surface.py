@@ -1,6 +1,6 @@
-"""Programs that were written for an earlier release keep working: what it offered is still there.
+"""These tests check that what an earlier release offered to programs is still there.
 
-Knows: what both releases say of themselves (`surface.py`).  Does not know: what any of it does; the other suites do.
+They compare what `surface.py` prints for both releases. Other suites test the behaviour.
 """
 
 import json

@@ -1,7 +1,4 @@
-"""A raw-socket client of a real broker, and the broker's memory use as the kernel reports it.
-
-Knows: sockets and frames.  Does not know: the broker's inside.
-"""
+"""This module has a raw-socket client of a real broker, and reads the broker's memory use as the kernel reports it."""
 
 import select
 import socket

@@ -1,6 +1,6 @@
-"""Requests made from the declarations of the wire: whole ones, ones with odd arrays, and where their lengths are.
+"""This module builds requests from the declarations of the wire protocol, valid ones and ones with odd arrays. It also
+finds the positions of their length fields.
 
-Knows: fields and versions.  Does not know: the node.
 Invariant: what is made here is what a client could send, but for the one thing that the caller asked to be odd.
 """
 

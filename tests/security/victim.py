@@ -1,6 +1,6 @@
-"""A node on the bench, an attacker's connections to it, and a bystander that must not be affected.
+"""This module sets up a node in the test's process, an attacker's connections, and a bystander that must not be
+affected.
 
-Knows: the bench.  Does not know: any attack.
 Invariant: after every attack the bystander is served as before (`unharmed`).
 """
 

@@ -1,6 +1,5 @@
-"""aiokafka as a driver: its event loop runs in a thread of its own.
+"""This module is the soak driver for aiokafka, whose event loop runs in a thread of its own.
 
-Knows: the library.  Does not know: histories.
 Invariant: no call waits longer than its bound.
 """
 

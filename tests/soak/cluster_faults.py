@@ -1,6 +1,6 @@
-"""Faults of a cluster while clients work: network faults, failures of several nodes, rolling restarts.
+"""This module injects faults into a cluster while clients work: network faults, failures of several nodes, and rolling
+restarts.
 
-Knows: nodes and the proxies between them.  Does not know: clients, histories.
 Invariant: when a fault returns, every node runs, and can reach every other.
 """
 

@@ -1,6 +1,6 @@
-"""One soak run, from the start of the brokers to the verdict.
+"""This module conducts one soak run, from the start of the brokers to the verdict.
 
-Knows: the phases (work under faults, heal, read back, judge) and their bounds.  Does not know: libraries, operations.
+The run has four bounded phases: work under faults, heal, read back, and judge.
 Invariant: it ends in bounded time, with every process that it started ended and the history in one file.
 """
 

@@ -1,6 +1,5 @@
-"""The common interface of the client libraries in a run.
+"""This module defines the common interface of the client libraries in a soak run, and finds the driver of each library.
 
-Knows: the interface, and where each library's driver is.  Does not know: histories, brokers, faults.
 Invariant: a driver is used by one thread, and discarded after the first operation whose result is unknown.
 """
 

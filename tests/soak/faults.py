@@ -1,7 +1,6 @@
-"""Faults of one broker, by name.  They are injected while clients work, at times drawn from the seed.
+"""This module defines the faults of one broker. They are injected while clients work, at times drawn from the seed.
 
-Knows: broker processes and their signals.  Does not know: clients, histories' rules.
-Invariant: when `run` returns, every broker runs and answers; a fault ends only processes that the run started.
+Invariant: when `run` returns, every broker runs and responds; a fault ends only processes that the run started.
 """
 
 import contextlib

@@ -1,9 +1,9 @@
-"""Decides whether the memory, the descriptors or a queue of one process grow without an end.
+"""This module decides whether the memory, the descriptors or a queue of one process grow without an end.
 
-Knows: the metrics to watch, and how growth differs from warm-up and from bursts.  Does not know: HTTP, processes.
-The first third of a life is warm-up.  The rest is cut into windows, and only the lowest value of each counts.  A
-quantity grows if that value rises by more than an allowance, by at least a tenth of the whole rise from each window to
-the next, and at the end at least half as fast as at the beginning.
+It lists the metrics to watch, and distinguishes growth from warm-up and from bursts. The first third of a life is
+warm-up. The rest is cut into windows, and only the lowest value of each counts. A quantity grows if that value rises by
+more than an allowance, by at least a tenth of the whole rise from each window to the next, and at the end at least half
+as fast as at the beginning.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,6 +1,5 @@
-"""kafka-python 3 as a driver.
+"""This module is the soak driver for kafka-python 3.
 
-Knows: the library.  Does not know: histories.
 Invariant: no call waits longer than its bound, except where the library itself has one.
 """
 

@@ -1,6 +1,5 @@
-"""confluent-kafka, and with it librdkafka, as a driver.
+"""This module is the soak driver for confluent-kafka, and so for librdkafka.
 
-Knows: the library.  Does not know: histories.
 Invariant: no call waits longer than its bound, except where librdkafka itself has one.
 """
 

@@ -1,6 +1,6 @@
-"""Reassignments of replicas and elections of preferred leaders, while clients work.
+"""This module reassigns replicas and elects preferred leaders while clients work.
 
-Knows: partitions and their replicas, those of groups' offsets too.  Does not know: clients, other faults.
+It also moves the partitions that store the offsets of groups.
 Invariant: when a move returns, no reassignment is in progress.
 """
 

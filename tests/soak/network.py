@@ -1,7 +1,6 @@
-"""A cluster whose nodes reach one another through proxies that can inject faults (wires.py).
+"""This module runs a cluster whose nodes reach one another through proxies that can inject faults (`wires.py`).
 
-Knows: which listeners nodes use among themselves, the commands of the proxy process.  Does not know: faults,
-clients, which connect to the nodes directly.
+Clients connect to the nodes directly.
 Invariant: the proxy process ends with its parent.
 """
 

@@ -1,7 +1,6 @@
-"""A broker whose machine can lose its power, or have a full disk: its data is on a test file system, which drops
-what no fsync covered.
+"""This module runs a broker whose machine can lose its power or have a full disk.
 
-Knows: how such a file system is mounted (tests/powercut).  Does not know: clients, histories.
+The broker's data is on a test file system (tests/powercut), which drops what no fsync covered.
 Invariant: the broker is killed before the power fails, and nothing stays mounted when the block ends.
 """
 

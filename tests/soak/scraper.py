@@ -1,7 +1,6 @@
-"""Scrapes the brokers of a run, and keeps the watched quantities of each process.
+"""This module scrapes the metrics of the brokers of a soak run, and keeps the watched quantities of each process.
 
-Knows: the HTTP ports.  Does not know: faults, or how growth is judged.
-Invariant: a broker that does not answer is no error, because it may be killed or paused; an invalid answer is one.
+Invariant: a broker that does not respond is no error, because it may be killed or paused; an invalid response is one.
 """
 
 import threading

@@ -1,6 +1,7 @@
-"""The history of a run: the operations of its clients and their results, one JSON line each, in order of time.
+"""This module writes the history of a soak run: the operations of its clients and their results, one JSON line each, in
+order of time.
 
-Knows: the checker's entries (see odradek/sim/history/reader.py), names of keys.  Does not know: clients, faults.
+odradek/sim/history/reader.py defines the entries.
 Invariant: an invocation is written before its request is sent, a completion after its response, under one lock.
 """
 

@@ -1,7 +1,7 @@
-"""Short soaks for every commit: each client, each durability, each fault once, one node and three.  The
-checker must also find corruptions that are planted in the recorded histories.
+"""These tests are short soak runs for every commit. They cover each client, each durability and each fault once, on one
+node and on three. The checker must also find corruptions that are planted in the recorded histories.
 
-Knows: the command's arguments and its summary, the corruptions of the checker's own tests.  Does not know: clients.
+The corruptions are those of the checker's own tests.
 Invariant: nothing here depends on how fast the machine is; a run goes on until its faults were injected.
 """
 

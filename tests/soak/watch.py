@@ -1,6 +1,6 @@
-"""A watchdog: a process that hangs prints the stacks of its threads to stderr, and exits.
+"""This module is a watchdog: a process that hangs prints the stacks of its threads to stderr, and exits.
 
-Knows: Python's fault handler, whose thread needs no lock of the interpreter.  Does not know: what the process does.
+It uses Python's fault handler, whose thread needs no lock of the interpreter.
 Invariant: while `watched` is open, no thread can stop the whole process for much longer than FROZEN_S, and nothing
 lasts longer than its bound.
 """

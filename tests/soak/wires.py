@@ -1,4 +1,4 @@
-"""TCP proxies for all traffic between the nodes of a cluster, in a process of their own.
+"""This program runs TCP proxies for all traffic between the nodes of a cluster, in a process of their own.
 
     python wires.py NODE:PORT…       a proxy for each; their ports are printed in one line
 
@@ -7,8 +7,8 @@
     A B cut      connections that A opened to B break, and new ones are refused
     A B free     no fault
 
-Knows: which node connects, from the client id in its first request.  Does not know: clusters, other content.
-Invariant: a stream's bytes arrive complete and in order, or it closes.  The process ends when stdin closes.
+A proxy learns which node connects from the client id in the first request, and parses nothing else.
+Invariant: a stream's bytes arrive complete and in order, or it closes. The process ends when stdin closes.
 """
 
 import os

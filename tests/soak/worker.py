@@ -1,6 +1,7 @@
-"""One client thread: a series of logical processes, each doing random operations until one has an unknown result.
+"""This module runs one client thread as a series of logical processes. Each does random operations until one of them
+has an unknown result.
 
-Knows: the workload (that of Jepsen's Kafka test), how a result is recorded.  Does not know: any library.
+The workload is that of Jepsen's Kafka test.
 Invariant: after an unknown result, the process id and both its clients are never used again.
 """
 

@@ -1,4 +1,4 @@
-"""Makes Python on Linux imitate Python on macOS or Windows.
+"""This module makes Python on Linux imitate Python on macOS or Windows.
 
 Python imports this module at its start if its folder is on the path, also in every process that a test starts:
 
@@ -6,8 +6,8 @@ Python imports this module at its start if its folder is on the path, also in ev
 
 `test_windows.py` starts commands with LIKE_SYSTEM=windows.
 
-Knows: the names that typeshed and Python's documentation have for Linux and not for that system.  Does not know: the
-broker.  What is imported here first keeps all names: trio needs epoll on Linux.
+It removes the names that typeshed and Python's documentation have for Linux and not for that system.
+What is imported here first keeps all names: trio needs epoll on Linux.
 """
 
 import errno

@@ -1,7 +1,6 @@
-"""Odradek and Apache Kafka, started side by side, and the Java client that loads them.
+"""This module starts Odradek and Apache Kafka side by side, and the Java client that puts load on them.
 
-Knows: how each starts, and its processes.  Does not know: the loads.
-Invariant: both brokers get the same listeners and topics.  A side is a broker with some settings of its topics.
+Invariant: both brokers get the same listeners and topics. A side is a broker with some settings of its topics.
 """
 
 import subprocess

@@ -1,7 +1,7 @@
-"""A classic group whose members are only sockets, so that its rebalances cost the client almost nothing.
+"""This module runs a classic group whose members are only sockets, so that rebalances cost the client almost nothing.
 
-Knows: FindCoordinator v0, JoinGroup v2 and SyncGroup v1, on a single node.  Does not know: partitions; assignments are
-bytes of a usual size.
+It sends FindCoordinator v0, JoinGroup v2 and SyncGroup v1 to a single node. The assignments name no partitions: they
+are bytes of a usual size.
 Invariant: after `rebalance` every member has its assignment in a new generation.
 """
 

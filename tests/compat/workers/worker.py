@@ -1,8 +1,7 @@
-"""The protocol between a test and a client under test.
+"""This module implements the protocol between a test and a client under test.
 
-Knows: one JSON command per line on stdin, one JSON answer per line on stdout, and the shape of a record in between.
-Does not know: any Kafka client, any scenario.
-Invariant: exactly one answer per command, in order, whatever the client library prints or raises.
+The worker reads one JSON command per line from stdin, and writes one JSON response per line to stdout.
+Invariant: exactly one response per command, in order, whatever the client library prints or raises.
 
 A record travels as [partition, offset, timestamp, key, value, headers]: bytes in hex, null for null, headers as a list
 of [name, value].

@@ -1,7 +1,7 @@
-"""A disk that keeps the effect contract and nothing more: page cache and durable content, kill and power cut.
+"""This module models a disk that keeps the contract of `core/effects.py` and nothing more.
 
-Knows: the contract of `core/effects.py`.  Does not know: what is stored.
-Invariant: what a completed sync covered survives a power cut; what a completed append wrote survives a kill.  Effects
+It separates the page cache from durable content, so that a kill and a power cut have different results.
+Invariant: what a completed sync covered survives a power cut; what a completed append wrote survives a kill. Effects
 wait in a queue for each file; which one moves next is drawn, so those of different files come in any order.
 """
 

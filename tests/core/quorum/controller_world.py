@@ -1,7 +1,7 @@
-"""A simulated cluster for the controller: brokers with a replica of one partition each, which crash, lose data, and
-learn of changes late.
+"""This module simulates a cluster for the controller. Each broker has a replica of one partition, and may crash, lose
+data, and learn of changes late.
 
-Knows: the whole truth, including what clients were told.  Does not know: how the controller decides.
+The simulation sees the whole state, including what was acknowledged to clients, but not how the controller decides.
 Each next event is one of `deeds()`, chosen by a number; `InvariantBroken` names the invariant that was broken.
 
 The brokers follow the rules of replication (specs/PartitionReplication.tla): a leader waits for the maximal ISR, and

@@ -1,6 +1,7 @@
-"""A small simulation for the quorum: some replicas, their disks, a network that loses and delays, and the invariants.
+"""This module is a small simulation of the quorum: it has some replicas, their disks, a network that loses and delays
+messages, and the invariants.
 
-Knows: the whole truth, including disks that were lost.  Does not know: how the machine works inside, except its roles.
+The simulation sees the whole state, including disks that were lost. Of a replica's internals it reads only the role.
 Everything comes from one seed; `InvariantBroken` names the invariant that was broken.
 """
 

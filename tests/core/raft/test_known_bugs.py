@@ -1,6 +1,7 @@
-"""Published bugs of Raft and KRaft, planted one at a time: the walk must find each, by name, and only then.
+"""These tests plant published bugs of Raft and KRaft, one at a time. The random walk must find each bug by name, and
+only when it is planted.
 
-Knows: the safeguard of each row of the table of known bugs.  Does not know: how the machine is built beyond that.
+Each test removes the safeguard against one entry in the table of known bugs.
 """
 
 from typing import Any

@@ -1,7 +1,7 @@
-"""The truth about replicated partitions: the controller's decisions and every log's content.
+"""This module records the true state of replicated partitions: the controller's decisions and the content of every log.
 
-Knows: the invariants of `specs/PartitionReplication.tla`, by name.  Does not know: messages, time, the insides of
-machines.  `InvariantBroken` names the invariant that was broken.
+It checks the invariants of `specs/PartitionReplication.tla`, without regard to messages, time or the internals of the
+state machines. `InvariantBroken` names the invariant that was broken.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
-"""A small simulation for replication: real logs, leaders, followers and fetches; a controller as small as the spec's.
+"""This module is a small simulation of replication, with real logs, leaders, followers and fetches. Its controller is
+as small as that of the specification.
 
-Knows: the whole truth (`replica_truth`).  Does not know: how the machines work inside, except their high watermarks.
-Everything comes from one seed.  Requests and answers go over the wire codec, on connections that break; some arrive
-long after their sender has stopped waiting.
+`replica_truth` records the true state. Of the state machines' internals only the high watermarks are read. Everything
+comes from one seed. Requests and responses go over the wire codec, on connections that break; some arrive long after
+their sender has stopped waiting.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
-"""Published bugs of Kafka's replication, planted one at a time: the walk must find each, by name, and only then.
+"""These tests plant published bugs of Kafka's replication, one at a time. The random walk must find each bug by name,
+and only when it is planted.
 
-Knows: the safeguard of each row of the table of known bugs.  Does not know: how the machines are built beyond that.
+Each test removes the safeguard against one entry in the table of known bugs.
 
 Not here: R5 (KAFKA-7164), which cannot be planted: a follower validates at every fetch and keeps no memory of having
 done so.  R7 (KAFKA-9338): a fetch session keeps a partition's position and epoch as one value, and a leader refuses a

@@ -1,6 +1,6 @@
-"""The commands of `odradek` and their options, from the parsers that `--help` prints.
+"""This module generates the reference of the commands of `odradek` and their options, from the parsers behind `--help`.
 
-Knows: that a command with verbs lists them in its help.  Does not know: the modules of the commands.
+It relies on a command with verbs listing them in its help.
 Invariant: the page does not depend on the terminal or on the version of Python, as the text of `--help` does.
 """
 

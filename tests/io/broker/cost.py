@@ -1,7 +1,7 @@
-"""What one small produce costs in Python: calls and bytecodes, function by function.
+"""This program counts what one small Produce request costs in Python calls and bytecodes, function by function.
 
-Knows: the real hub and node, and clients on the same thread, so that nothing runs but what is counted.  Does not know:
-time.  The figures are the same on every machine, however busy it is.
+It runs the real hub and node with clients on the same thread, so that nothing runs but what is counted. It measures no
+time. The counts are the same on every machine, however busy it is.
 
     python tests/io/broker/cost.py 64      the list, for a round with one request of each of 64 clients
     python tests/io/broker/cost.py 4 16    the same for 4 clients that have 16 requests in flight each

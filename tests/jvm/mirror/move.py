@@ -1,6 +1,7 @@
-"""A move from Apache Kafka to three nodes, under load, while the mirror and nodes of both sides get `kill -9`.
+"""This module migrates from Apache Kafka to three nodes under load, while the mirror and nodes of both clusters get
+`kill -9`.
 
-Knows: the load, the kills, and how to read both sides without our own client.  Does not know: which application moves.
+It reads both clusters without Odradek's own client.
 Invariant: the mirror begins on a log that Kafka has compacted, and copies new records between any two kills.
 """
 

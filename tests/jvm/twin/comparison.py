@@ -1,7 +1,8 @@
-"""Two answers to one request, compared field by field.
+"""This module compares two responses to one request, field by field.
 
-Knows: which fields cannot be equal on two nodes, and what identifies an entry of a list.  Does not know: which
-differences are accepted.  Invariant: an id of one node is paired with one id of the other, when both are first seen.
+It lists the fields that cannot be equal on two nodes, and those that identify an entry of a list. The caller decides
+which differences are accepted.
+Invariant: an id of one node is paired with one id of the other, when both are first seen.
 """
 
 from collections import Counter

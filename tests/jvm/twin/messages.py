@@ -1,6 +1,7 @@
-"""Messages as dicts and lists, so that one description of a request serves all its versions and both nodes.
+"""This module represents messages as dicts and lists, so that one description of a request serves all its versions and
+both nodes.
 
-Knows: which fields hold ids that each node invents.  Does not know: any single API.
+It also lists the fields that hold ids which each node generates for itself.
 """
 
 import time

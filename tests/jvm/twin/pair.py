@@ -1,6 +1,6 @@
-"""Kafka and Odradek side by side, on which stories are run.
+"""This module runs Kafka and Odradek side by side, for scenarios (stories) that send the same requests to both.
 
-Knows: the settings that both need, and what stories leave behind.  Does not know: what a story asks.
+It gives both the settings that they need, and removes what a story leaves behind.
 Invariant: a story begins without ACLs, quotas, users, dynamic broker settings, and topics of other stories.
 """
 

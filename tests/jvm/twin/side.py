@@ -1,6 +1,6 @@
-"""One of the two nodes, Kafka or Odradek, as a client sees it.
+"""This module represents one of the two nodes, Kafka or Odradek, as a client sees it.
 
-Knows: its connections, the versions that it serves, and its own id for each of Kafka's.  Does not know: the other node.
+A side has its connections, the API versions that it serves, and its own id for each of Kafka's ids.
 """
 
 import itertools

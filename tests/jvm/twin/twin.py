@@ -1,7 +1,7 @@
-"""What a story works with: seeded choices, names of its own, and requests that go to both nodes.
+"""This module gives a scenario (a story) its seeded choices, names of its own, and requests that go to both nodes.
 
-Knows: which requests change a node.  Does not know: which differences are accepted.
-Invariant: a story sees only Kafka's answers and ids, and ends when the nodes no longer have the same state.
+It also lists the requests that change a node.
+Invariant: a story sees only Kafka's responses and ids, and ends when the nodes no longer have the same state.
 """
 
 import random

@@ -1,6 +1,6 @@
-"""Ways to corrupt a valid history, each with the rules of which at least one must find it.
+"""This module lists ways to corrupt a valid history, each with the rules of which at least one must find it.
 
-Knows: entries as JSON gives them.  Does not know: how the checker finds anything.
+The corruptions work on entries as they are parsed from JSON, and use nothing of the checker.
 Invariant: a corruption returns False only if the history holds no victim for it, and has then changed nothing.
 """
 

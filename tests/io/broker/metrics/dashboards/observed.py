@@ -1,6 +1,6 @@
-"""Three busy nodes, and a real Prometheus server that scrapes them.
+"""This module runs three busy nodes, and a real Prometheus server that scrapes them.
 
-Knows: the labels that dashboards expect from the configuration of Prometheus.  Does not know: any query.
+Prometheus is configured with the labels that the dashboards expect.
 Invariant: everything listens on 127.0.0.1, and ends with the block.
 """
 
