@@ -178,7 +178,7 @@ class Node:
     def _route(self, now: Now, out: Out) -> None:
         """Pass every fact to the machines that it concerns, until none is left."""
         facts, handlers = out.facts, self._facts
-        for routed, fact in enumerate(facts):  # Facts that are told meanwhile are appended, and routed too.
+        for routed, fact in enumerate(facts):  # Facts that are emitted meanwhile are appended, and routed too.
             if routed >= self.limits.facts_per_step and routed >= FACTS_PER_LOG * (len(self.store.logs) - 1):
                 raise Broken(f"{routed} facts in one step")
             handlers[type(fact)](fact, now, out)
@@ -245,7 +245,7 @@ class Node:
         elif type(token) in TOKENS:
             self.broker.metadata.done(token, now, out)
         elif type(token) is ProducersRead:
-            # Each of these reads asks for the next, through a whole log.
+            # Each of these reads starts the next one, through a whole log.
             task = CallbackTask(
                 self.broker.scheduler, len(value) // SCANNED_BYTES_PER_WORK, partial(self.store.done, token, value)
             )

@@ -5,7 +5,7 @@ connection, a link, for each lane and address.  A lane is a name for a class of 
 "control".  Lanes separate requests that may take long from others: the responses of one connection arrive in the order
 of its requests (Kafka's guarantee), so a long poll would delay everything behind it.
 
-    AWAY ──ask──▶ DIALLING ──opened──▶ GREETING ──versions known──▶ READY
+    AWAY ─send──▶ DIALLING ──opened──▶ GREETING ──versions known──▶ READY
       ▲               │                    │                          │
       └──── lost ─────┴─────── lost ───────┴───── lost, or unused ────┘
 

@@ -1,4 +1,4 @@
-"""A checkpoint is the record that tells a loading shard where its replay can begin.
+"""A checkpoint is the record that marks where the replay of a loading shard can begin.
 
 It is written at the end of a restatement, in which the shard appends all of its live records again (see `history`).
 

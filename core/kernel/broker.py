@@ -4,7 +4,7 @@ It lets a request find its partition or coordinator, and a response find its con
 in `requests`, and the routing of events is in `node`.  A "call" is one request that is being served, and it is "parked"
 while it waits, as in Kafka's purgatory.
 
-Invariant: a parked call is answered, abandoned with its connection, or expired: exactly one of these, once.
+Invariant: a parked call is completed, abandoned with its connection, or expired: exactly one of these, once.
 """
 
 from __future__ import annotations

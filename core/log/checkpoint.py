@@ -1,7 +1,8 @@
-"""Replaces the old journals by a new one, which is written in pieces of bounded size.
+"""A checkpoint replaces the old journals by a new one, which is written in pieces of bounded size.
 
-Knows: which logs the new journal does not describe yet, and which files are not durable by themselves yet.  Does not
-know: rounds; appends and commits go on meanwhile.
+It tracks which logs the new journal does not describe yet, and which files are not durable by themselves yet.  Appends
+and commits go on meanwhile.
+
 Invariant: an old journal is removed only when the new one describes every log, all bytes that the old ones cover are
 durable in their own files, and the new one durably records that.  A crash before that replays all journals, the oldest
 first.

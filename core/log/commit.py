@@ -264,7 +264,7 @@ class Committer:
             return
         if log.generation != generation:
             if log.config.flushes and log.steady and not self.refusal:
-                self.flush(log, out)  # A truncation made this sync void, and asked for none of its own.
+                self.flush(log, out)  # A truncation made this sync void, and requested no sync of its own.
             return
         log.synced(base, mark, out)
         self.recorder.certificates[name] = log

@@ -1,5 +1,6 @@
-"""What the logs of a data directory tell.  The node routes these facts to the replica or group that they concern.
+"""This module defines the facts that the logs of a data directory emit.
 
+The node routes each fact to the replica or group that it concerns.
 A log is named by its directory, see `store.log_name`.
 """
 

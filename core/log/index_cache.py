@@ -61,8 +61,8 @@ class IndexCache:
             return
         size = len(segment.index) * ENTRY_BYTES
         segment.index_used = False
-        # Make room before the new index is listed.  It must stay itself: otherwise its reader would have to load it
-        # without end.
+        # Evict before the new index is listed, so that it is not evicted itself.  Otherwise its reader would have to
+        # load it again without end.
         while self.size + size > self.size_max and self._entries:
             self._advance_hand()
         self._entries[name, segment.base] = (segment, size)

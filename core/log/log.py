@@ -402,7 +402,7 @@ class Log:
                 before.recent = Window(before.next, before.size)
             self.lagging = self.lagging or closed.written.position < closed.size
             if self.config.durability is not SYNC:
-                # This sync completes after the appends asked for before.  If one of them is refused, the generation
+                # This sync completes after the appends requested earlier.  If one of them is refused, the generation
                 # changes and the token is ignored.
                 mark = self.pending_end
                 out.do(Sync(closed.file, Rolled(self.name, self.generation, closed.base, mark), behind=True))

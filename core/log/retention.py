@@ -31,7 +31,7 @@ def advance_start(log: Log, offset: Offset, high_watermark: Offset, now: Now, ou
     if log.closed:
         raise log.refusal()
 
-    # Whoever deletes all records wants the space.  Only a closed segment can be removed, so the active one is rolled.
+    # Deleting all records should free their space.  Only a closed segment can be removed, so roll the active one.
     active = log.active
     is_ordinary = not (log.config.system or log.config.tiered or log.cleaning or log.quarantined)
     if is_ordinary and offset >= log.end and active is not None and active.size == active.written.position:

@@ -1,6 +1,6 @@
-"""This module defines the types that declare the metrics of a node.  In this package a metric is called a *figure*.
+"""This module defines the types that declare the metrics of a node.
 
-A `Table` names a collection of items, such as topics or replicas, and the figures that are read from each item.
+A `Table` names a collection of items, such as topics or replicas, and the metrics that are read from each item.
 `survey` does the reading; the driver formats and serves the result.
 
 Invariant: a new metric is one new `Metric` in a table.

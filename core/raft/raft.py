@@ -274,7 +274,7 @@ class Raft:
             following.abandon_download(self, self.role, now)
         self._drive(now, out)
 
-    # Requests: each is answered once, by `SendResponse(ticket, …)` -------------------------------------------------
+    # Requests: each gets one response, by `SendResponse(ticket, …)` -------------------------------------------------
 
     def vote(self, request: q.VoteRequest, ticket: Any, now: Now, out: Out) -> None:
         voting.vote(self, request, ticket, now, out)

@@ -274,7 +274,7 @@ def on_vote_response(raft: Raft, token: Token, response: q.VoteResponse, now: No
     role = raft.role
     voter = raft.voters.of(token.to)
     if part.error_code == ErrorCode.INVALID_VOTER_KEY:
-        # Another replica runs on that node now; the voter itself will never answer.
+        # Another replica runs on that node now; the voter itself will never respond.
         if isinstance(role, Prospective | Candidate) and voter is not None:
             role.poll.count(voter.key, False)
         return

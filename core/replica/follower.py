@@ -130,7 +130,7 @@ class Follower:
         """Begin to follow. `high` is the one that this node knew before, as leader or follower."""
         self.high_watermark = self.leader_high_watermark = max(self.log.start, min(high, self.log.written))
 
-    # What to ask for ---------------------------------------------------------------------------------------------
+    # Fetch requests ----------------------------------------------------------------------------------------------
 
     def position(self, now: Instant) -> FetchPartition | None:
         """What to fetch next; None while this partition has to wait.
@@ -144,7 +144,7 @@ class Follower:
             return self._build_position(self._leader_start, self._leader_start, NO_EPOCH, 0)
         if self.failure is not None or self.cut_to is not None or not log.steady or log.acked_end < log.end:
             return None
-        # A follower that requests no bytes leaves the ISR, and still gets the other fields of the answer.
+        # A follower that requests no bytes leaves the ISR, and still gets the other fields of the response.
         size = 0 if self.context.disk_full else self.context.config.fetch_bytes
         return self._build_position(log.end, log.kept_earliest, log.latest_epoch, size)
 
@@ -170,7 +170,7 @@ class Follower:
             log.latest_epoch,
         ) and self.cut_to is None
 
-    # Answers -----------------------------------------------------------------------------------------------------
+    # Responses ---------------------------------------------------------------------------------------------------
 
     def on_response(self, requested: FetchPartition, data: PartitionData, now: Now, out: Out) -> None:
         """Handle the leader's response to a fetch of the position `requested`. An outdated response changes nothing."""

@@ -1,7 +1,7 @@
-"""A partition as its readers see it, whether this node leads or follows it (KIP-392).
+"""This module presents a partition as its readers see it, whether this node leads or follows it (KIP-392).
 
-Knows: which readers have other metadata than this node, and where a reader's records diverge from the log.  Does not
-know: roles.
+It detects readers that have other metadata than this node, and finds where a reader's records diverge from the log.
+
 Invariant: no reader gets a record at or above `high_watermark`.
 """
 

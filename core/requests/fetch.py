@@ -268,7 +268,7 @@ class FetchCall:
             if not self.probes:
                 self.respond(results, out)
             elif not self.broker.park(self.call, self, now.mono + max(1, self.body.max_wait_ms) * MS):
-                self.overdue = True  # There is no room to wait: answer when the reads are complete.
+                self.overdue = True  # No more calls can be parked: respond when the reads are complete.
         elif self.broker.park(self.call, self, now.mono + self.body.max_wait_ms * MS):
             self.listen()
         else:

@@ -2,8 +2,8 @@
 
 Each API declares the rights that it requires as a list of `Need`s.  The field `without` of a need selects what happens
 if the right is missing: the whole request is rejected, entries are removed from the request, or parts of the response
-are hidden.  Changes to the response are registered in `call.amends`, and applied when the handler responds.  The
-authorizer evaluates the ACLs.
+are hidden.  Changes to the response are registered in `call.response_hooks`, and applied when the handler responds.
+The authorizer evaluates the ACLs.
 
 Invariant: a handler gets no entry that its client may not use, and a response names no resource that the client may not
 see.

@@ -2,7 +2,7 @@
 
 Clients and brokers share this table.  How a broker serves an API is declared elsewhere
 (`core/requests/declaration.py`).
-Invariant: a row agrees with the declared classes (a test compares them).
+Invariant: each entry agrees with the declared classes (a test compares them).
 """
 
 from importlib import import_module

@@ -1,5 +1,5 @@
-"""This module plants the bugs that need several nodes: those of the metadata quorum (the Q rows of the table of known
-bugs) and those of replication (the R rows). The bugs of a quorum with changing voters (Q4, Q8, Q10, Q13) are in
+"""This module plants the bugs that need several nodes: those of the metadata quorum (entries Q of the table of known
+bugs) and those of replication (entries R). The bugs of a quorum with changing voters (Q4, Q8, Q10, Q13) are in
 `voters.py`.
 
 Whole nodes meet the conditions of four bugs too rarely. These are planted only in smaller simulations, which reorder

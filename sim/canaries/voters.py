@@ -1,4 +1,4 @@
-"""This module plants bugs of a quorum with changing voters (the Q rows of the table of known bugs).
+"""This module plants bugs of a quorum with changing voters (the Q entries of the table of known bugs).
 
 They are hunted in runs that are checked against the specification KRaftReconfig, because most of them remove one guard
 of an action.

@@ -117,7 +117,7 @@ class Atomicity:
             self.broken("ReadCommitted", f"{txn.name} was read, and then its commit was refused")
         txn.status = TxnStatus.ABORTED
 
-    # What readers were told ------------------------------------------------------------------------------------------
+    # What readers received -------------------------------------------------------------------------------------------
 
     def read(self, partition: NamedPartition, offset: int, text: str) -> None:
         """A record was read at read_committed."""

@@ -46,7 +46,7 @@ class Superset:
         if node is None or node.life.stage not in AMONG_NODES:
             return
         moved = self._moved(host, node) if node.broker.ready else []
-        # A controller may commit an ISR, and tell its leader, before its own broker is ready.
+        # A controller may commit an ISR, and notify its leader, before its own broker is ready.
         metadata = node.broker.metadata
         if metadata.applied > self.applied:
             self.applied, self.image = metadata.applied, metadata.image

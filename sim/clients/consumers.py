@@ -171,7 +171,7 @@ class Consuming:
                 self.positions[partition] = 0
                 self.last_epochs.pop(partition, None)
 
-    # Answers -----------------------------------------------------------------------------------------------------
+    # Responses ---------------------------------------------------------------------------------------------------
 
     def _on_response(self, node: str, response: Any) -> Generator[ClientOperation, Any, int]:
         received: dict[NamedPartition, list[tuple[int, str]]] = {}

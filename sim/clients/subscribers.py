@@ -271,7 +271,7 @@ class Scenes:
             if self.client.final:
                 return
             yield Sleep(SESSION_MS)
-        # A node that was paused answers this first, and then has time for its timers.
+        # A node that was paused responds to this first, and then has time for its timers.
         yield from self._request(membership.HeartbeatRequest(group_id=self.group, member_id="nobody"))
         yield Sleep(SESSION_MS)
         yield from self._refused("UnusedIdExpires", "with a member id that has expired", request)
@@ -286,7 +286,7 @@ class Scenes:
         leaving = identity if version < BATCHED_LEAVE_SINCE else {"group_id": self.group, "members": listed}
         yield from self._done(membership.LeaveGroupRequest(**leaving), version)
         response = yield from self._request(membership.HeartbeatRequest(**identity, generation_id=joined.generation_id))
-        # A classic group answers before it has stored the change.
+        # A classic group responds before it has stored the change.
         yield from self._done(other.request, other.version)
         if response.error_code != ErrorCode.UNKNOWN_MEMBER_ID:
             raise Violation("GroupAnswers", f"{self.group} still has a member after its LeaveGroup v{version}")

@@ -1,7 +1,7 @@
 """This module simulates the clients of compacted topics: writers of a few keys, readers that seek to random offsets,
 and an admin that changes the cleanup policy.
 
-The clients cannot tell what compaction may have removed, so the history checker judges whether a read skipped too much.
+The clients cannot know what compaction may have removed, so the history checker judges whether a read skipped too much.
 
 Invariant: every record has a unique name in a header, so that even a tombstone can be identified.
 """

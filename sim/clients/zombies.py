@@ -243,7 +243,7 @@ class Zombie(Actor):
         )
         response = yield from self.request(group, offset_fetch, BY_NAME)
         if self.acked_by[group] == self.node:
-            if not codes(response):  # A group that has expired tells anyone that it has no offsets.
+            if not codes(response):  # A group that has expired returns no offsets to any client.
                 heartbeat.member_epoch = epochs[3]
                 yield from self.request_or_abort(group, heartbeat)
             self._check_rejected("CommitFencedByMemberEpoch", why, offset_fetch, response)

@@ -39,7 +39,7 @@ class IsolationView:
         self.order: list[list[int]] = [[] for _ in book.key_names]
         self.conflicts: list[tuple[int, int, list[int]]] = []  # key, offset, values
         self._sort()
-        self.index = array("q", [UNKNOWN]) * len(book.values)  # value → place in order; UNKNOWN: none
+        self.index = array("q", [UNKNOWN]) * len(book.values)  # value → position in order; UNKNOWN: none
         for vids in self.order:
             for position in range(len(vids) - 1, -1, -1):
                 self.index[vids[position]] = position

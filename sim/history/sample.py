@@ -49,7 +49,7 @@ class _Key:
     def __init__(self) -> None:
         self.offsets: list[int] = []
         self.values: list[Any] = []
-        self.fields: dict[int, Any] = {}  # place → fields
+        self.fields: dict[int, Any] = {}  # position → fields
         self.end = 0
 
     def append(self, value: str, fields: Any) -> int:
@@ -77,7 +77,7 @@ class _Client:
 
     def __init__(self, process: int) -> None:
         self.process = process
-        self.positions: dict[int, int] = {}  # key → place of the next record to read
+        self.positions: dict[int, int] = {}  # key → position of the next record to read
         self.joined: list[int] | None = None  # keys subscribed to and not given yet
         self.generation = -1
         self.f = ""
@@ -93,7 +93,7 @@ class _Broker:
         self.processes = clients
         self.steps = 0
         self.counter = self.generation = 0
-        self.committed: dict[int, tuple[int, int]] = {}  # key → (offset, place)
+        self.committed: dict[int, tuple[int, int]] = {}  # key → (offset, position)
 
     # -- steps -------------------------------------------------------------------------------------------------------
 

@@ -29,7 +29,7 @@ class Walks:
         self.gapless -= self.book.transactional_keys
         processes = len(self.book.process_names)
         self.subscribed = bytearray(processes)
-        self.read_position: list[dict[int, int]] = [{} for _ in range(processes)]  # key → place last read
+        self.read_position: list[dict[int, int]] = [{} for _ in range(processes)]  # key → position last read
         self.read_end: list[dict[int, int]] = [{} for _ in range(processes)]  # key → offset behind the last read
         self.sent: list[dict[int, int]] = [{} for _ in range(processes)]  # key → value last sent
 

@@ -1,5 +1,5 @@
-"""This module implements client telemetry (KIP-714): it tells each client which of its metrics to push, and accepts the
-pushes.
+"""This module implements client telemetry (KIP-714): it sends each client its subscription, which names the metrics to
+push, and accepts the pushes.
 
 Invariant: the id of a subscription depends on its content alone, so a client may push to any broker, also after a
 restart.  Only metrics that a subscription names are kept.

@@ -108,7 +108,7 @@ def explain_group(client: Client, name: str) -> Explanation:
 
     response, address = client.retry(request)
     if response.error_code:
-        describe_group(client, name)  # Another broker also answers so for a group that is not classic.
+        describe_group(client, name)  # Another broker also returns an error for a group that is not classic.
     if not response.history:
         raise Unsupported(f"the broker at {address} keeps no history of groups: it is not Odradek, or an older release")
     try:

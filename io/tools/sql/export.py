@@ -3,7 +3,7 @@
 Invariant: a file has its name only when it is whole and on disk, and the name has its offsets. So the directory alone
 says where to continue, and each record is in one file, also after a kill.
 
-The directory must answer a query as the topic does. When a field changes its type so that the earlier files cannot be
+The directory must give a query the topic's result. When a field changes its type so that the earlier files cannot be
 read together with the new ones, or the newest schema gives old records a default, those files are written again from
 their column `_value`, under the same names and with the same rows (`layouts.py`).
 """

@@ -1,4 +1,4 @@
-"""This module finds in single documents what DuckDB's `json_structure` cannot tell: how many digits a number needs,
+"""This module finds in single documents what DuckDB's `json_structure` omits: how many digits a number needs,
 which kinds of values a field mixes, and which values a column would round or replace by NULL.
 
 It is slow, so `TopicTable` uses it only for the documents that need it.

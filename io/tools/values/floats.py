@@ -1,4 +1,4 @@
-"""This module prints binary floating-point numbers with the digits that they have, and tells when one is rounded."""
+"""This module prints binary floating-point numbers with the digits that they have, and detects rounding."""
 
 import math
 from decimal import Decimal

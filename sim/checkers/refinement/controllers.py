@@ -146,7 +146,7 @@ class Decided:
             epochs = all(
                 broker_epoch in (ANY_EPOCH, apply(then["reg"], node)) for node, broker_epoch in proposed.items()
             )
-            # A member may have been fenced and unfenced since.  A leader asks for none that it knows as fenced.
+            # A member may have been fenced and unfenced since.  A leader proposes none that it knows as fenced.
             if then["pepoch"] == epoch and epochs and (then["fenced"] | then["leaving"]).isdisjoint(proposed):
                 return (leader, position, frozenset(proposed))
         what = (

@@ -1,10 +1,11 @@
-"""Maps a log of the broker to the module LogStorage.
+"""This module maps a log of the broker to the specification LogStorage.
 
-Knows: which attribute of a `Log` is which variable, and which event or effect is the label of which action.  Does not
-know: the rules.
-Invariant: it reads the node, its effects and the files after a crash; the ghost `acked` is what clients were told.
+It defines which attribute of a `Log` is which variable, and which event or effect is the label of which action.  The
+rules themselves are in the specification.
 
-    mem          what `Append` effects asked for, below `log.end`, in segments that the log has
+Invariant: it reads the node, its effects and the files after a crash; the ghost `acked` is what was acknowledged.
+
+    mem          what `Append` effects requested, below `log.end`, in segments that the log has
     cache, disk  of these, what lies before `written.position` and before `covered` of its segment
     hw           `Leader.high_watermark`;   leaderEpoch  `Leader.epoch`
     start, written, durable, active, epochCache   the attributes of those names

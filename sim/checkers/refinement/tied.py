@@ -168,7 +168,7 @@ class Tied:
         for writers in self.producers.get(host.name, {}).values():
             writers.died(power)
 
-    # What clients did and were told ----------------------------------------------------------------------------------
+    # What clients sent and received ----------------------------------------------------------------------------------
 
     @clocked
     def sends(self, partition: NamedPartition, producer_id: int, epoch: int, sequence: int, count: int) -> None:

@@ -7,7 +7,7 @@
 
 A record is its offset, and the epoch and CRC of its batch.  A walk ends with its tier.
 
-RetainedAsConfigured is judged here too: a leader wants a higher log start only if a client has asked for it, or if the
+RetainedAsConfigured is judged here too: a leader wants a higher log start only if a client has requested it, or if the
 records from there on still have `retention.bytes`.  No run is long enough for `retention.ms`.
 """
 

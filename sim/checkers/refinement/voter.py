@@ -4,7 +4,7 @@
     file         the election state in the vote file on the disk
     heard        `RaftFollower.leader_responded`
     polled       the voters that voted for a `Candidate`
-    start, pos   `RaftLeader.start`; `Position.end` of each voter
+    start, pos   `RaftLeader.start`; `ReplicaProgress.end` of each voter
     log, disk    the batches of the metadata log, and how many of them are durable
     hw           `Raft.high_watermark`
 

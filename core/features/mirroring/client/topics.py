@@ -117,7 +117,7 @@ class TopicFollower:
                 pause_ms = min(pause_ms, RETRY_MS)
             if any(not topic.copies or topic.settings_at is None for topic in state.topics.values()):
                 pause_ms = min(pause_ms, RETRY_MS)
-            if any(copy.failures > 2 for copy in state.idle):  # The broker that was asked may be cut off.
+            if any(copy.failures > 2 for copy in state.idle):  # The broker that responded may be cut off.
                 state.source.try_next_broker()
                 state.target.try_next_broker()
             yield pause_ms
