@@ -93,7 +93,7 @@ def test_confluents_serializers_carry_a_value_through_the_broker(
     assert len(messages) == len(confs)
     assert confluent().get_versions(f"{kafka_topic}-value") == [1]
     read, decoder = deserializer(kind, confluent()), Decoder(RegistryClient(schema_registry.url))
-    shown = METRIC if kind == "PROTOBUF" else VALUE
+    shown = {"@type": "google.api.Metric", **METRIC} if kind == "PROTOBUF" else VALUE
     for message in messages:
         headers = message.headers() or []
         assert read(message.value(), SerializationContext(kafka_topic, MessageField.VALUE, headers)) == sample(kind)
