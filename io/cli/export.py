@@ -1,13 +1,29 @@
-"""The command `odradek export` writes the records of a topic into Parquet files."""
+"""The command `odradek export` writes the records of a topic into Parquet files, or into an Iceberg table."""
 
+import argparse
 from pathlib import Path
+from typing import TYPE_CHECKING
 
+from odradek.io.base.errors import Usage
 from odradek.io.base.text import shown
 from odradek.io.cli.decoder_options import DECODERS_HELP, decoder_options
 from odradek.io.cli.listings import output_option, show_result
 from odradek.io.cli.registry_options import add_registry_options
 from odradek.io.cli.sql import chosen_decoder, load
 from odradek.io.cli.terminal import Parser, add_cluster_options, client, positive, run, warn
+from odradek.io.web.extras import require
+
+if TYPE_CHECKING:
+    from odradek.io.tools.values.decoders import Decoders
+
+EXAMPLES = f"""examples:
+  odradek export orders lake/orders
+  odradek export orders lake/orders --follow
+  odradek export orders --iceberg shop.orders --catalog lake --follow
+
+{DECODERS_HELP}"""
+DIRECTORY_INTERVAL_S = 60.0
+ICEBERG_INTERVAL_S = 300.0
 
 
 def main(argv: list[str]) -> int:
@@ -16,37 +32,87 @@ def main(argv: list[str]) -> int:
 
 
 def export(argv: list[str]) -> int:
-    """`export TOPIC DIR`."""
+    """`export TOPIC DIR` and `export TOPIC --iceberg NAMESPACE.TABLE`."""
     parser = Parser(
         "odradek export",
-        "Write the records of a topic into Parquet files, each record once.  A later run continues.",
-        "examples:\n  odradek export orders lake/orders\n  odradek export orders lake/orders --follow\n\n"
-        + DECODERS_HELP,
+        "Write a topic into Parquet files or an Iceberg table, each record once.  A later run continues.",
+        EXAMPLES,
     )
     parser.add_argument("topic", metavar="TOPIC", help="the topic")
-    parser.add_argument("home", type=Path, metavar="DIR", help="the directory for this topic's files")
+    home = parser.add_argument("home", type=Path, metavar="DIR", help="the directory for this topic's files")
+    home.required = False  # With nargs="?", argparse before Python 3.12 would not find DIR after an option.
+    text = "append to this Iceberg table instead of a directory; it is created if necessary"
+    parser.add_argument("--iceberg", metavar="NAMESPACE.TABLE", type=_table_name, help=text)
+    text = "with --iceberg: the catalog's name in pyiceberg's configuration (its default catalog)"
+    parser.add_argument("--catalog", metavar="NAME", help=text)
     parser.add_argument("-f", "--follow", action="store_true", help="go on with new records, until interrupted")
-    text = "with --follow: every how many seconds new files are written (60)"
-    parser.add_argument("--interval", metavar="S", type=positive, default=60.0, help=text)
+    text = "with --follow: every how many seconds new files are written (60; with --iceberg, 300)"
+    parser.add_argument("--interval", metavar="S", type=positive, help=text)
     add_registry_options(parser)
     decoder_options(parser, "auto")
     output_option(parser, "one object per file")
     add_cluster_options(parser, streams=True)
     chosen = parser.parse_args(argv)
+    if (chosen.home is None) == (chosen.iceberg is None):
+        raise Usage("name either a directory DIR or --iceberg NAMESPACE.TABLE")
+    if chosen.iceberg is not None:
+        _into_iceberg(chosen)
+    elif chosen.catalog is not None:
+        raise Usage("--catalog needs --iceberg NAMESPACE.TABLE")
+    else:
+        _into_directory(chosen)
+    return 0
+
+
+def _into_directory(chosen: argparse.Namespace) -> None:
     load("odradek export", "odradek.io.tools.sql.export")
     from odradek.io.tools.sql.export import Export  # noqa: PLC0415 - after the check for its packages
-    from odradek.io.tools.values.decoders import Decoders  # noqa: PLC0415 - start-up time
 
     decoder = chosen_decoder(chosen)
-    decoders = Decoders(chosen.key_decoder or "auto", chosen.value_decoder or "auto")
+    decoders = _decoders(chosen)
     with client(chosen) as connected:
         job = Export(connected, chosen.topic, chosen.home, decoder, strict=chosen.strict, decoders=decoders, warn=_warn)
-        for path, records, warnings in job.run(chosen.interval if chosen.follow else None):
-            show_result(
-                chosen.output, f"{path}: {records} record{'s' * (records > 1)}", file=str(path), records=records
-            )
+        for path, records, warnings in job.run((chosen.interval or DIRECTORY_INTERVAL_S) if chosen.follow else None):
+            show_result(chosen.output, f"{path}: {_counted(records)}", file=str(path), records=records)
             warn(map(shown, warnings))
-    return 0
+
+
+def _into_iceberg(chosen: argparse.Namespace) -> None:
+    require("iceberg", "odradek export --iceberg")
+    load("odradek export", "odradek.io.tools.iceberg.export")
+    from odradek.io.tools.iceberg.destination import open_catalog  # noqa: PLC0415 - after the check for its packages
+    from odradek.io.tools.iceberg.export import IcebergExport  # noqa: PLC0415
+
+    decoder = chosen_decoder(chosen)
+    decoders = _decoders(chosen)
+    catalog = open_catalog(chosen.catalog)
+    table = chosen.iceberg
+    with client(chosen) as connected:
+        job = IcebergExport(
+            connected, chosen.topic, catalog, table, decoder, strict=chosen.strict, decoders=decoders, warn=_warn
+        )
+        for snapshot, records, warnings in job.run((chosen.interval or ICEBERG_INTERVAL_S) if chosen.follow else None):
+            # The id is text, because many readers of JSON would round a number of 19 digits.
+            line = f"{table}: {_counted(records)}"
+            show_result(chosen.output, line, table=table, snapshot=str(snapshot), records=records)
+            warn(map(shown, warnings))
+
+
+def _table_name(text: str) -> str:
+    """A type for argparse. A namespace may have several levels."""
+    if "." not in text or not all(text.split(".")) or "/" in text:
+        raise argparse.ArgumentTypeError(f"{text!r} is not NAMESPACE.TABLE, as in shop.orders")
+    return text
+
+
+def _decoders(chosen: argparse.Namespace) -> "Decoders":
+    from odradek.io.tools.values.decoders import Decoders  # noqa: PLC0415 - start-up time
+
+    return Decoders(chosen.key_decoder or "auto", chosen.value_decoder or "auto")
+
+
+def _counted(records: int) -> str:
+    return f"{records} record{'s' * (records > 1)}"
 
 
 def _warn(warning: str) -> None:

@@ -9,7 +9,8 @@ REGISTRY = (
     *("starlette", "uvicorn"),
 )
 SQL = ("arro3", "duckdb", "numpy", "prompt_toolkit")
-MODULES = {"registry": REGISTRY, "console": (*REGISTRY, "jinja2"), "sql": SQL}
+ICEBERG = (*SQL, "pyarrow", "pyiceberg")
+MODULES = {"registry": REGISTRY, "console": (*REGISTRY, "jinja2"), "sql": SQL, "iceberg": ICEBERG}
 """The modules that each extra installs, by the name of the extra."""
 
 

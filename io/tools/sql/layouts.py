@@ -153,13 +153,14 @@ def _fields(names: list[str], types: list[DuckDBPyType]) -> dict[str, Shape]:
             is_renamed = (
                 stem is not None and stem not in fields and stem.lower() in ("", *META, *map(str.lower, fields))
             )
-            fields[stem if stem is not None and is_renamed else name] = _shape_of_type(kind)
+            fields[stem if stem is not None and is_renamed else name] = shape_of_type(kind)
     return fields
 
 
-def _shape_of_type(kind: DuckDBPyType) -> Shape:
+def shape_of_type(kind: DuckDBPyType) -> Shape:
+    """The shape for a type of DuckDB."""
     if kind.id == "struct":
-        return {name: _shape_of_type(member) for name, member in children(kind)}
+        return {name: shape_of_type(member) for name, member in children(kind)}
     if kind.id in ("list", "map"):
-        return (ListOf if kind.id == "list" else MapOf)(_shape_of_type(children(kind)[-1][1]))
+        return (ListOf if kind.id == "list" else MapOf)(shape_of_type(children(kind)[-1][1]))
     return {"BIGINT": LONG, "TIMESTAMP WITH TIME ZONE": "TIMESTAMPTZ"}.get(str(kind), str(kind))

@@ -1,0 +1,226 @@
+"""This module opens the Iceberg table of an export, reads its progress from it, and commits to it.
+
+Invariant: a data file and the offsets after its records enter the table in one commit, which the catalog accepts only
+if the table's current snapshot is still the one from which the offsets were read. So each record is in the table once,
+whichever exports run or are killed.
+
+pyiceberg's `Transaction` is not used: after a conflict it appends the same file to the newer snapshot, which would
+duplicate the records that the other writer has committed.
+"""
+
+import json
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from time import time
+from typing import NamedTuple
+
+from pyiceberg.catalog import Catalog, load_catalog
+from pyiceberg.exceptions import CommitFailedException, CommitStateUnknownException, NoSuchTableError
+from pyiceberg.schema import Schema
+from pyiceberg.table import Table, update
+from pyiceberg.table.refs import MAIN_BRANCH, SnapshotRefType
+from pyiceberg.table.snapshots import Snapshot
+from pyiceberg.types import LongType, NestedField
+
+from odradek.io.base.errors import Failed
+from odradek.io.tools.iceberg import snapshots
+from odradek.io.tools.iceberg.columns import PROPERTY, Columns
+from odradek.io.tools.iceberg.data_files import upload
+from odradek.io.tools.values.decoders import Decoders
+
+SOURCE = "odradek.source"
+"""The table property that has the `Source`."""
+OFFSETS = "odradek.offsets"
+"""The next offset of each partition. It is in the summary of each snapshot, so that it follows a rollback, and in the
+table's properties, which remain when other writers have let these snapshots expire."""
+CONFIGURATION_HINT = "pyiceberg reads it from .pyiceberg.yaml, or from variables such as PYICEBERG_CATALOG__{}__URI"
+
+
+class Source(NamedTuple):
+    """What a table's rows come from. Its offsets mean nothing for another topic, or for one that was created again."""
+
+    topic: str
+    topic_id: str
+    key_decoder: str
+    value_decoder: str
+
+    @property
+    def decoders(self) -> Decoders:
+        return Decoders(self.key_decoder, self.value_decoder)
+
+
+def open_catalog(name: str | None) -> Catalog:
+    """The catalog of this name in pyiceberg's configuration, or its default catalog. Raises `Failed`."""
+    with _explained(f"the catalog {name or 'default'} cannot be opened"):
+        try:
+            return load_catalog(name)
+        except ValueError as error:
+            hint = CONFIGURATION_HINT.format((name or "default").upper())
+            raise Failed(f"the catalog {name or 'default'} is not configured correctly ({error}): {hint}") from None
+        except Exception:  # Two first uses of an SQL catalog both create its tables, and one of them fails.
+            return load_catalog(name)
+
+
+class Destination:
+    """The table `name` of a catalog, which is created if it does not exist. All methods raise `Failed`. `warn`
+    is told about files that should have been deleted and remain."""
+
+    def __init__(self, catalog: Catalog, name: str, source: Source, warn: Callable[[str], None]) -> None:
+        self.name = name
+        self._catalog = catalog
+        self._source = source
+        self._warn = warn
+        with _explained(f"the table {name} cannot be opened"):
+            try:
+                self._table = self._load_or_create()
+            except Exception:  # Another export may have created the namespace or the table at the same moment.
+                self._table = self._load_or_create()
+        self._check()
+
+    def refresh(self) -> None:
+        """Read the table's newest state."""
+        with _explained(f"the table {self.name} cannot be read"):
+            table = self._catalog.load_table(self.name)
+        if table.metadata.table_uuid != self._table.metadata.table_uuid:
+            raise Failed(f"the table {self.name} was dropped and created again during the export")
+        self._table = table
+        self._check()
+
+    def columns(self) -> Columns:
+        """The table's columns, in an object that the caller may evolve."""
+        return Columns(self._table.metadata)
+
+    def offsets(self) -> dict[int, int]:
+        """The next offset to export, by partition. It is empty before the first commit."""
+        summaries = [snapshot.summary for snapshot in snapshots.history(self._table.metadata) if snapshot.summary]
+        texts = [text for summary in summaries if (text := summary[OFFSETS])]
+        text = texts[0] if texts else self._table.properties.get(OFFSETS, "{}")
+        return {int(partition): offset for partition, offset in json.loads(text).items()}
+
+    def commit(self, parquet: Path | None, columns: Columns, offsets: dict[int, int]) -> int | None:
+        """Append a local Parquet file, if there is one, and set the schema and the offsets. Return the id of the new
+        snapshot, or None if the commit did not happen and may be tried again from the table's offsets. In both cases
+        the table's state is read again."""
+        table = self._table
+        append = snapshots.Append(table, columns.schema)
+        progress = {OFFSETS: json.dumps(offsets, separators=(",", ":"), sort_keys=True)}
+        is_sent = False
+        with _explained(f"the commit to {self.name} has failed"):
+            try:
+                data_file = None if parquet is None else upload(parquet, append.new_data_file(), columns)
+                snapshot = append.write_snapshot(data_file, progress)
+                expired = snapshots.expiring(table.metadata, int(time() * 1000))
+                updates = self._updates(snapshot, columns, progress, expired)
+                is_sent = True
+                response = self._catalog.commit_table(table, self._requirements(), updates)
+            except Exception as error:
+                return self._after_failure(append, error, is_sent)
+        with self._deleting():
+            snapshots.delete_expired(table, table.metadata, response.metadata, expired)
+        self.refresh()
+        return append.snapshot_id
+
+    def _after_failure(self, append: snapshots.Append, error: Exception, is_sent: bool) -> int | None:
+        """Find out from the table what became of a commit. An error does not prove that it did not happen."""
+        table = self._table
+        if not is_sent:
+            with self._deleting():
+                snapshots.delete(table, append.locations)
+        self.refresh()
+        if self._table.snapshot_by_id(append.snapshot_id) is not None:
+            return append.snapshot_id
+        # If other writers have made so many commits that this one may have expired, its data file may be in use.
+        history = snapshots.history(self._table.metadata)
+        may_have_expired = bool(history) and (history[-1].sequence_number or 0) > append.sequence_number
+        if isinstance(error, CommitFailedException) and not may_have_expired:
+            with self._deleting():
+                snapshots.delete(table, append.locations)
+        is_overtaken = self._table.metadata.current_snapshot_id != table.metadata.current_snapshot_id
+        if is_overtaken or isinstance(error, CommitFailedException | CommitStateUnknownException):
+            return None
+        raise error
+
+    @contextmanager
+    def _deleting(self) -> Iterator[None]:
+        """A file that cannot be deleted only takes space, so the export goes on."""
+        try:
+            with _explained(f"files that the table {self.name} no longer needs were not deleted"):
+                yield
+        except Failed as error:
+            self._warn(str(error))
+
+    def _requirements(self) -> tuple[update.TableRequirement, ...]:
+        metadata = self._table.metadata
+        return (
+            update.AssertTableUUID(uuid=metadata.table_uuid),
+            update.AssertRefSnapshotId(ref=MAIN_BRANCH, snapshot_id=metadata.current_snapshot_id),
+            update.AssertCurrentSchemaId(current_schema_id=metadata.current_schema_id),
+            update.AssertLastAssignedFieldId(last_assigned_field_id=metadata.last_column_id),
+        )
+
+    def _updates(
+        self, snapshot: Snapshot, columns: Columns, progress: dict[str, str], expired: list[Snapshot]
+    ) -> tuple[update.TableUpdate, ...]:
+        metadata = self._table.metadata
+        updates: list[update.TableUpdate] = []
+        if columns.schema.schema_id != metadata.current_schema_id:
+            updates += [update.AddSchemaUpdate(schema=columns.schema), update.SetCurrentSchemaUpdate(schema_id=-1)]
+        main = metadata.refs.get(MAIN_BRANCH)
+        retention = {} if main is None else main.model_dump(exclude={"snapshot_id", "snapshot_ref_type"})
+        branch = {"ref-name": MAIN_BRANCH, "type": SnapshotRefType.BRANCH, "snapshot-id": snapshot.snapshot_id}
+        properties = {key: text for key, text in snapshots.DEFAULT_PROPERTIES.items() if key not in metadata.properties}
+        properties |= progress | {SOURCE: json.dumps(self._source._asdict()), PROPERTY: columns.property_text()}
+        updates += [
+            update.AddSnapshotUpdate(snapshot=snapshot),
+            update.SetSnapshotRefUpdate.model_validate(retention | branch),
+            update.SetPropertiesUpdate(updates=properties),
+        ]
+        if expired:
+            updates.append(update.RemoveSnapshotsUpdate(snapshot_ids=[old.snapshot_id for old in expired]))
+        return tuple(updates)
+
+    def _load_or_create(self) -> Table:
+        try:
+            return self._catalog.load_table(self.name)
+        except NoSuchTableError:
+            namespace = Catalog.namespace_from(self.name)
+            if not self._catalog.namespace_exists(namespace):
+                self._catalog.create_namespace(namespace)
+            # The first commit adds the other columns.
+            return self._catalog.create_table(self.name, Schema(NestedField(1, "_offset", LongType(), required=False)))
+
+    def _check(self) -> None:
+        """Raise `Failed` unless the export can append to the table, and the table's rows are from its source."""
+        table = self._table
+        if table.format_version != 2:
+            raise Failed(f"the table {self.name} has format version {table.format_version}: the export writes only 2")
+        if table.spec().fields:
+            raise Failed(f"the table {self.name} is partitioned: the export writes only tables without partitions")
+        if SOURCE not in table.properties:
+            if table.current_snapshot() is not None:
+                raise Failed(f"the table {self.name} has data that no export has written: use a new table")
+            return
+        found = Source(**json.loads(table.properties[SOURCE]))
+        if found.topic != self._source.topic:
+            raise Failed(f"the table {self.name} has the export of the topic {found.topic}: use a new table")
+        if found.topic_id != self._source.topic_id:
+            raise Failed(
+                f"the table {self.name} has the export of a topic {found.topic} that was deleted, or is in another "
+                "cluster: use a new table"
+            )
+        if found.decoders != self._source.decoders:
+            options = f"--key-decoder {found.key_decoder} --value-decoder {found.value_decoder}"
+            raise Failed(f"the table {self.name} was exported with {options}: use these, or a new table")
+
+
+@contextmanager
+def _explained(what_failed: str) -> Iterator[None]:
+    """Turn an error into `Failed`. Each kind of catalog and of storage raises the exceptions of its own library."""
+    try:
+        yield
+    except Failed:
+        raise
+    except Exception as error:
+        first_line = str(error).strip().partition("\n")[0]
+        raise Failed(f"{what_failed}: {first_line or type(error).__name__}") from None
