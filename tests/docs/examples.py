@@ -31,6 +31,7 @@ BUCKET = "a session runs no URL but those of local servers; tests/io/tools/test_
 NOT_RUN = {
     ("README.md", "pip install '.[test]'"): "runs this test suite",
     ("docs/using/getting-started.md", "python3 -m venv"): INSTALLS,
+    ("docs/using/iceberg.md", "export PYICEBERG"): "has URLs of files; the scenario configures such a catalog",
     ("docs/operating/compiled.md", "pip install"): "compiles for minutes; .ci/run does it, and tests the build",
     ("docs/operating/containers.md", "docker build"): "needs Docker",
     ("docs/operating/tiered-storage.md", "odradek serve --config"): BUCKET,

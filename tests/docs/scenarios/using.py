@@ -5,12 +5,19 @@ import re
 from odradek.sim.testing.databases.installation import find_postgres
 from tests.docs.scenarios.records import AWKWARD, read, values, write
 from tests.sim.testing.databases.cases import require
+from tests.support.lake import catalog_properties, configured
 
 
 def getting_started(page):
     page.run()
 
     assert values(page.session.broker, "orders") == [b"2 teas", b"1 coffee"]
+
+
+def iceberg(page):
+    configured(page.session.directory, catalog_properties(page.session.directory))
+    page.serve()
+    page.run()
 
 
 def tests(page):
