@@ -55,7 +55,7 @@ class Tied:
 
     def __init__(self, world: World, received_offsets: ReceivedOffsets) -> None:
         self.world = world
-        self.initialized = received_offsets
+        self.received_offsets = received_offsets
         self.logs: dict[str, dict[str, LogWalk]] = {}
         self.producers: dict[str, dict[str, ProducerWalk]] = {}
         self.producers_by_partition: dict[NamedPartition, ProducerWalk] = {}
@@ -164,7 +164,7 @@ class Tied:
     def dies(self, host: Host, power: bool) -> None:
         """A process is about to die."""
         for walk in self.logs.get(host.name, {}).values():
-            walk.died(power, self.initialized(*walk.partition) if walk.partition is not None else frozenset())
+            walk.died(power, self.received_offsets(*walk.partition) if walk.partition is not None else frozenset())
         for writers in self.producers.get(host.name, {}).values():
             writers.died(power)
 
