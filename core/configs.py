@@ -327,8 +327,7 @@ class TopicConfig(NamedTuple):
 
 
 def parse_broker(properties: Mapping[str, str]) -> BrokerConfig:
-    """The configuration with which a broker starts.  Raises `ConfigError` with the names of all settings that are
-    refused."""
+    """Parse the properties with which a broker starts. Raises one `ConfigError` that names all rejected settings."""
     own = {name: properties[name] for name in sorted(properties) if name in BROKER or definition_of(name)}
     others = {name: properties[name] for name in sorted(properties) if name not in own}
     own = {
@@ -465,8 +464,8 @@ def check_broker_setting(name: str, text: str | None = None) -> Setting:
 
 
 def check_broker_settings(texts: Mapping[str, str], for_all: bool = False) -> None:
-    """Raise `ConfigError` with the names of all settings that a client may not set to these values: for one broker, or
-    `for_all`."""
+    """Validate a client's change of dynamic broker settings. Raises one `ConfigError` that names all rejected settings.
+    `for_all` means that the change is to the cluster-wide defaults, not to one broker."""
     errors = []
     for name, text in texts.items():
         try:
@@ -490,7 +489,7 @@ _ABSORBED = frozenset(name for row in BROKER.values() for name, _ in row.synonym
     "broker.id",
     "listener.security.protocol.map",
 }
-"""Settings without a field of their own: each is applied to another one, or only checked."""
+"""Settings without a field in `BrokerConfig`: each one is either applied to another setting or only validated."""
 
 _BROKER_DEFAULT_FIELDS = tuple(
     (row.name, row.synonyms[0][0].replace(".", "_") if row.synonyms else "") for row in TOPIC.values()
@@ -502,7 +501,8 @@ _WITH_SYNONYMS = tuple(row for row in BROKER.values() if row.synonyms)
 
 
 def _broker(texts: Mapping[str, str], properties: Mapping[str, str]) -> BrokerConfig:
-    """Read all settings, apply those that replace others, then check those that must agree."""
+    """Build the `BrokerConfig`: parse all settings, apply their synonyms, then check the settings that must be
+    consistent with each other."""
     values = _DEFAULTS.copy()
     for name in filter(texts.__contains__, BROKER):
         values[name] = read(BROKER[name], texts[name])
@@ -565,7 +565,7 @@ _ORDERED = (
 
 
 def _unreadable(texts: Mapping[str, str]) -> list[ConfigError]:
-    """What is wrong with the values of settings, each checked alone."""
+    """Return an error for each setting whose value is invalid by itself, regardless of the other settings."""
     errors = []
     for name, text in texts.items():
         try:

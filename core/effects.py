@@ -99,7 +99,8 @@ class Truncate(NamedTuple):
 
 
 class Replace(NamedTuple):
-    """Replace the whole file by `data`, durably and atomically: temporary, write, fsync, rename, fsync directory."""
+    """Replace the whole file with `data`, durably and atomically. The driver writes a temporary file, fsyncs it,
+    renames it, and fsyncs the directory."""
 
     file: FileName
     data: bytes
@@ -132,12 +133,12 @@ class Clean(NamedTuple):
 
 
 class StopCleaning(NamedTuple):
-    """End the `Clean` in flight soon.  It completes as usual, or fails."""
+    """Stop the `Clean` effect that is in flight as soon as possible. That effect still completes or fails as usual."""
 
 
 class PutObject(NamedTuple):
-    """Store the chunks, joined, as a new object.  The driver reads a `FileSlice` beside the node.  `behind` marks a
-    put that the driver may delay for a few seconds while the node is busy."""
+    """Store the concatenated chunks as a new object in the object store. The driver reads any `FileSlice` without
+    blocking the node. `behind` marks an upload that the driver may delay for a few seconds while the node is busy."""
 
     name: str
     chunks: Chunks
@@ -159,7 +160,7 @@ class GetObject(NamedTuple):
 
 
 class DeleteObject(NamedTuple):
-    """Delete the object.  It is no failure if there is none."""
+    """Delete an object from the object store. This also succeeds if the object does not exist."""
 
     name: str
     then: Any
@@ -200,7 +201,7 @@ class Dial(NamedTuple):
     host: str
     port: int
     listener: str = ""
-    """The name of the listener there, if it has TLS or SASL.  With TLS, `Opened` comes after the handshake."""
+    """The name of the other node's listener, if it uses TLS or SASL. With TLS, `Opened` arrives after the handshake."""
 
 
 class Close(NamedTuple):
@@ -218,7 +219,7 @@ class Pause(NamedTuple):
 
 
 class Resume(NamedTuple):
-    """Undo `Pause`."""
+    """Resume reading from a connection after `Pause`."""
 
     conn: ConnId
 

@@ -185,7 +185,8 @@ RETRIABLE = frozenset(
         ErrorCode.SHARE_SESSION_LIMIT_REACHED,
     }
 )
-"""Kafka's RetriableException and its subclasses, as far as our clients can receive them."""
+"""The error codes of Kafka's RetriableException and its subclasses, limited to those that clients of this broker can
+receive."""
 
 
 class Refused(Exception):

@@ -12,10 +12,10 @@ from odradek.core.types import ConnId, FileName
 
 
 class Started(NamedTuple):
-    """The first event of a node: look at the disk and begin.
+    """The first event of a node, which makes it inspect its data directory and start.
 
-    `boot_id` is the same as in an earlier run if, and only if, everything that was written to the data directory since
-    then can still be read: the system has not restarted, and no write or sync has failed.  Empty if that is not known.
+    `boot_id` equals that of an earlier run if, and only if, everything written to the data directory since then can
+    still be read: the system has not restarted, and no write or sync has failed.  It is empty if that is not known.
     """
 
     boot_id: str = ""
@@ -118,7 +118,7 @@ class ObjectFailed(NamedTuple):
 
 
 MISSING: Final = "missing"
-"""A get found no such object."""
+"""The reason in `Failed` when the object to download does not exist."""
 TIMED_OUT: Final = "timeout"
 DENIED: Final = "denied"
 """The store rejects the credentials, or does not permit this operation."""
@@ -129,7 +129,7 @@ DAMAGED: Final = "damaged"
 ARCHIVED: Final = "archived"
 """A get found the object in a storage class from which a person must restore it first."""
 LOCAL: Final = "local"
-"""A `FileSlice` of a put cannot be read."""
+"""The reason in `Failed` when a local `FileSlice` of a `PutObject` cannot be read."""
 
 
 class Unreadable(NamedTuple):
@@ -153,7 +153,8 @@ class SpaceMeasured(NamedTuple):
 
 
 class CertificateLoaded(NamedTuple):
-    """The certificate that this node now shows on a listener is valid between these times, in seconds since 1970."""
+    """The node now presents a certificate on `listener` that is valid from `begins` to `expires`, in seconds since
+    1970."""
 
     listener: str
     begins: int

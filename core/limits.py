@@ -14,7 +14,7 @@ KIB = 1024
 MIB = 1024 * KIB
 
 IDLE_FOREVER_MS = 10**15
-"""Thirty thousand years: the meaning of `connections.max.idle.ms=-1`."""
+"""The idle timeout that stands for `connections.max.idle.ms=-1`. It is about thirty thousand years."""
 
 SETTINGS = {
     "limits.transactional.ids.bytes": "txn_bytes_total",
@@ -32,7 +32,7 @@ SETTINGS = {
     "limits.delegation.tokens": "tokens_max",
     "limits.user.delegation.tokens": "tokens_per_user",
 }
-"""The totals that an operator can set, with their fields (see `config.totals`)."""
+"""Maps each `limits.*` setting that an operator can set to its field of `Limits` (see `config.totals`)."""
 
 
 @attrs.frozen(kw_only=True)
@@ -40,7 +40,8 @@ class Limits:
     """Bounds, with units in their names.  The defaults are for production."""
 
     facts_per_step: int = 10_000
-    """Facts routed in one step, or a few for each log.  More mean an endless loop, which is a bug: the node halts."""
+    """The maximum number of facts routed in one step; a node with many logs is allowed a few for each log. Exceeding it
+    indicates an endless loop, which is a bug, and halts the node."""
 
     # The wire ----------------------------------------------------------------------------------------------------
     frame_bytes_max: int = 100 * MIB
@@ -71,8 +72,8 @@ class Limits:
     """Requests of one connection that wait for their response before the node stops reading from it."""
 
     queued_request_bytes: int = 256 * MIB
-    """Bytes of requests that wait for their response, with their decoded objects, over all connections, before the node
-    stops reading from these."""
+    """The maximum bytes of all requests that await a response, including their decoded objects. At this limit, the node
+    stops reading from the connections that have such requests."""
 
     connections_max: int = 12_000
     """Open connections; further ones are closed at once."""
@@ -95,10 +96,11 @@ class Limits:
     """Time for the first SASL login of a connection."""
 
     login_bytes_total: int = 4 * MIB
-    """`partial_bytes_total` for the connections of one listener that have not logged in."""
+    """The maximum bytes of incomplete frames over all connections of one listener that have not logged in. It works
+    like `partial_bytes_total`."""
 
     credentials_max: int = 100_000
-    """SCRAM credentials: a user has one for each mechanism."""
+    """The maximum number of SCRAM credentials in the cluster. A user has one credential for each mechanism."""
 
     tokens_max: int = 10_000
     """Valid delegation tokens of the cluster."""
@@ -114,7 +116,8 @@ class Limits:
     """Largest decompressed batch, whatever `max.message.bytes` is."""
 
     zstd_window_log_max: int = 23
-    """zstd frames that ask for a larger window (2^23 = 8 MiB) are refused."""
+    """The base-2 logarithm of the largest zstd window (2^23 = 8 MiB). Frames that require a larger window are
+    rejected."""
 
     walked_records_max: int = 100_000
     """Records of a produced batch that has to be read record by record."""
@@ -124,7 +127,7 @@ class Limits:
 
     # Work, in units of about a microsecond (see `work`) ------------------------------------------------------------
     work_per_turn: int = 10_000
-    """Work for long requests after which the other clients are served."""
+    """The units of work that long requests may use in one turn, before other clients are served."""
 
     request_work_floor: int = 2_000_000
     """The base budget of one request for decompressing, reading and compressing records."""
@@ -136,7 +139,7 @@ class Limits:
     """Work added to that budget for each partition in which a ListOffsets looks for a timestamp."""
 
     computations_max: int = 4
-    """Unpacked batches that are kept from one turn to the next."""
+    """The maximum number of decompressed batches that unfinished tasks keep in memory from one turn to the next."""
 
     # The log -----------------------------------------------------------------------------------------------------
     journal_bytes_max: int = 64 * MIB
@@ -146,11 +149,11 @@ class Limits:
     """A commit round with at most this many dirty files syncs them directly, without the journal."""
 
     large_append_bytes: int = 1 << 62
-    """After an append of this size, a commit round waits while the driver has more requests to read.  The default
-    switches that off: a driver that sets it must wake the node promptly."""
+    """After an append of at least this size, the commit round is delayed while the driver has more requests to read.
+    The default disables this. A driver that enables it must wake the node promptly."""
 
     round_delay_ms_max: int = 3
-    """The longest time that a commit round waits for `large_append_bytes`."""
+    """The maximum time by which a commit round is delayed after an append of `large_append_bytes`."""
 
     recent_batches: int = 64
     """Batch positions remembered exactly at the end of each partition, so that a reader there needs no scan."""
@@ -173,21 +176,23 @@ class Limits:
     """A new commit journal also begins after this many bytes of appends under `sync`."""
 
     recovery_scan_bytes: int = 64 * MIB
-    """A new commit journal also begins when recovery would have to scan this much, under any durability; later, if the
-    logs take long to describe."""
+    """A new commit journal also begins when recovery would have to scan this many bytes, under any durability setting.
+    It begins later if describing all logs in the journal takes long."""
 
     checkpoint_logs_max: int = 512
-    """Logs that a new journal describes in one piece; the next piece follows when this one is durable."""
+    """The maximum number of logs whose state is written to a new journal in one piece. The next piece is written when
+    the previous one is durable."""
 
     journal_range_bytes_max: int = 256 * KIB
     """A file with more unsynced bytes than this is synced directly, because writing them twice would cost more."""
 
     certificate_ms: int = 50
-    """A tail certificate is written at most this long after the sync that it certifies."""
+    """The maximum delay between an fsync and the writing of the tail certificate, which records that the log's tail was
+    synced."""
 
     disk_reserve_bytes: int = 16 * MIB
-    """A reserve file that is removed when the disk is full, so that metadata can still be written, and restored when
-    there is room."""
+    """The size of a reserve file that is removed when the disk is full, so that metadata can still be written. The file
+    is recreated when there is free space again."""
 
     full_retry_ms: int = 5_000
     """Interval at which a full disk is tried again."""
@@ -200,7 +205,8 @@ class Limits:
     """Records that this process wrote or checked within this time are sent without another check of their CRCs."""
 
     read_ahead_bytes_min: int = 128 * KIB
-    """After a reader got so many bytes of a log at once, the next ones are checked before it asks for them."""
+    """When one read returns at least this many bytes of a log, the CRCs of the following batches are checked before the
+    reader fetches them."""
 
     fetch_partitions_max: int = 20_000
     """Partitions in one fetch or one fetch session."""
@@ -212,7 +218,8 @@ class Limits:
     """Fetch sessions of other brokers; each broker has one."""
 
     replica_batches_per_step: int = 2_000
-    """Batches of a response after which a follower leaves its other partitions to the next step."""
+    """The number of batches of a fetch response after which a follower defers the remaining partitions to the next
+    step."""
 
     fetch_session_partitions: int = 200_000
     """Partitions in all fetch sessions of clients together, and the same number in those of brokers; a fetch beyond it
@@ -225,7 +232,8 @@ class Limits:
     tier_chunk_bytes: int = 4 * MIB
     """Uploaded batches are checked, downloaded and cached in chunks of this size, or of one larger batch."""
     tier_part_bytes: int = 8 * MIB
-    """Chunks in one object.  An upload holds two such parts in memory."""
+    """The size, in bytes, of one part of an uploaded segment, which is an object made of chunks. An upload holds two
+    parts in memory."""
     tier_uploads: int = 4
     """Partitions that upload at a time."""
     tier_downloads: int = 8
@@ -251,8 +259,8 @@ class Limits:
     decision."""
 
     auto_created_topics_per_request: int = 1_000
-    """Topics that one Metadata request can create by naming them (about 1 ms each); the client asks again for the
-    others."""
+    """The maximum number of topics that one Metadata request can auto-create (about 1 ms each). The client's next
+    request creates the others."""
 
     brokers_max: int = 1_000
     """Registered brokers of one cluster."""
@@ -300,16 +308,19 @@ class Limits:
     """Committed offsets kept for one group."""
 
     group_history: int = 200
-    """Lines of a group's history kept in memory: which member joined, why a generation ended."""
+    """The maximum number of events kept in memory in a group's history, such as which member joined or why a generation
+    ended."""
 
     shard_work_per_step: int = 1_000
     """Records that all shards of a node together replay, restate, expire or delete between two rounds of requests."""
 
     offsets_expired_per_step: int = 1_000
-    """Has no effect: `shard_work_per_step` bounds that work.  Programs of release 0.2.0 may pass it."""
+    """This field has no effect, because `shard_work_per_step` bounds the expiry of offsets. It exists because programs
+    written for release 0.2.0 may pass it."""
 
     shard_history_min: int = 2_500
-    """A shard is restated when its log has grown by this many records, and by twice its last restatement."""
+    """The minimum number of records by which a shard's log must grow before the shard's live records are rewritten at
+    its end (a restatement). The log must also have grown by twice the size of the last restatement."""
 
     shard_uncommitted_max: int = 50_000
     """Records of a shard that wait for enough in-sync replicas; further changes are refused."""
@@ -320,8 +331,9 @@ class Limits:
 
     # Share groups ------------------------------------------------------------------------------------------------
     share_bytes_total: int = 256 * MIB
-    """Bytes of the records in flight in all share partitions that this node leads, 150 for each.  Beyond it a partition
-    has only a few.  Its share coordinators have the same bound for their state."""
+    """The memory for the in-flight records of all share partitions that this node leads, counted as 150 bytes each.
+    Beyond this limit, each share partition may have only a few records in flight. The same limit applies to the state
+    of the node's share coordinators."""
 
     share_partitions_max: int = 50_000
     """Share partitions that this node leads and that are in use."""
@@ -331,8 +343,8 @@ class Limits:
 
     # Transactions ------------------------------------------------------------------------------------------------
     txn_bytes_total: int = 256 * MIB
-    """Bytes of the idle transactional ids that this node coordinates, 180 and the name for each.  Beyond it the
-    application with the most ids loses its oldest."""
+    """The memory for the idle transactional ids that this node coordinates, each counted as 180 bytes plus its name.
+    Beyond this limit, the oldest ids of the application with the most ids are removed."""
 
     txn_open_bytes_total: int = 256 * MIB
     """Bytes of the open transactions that this node coordinates.  Beyond it new ids and large transactions wait."""
@@ -344,11 +356,12 @@ class Limits:
     """Transactions in one AddPartitionsToTxn or WriteTxnMarkers; brokers send at most 500."""
 
     producer_epoch_max: int = 32_766
-    """The last epoch that a transactional producer gets; then it gets a new producer id.  Equal on all nodes."""
+    """The highest epoch of a transactional producer, after which it gets a new producer id. The value must be the same
+    on all nodes."""
 
     # The quorum --------------------------------------------------------------------------------------------------
     raft_held_messages: int = 1_000
-    """Messages of the metadata quorum that wait until its vote file is durable."""
+    """The maximum number of Raft messages that are held back until the node's vote file is durable."""
 
     raft_observers: int = 1_000
     """Observers (brokers, and replicas that want to be voters) whose fetches the quorum's leader remembers."""
@@ -361,13 +374,13 @@ class Limits:
     snapshot."""
 
     level_max: int = 32_767
-    """The highest level of `odradek.version` that this node supports, if its release does.  With a lower value it
-    behaves as an earlier release (see `quorum.level`)."""
+    """An upper limit on the level of `odradek.version` that this node supports. A value below the level of its release
+    makes the node behave like an earlier release (see `quorum.level`)."""
 
     # Other nodes -------------------------------------------------------------------------------------------------
     dial_ms_max: int = 6_000
-    """Time to connect to another node, including the lookup of its host name.  The node then has the same time to tell
-    which versions it supports."""
+    """The timeout for connecting to another node, including the lookup of its host name. The ApiVersions response that
+    follows has the same timeout."""
 
     answer_bytes_max: int = 100 * MIB
     """Largest response frame from another node; it holds at least one batch, however large."""
@@ -408,7 +421,8 @@ class Limits:
     bytes."""
 
     partial_bytes_total: int = 256 * MIB
-    """Bytes for incomplete frames of all connections together; beyond it only the oldest of them may grow."""
+    """The maximum bytes of incomplete frames over all connections. Beyond this limit, only the oldest incomplete frame
+    may grow."""
 
     partial_grace_ms: int = 30_000
     """The connection of an incomplete frame is closed after this time, plus the time that the received bytes take at

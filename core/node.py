@@ -61,7 +61,8 @@ the log of every partition."""
 
 
 def _is_known(file: str) -> bool:
-    """Whether a file of the data directory that is no part of a log belongs to this node."""
+    """Return whether a file that belongs to no log is one that the node itself keeps in its data directory: quorum
+    metadata, the scrub's state, or the tier cache."""
     return is_metadata(file) or file == SCRUB_FILE or file.startswith(CACHE)
 
 

@@ -16,14 +16,15 @@ HIDDEN_NAME = "(hidden)"
 """In the state of a node, a topic that the client may not describe has a name that begins so.  No real topic has."""
 
 RELEASE_QUERY = "odradek-release"
-"""A client that sends this name of its software in ApiVersions also finds the feature `odradek-release=VERSION`."""
+"""If a client sends this as its `client_software_name` in ApiVersions, the response also lists the feature
+`odradek-release=VERSION`."""
 
 HISTORY_QUERY = "odradek-group-history"
 """A DescribeGroups for one group with this client id is answered with the history of the group: the form of
 DescribeGroupHistory in release 0.3."""
 
 Instant = int
-"""Monotonic nanoseconds.  Only differences have a meaning."""
+"""A reading of the monotonic clock, in nanoseconds. Only the difference between two readings has a meaning."""
 
 WallMs = int
 """Milliseconds since the epoch, for timestamps only: timeouts use `Instant`."""
@@ -35,7 +36,7 @@ FileName = str
 """A path inside the data directory, with forward slashes.  It consists of ids and numbers, never of a client's text."""
 
 TopicId = bytes
-"""Sixteen bytes.  Kafka prints them as unpadded URL-safe base64."""
+"""The 16-byte id of a topic. Kafka prints it as unpadded URL-safe base64."""
 
 NO_TOPIC_ID: TopicId = bytes(16)
 NO_OFFSET: Offset = -1

@@ -21,7 +21,8 @@ MOVED_INTO = {
     "web": "console registry",
     "cli": "shims",
 }
-"""The modules and packages that kept their names, by the package in which they stand."""
+"""Maps each package to the space-separated names of the modules and packages that moved into it without being
+renamed."""
 
 RENAMED = {
     "cli.desk": "cli.dev",
@@ -42,7 +43,7 @@ CLIENT = ("errors", "fetcher", "link", "member", "producer", "security")
 
 
 def present_name(old: str) -> str | None:
-    """The name of a module or package that was released as `old`; None if it has not moved."""
+    """Return the current name of a module or package that was released as `old`, or None if it has not moved."""
     if not old.startswith(PREFIX):
         return None
     names = {name: f"{home}.{name}" for home, moved in MOVED_INTO.items() for name in moved.split()} | RENAMED

@@ -85,8 +85,8 @@ class Broker:
 
     @property
     def home(self) -> str:
-        """The directory with everything that this broker stores.  It is created on first use, and removed when the
-        block ends."""
+        """The directory that holds everything that this broker stores. It is created on first use. A temporary
+        directory is removed when the `with` block ends."""
         if self._home is None and self._kept_home is not None:
             os.makedirs(self._kept_home, exist_ok=True)
             self._home = self._kept_home
@@ -111,7 +111,7 @@ class Broker:
         return None if self._process is None else self._process.poll()
 
     def log(self) -> str:
-        """Everything that the broker wrote to stderr since the block began."""
+        """Everything that the broker has written to stderr since the `with` block began."""
         with open(os.path.join(self.home, "stderr"), "rb") as file:
             return file.read().decode("utf-8", "replace")
 
@@ -386,8 +386,11 @@ def _wait_until_listed(nodes: list[Broker]) -> None:
 
 
 def held_port() -> socket.socket:
-    """A free port of 127.0.0.1 that the system gives to no other process while the socket is open; a server that asks
-    for this port number can listen there."""
+    """Reserve a free port on 127.0.0.1, and return the socket that holds it.
+
+    While the socket is open, the system assigns the port to no other process, but a server that binds this port number
+    explicitly can listen on it.
+    """
     _require_unix()
     from odradek.io.base.system import system  # noqa: PLC0415 - Windows can import this module, but not that one
 

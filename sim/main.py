@@ -32,7 +32,8 @@ from odradek.specs.checker.trace import TraceError
 BAD_COMMAND: Final = 64
 
 SAFETY_MS_MIN: Final = 4_000
-"""Clients begin in the first three seconds; a shorter run has no clients."""
+"""The shortest allowed length of the phase with faults. Clients start within the first three seconds, so a shorter run
+would have none."""
 
 CLUSTERS: Final = (1, 3, 5, 7)
 MODULES: Final = ("LogStorage", "IdempotentProducer", "GroupClassic")

@@ -314,7 +314,7 @@ class Run:
         self._check_history()
 
     def close(self) -> None:
-        """Drop what the checkers remember.  It is most of a run's memory, and the collector of cycles would take ten
+        """Free the state of the checkers. It is most of a run's memory, and the cyclic garbage collector would take ten
         times as long to free it."""
         for part in (*self.ties, *self.watch.others, self.watch, self.model):
             vars(part).clear()

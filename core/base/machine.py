@@ -27,7 +27,8 @@ class Out:
         self.facts.append(fact)
 
     def note(self, text: str, **fields: Any) -> None:
-        """Record a noteworthy event: log line, metric and coverage mark in one."""
+        """Emit a `Note` about a noteworthy event. It serves as a log line, as a metric, and as a coverage mark for the
+        simulator."""
         self.effects.append(made(Note, (text, fields)))
 
 

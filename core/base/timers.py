@@ -29,26 +29,26 @@ class Timers:
         self._heap: list[tuple[Instant, int]] = []
         """The heap of instants, each with a unique sequence number."""
         self._live: dict[Hashable, int] = {}
-        """The number of each key that is in the heap."""
+        """The sequence number of the valid heap entry of each key that is in the heap."""
         self._key_by_order: dict[int, Hashable] = {}
-        """The key of each number, for the entries of the heap that are still valid."""
+        """The key for each sequence number whose heap entry is still valid."""
         self._order = count()
 
     def __len__(self) -> int:
         return len(self._live) + len(self._pending)
 
     def __contains__(self, key: Hashable) -> bool:
-        """Whether the key waits for an instant."""
+        """Return whether a timer is set for the key."""
         return key in self._pending or key in self._live
 
     def set(self, key: Hashable, when: Instant) -> None:
-        """Wake `key` at `when`, in place of any earlier instant of the same key."""
+        """Set the timer of `key` to `when`. This replaces a timer that is already set for the key."""
         if key in self._live:
             self._withdraw(key)
         self._pending[key] = when
 
     def cancel(self, key: Hashable) -> None:
-        """Forget the key; an unknown key is ignored."""
+        """Cancel the timer of the key, if one is set."""
         if self._pending.pop(key, None) is None and key in self._live:
             self._withdraw(key)
 
@@ -70,7 +70,7 @@ class Timers:
         return None
 
     def _insert(self) -> None:
-        """Put the keys set since the last call into the heap, and remove the invalid entries if most of them are."""
+        """Push the pending keys onto the heap, and rebuild the heap if most of its entries are invalid."""
         live, key_by_order, heap = self._live, self._key_by_order, self._heap
         for key, when in self._pending.items():
             order = live[key] = next(self._order)
@@ -82,7 +82,7 @@ class Timers:
             heapify(self._heap)
 
     def pop_due(self, now: Instant) -> Hashable | None:
-        """Take out one key whose instant has come, the earliest first; None if there is none."""
+        """Remove and return the key with the earliest timer, or return None if no timer is due at `now`."""
         first = self.first
         if first is None or first > now:
             return None

@@ -22,7 +22,8 @@ class Traffic:
     def __init__(self) -> None:
         self.records_in = 0
         self.bytes_in = 0
-        """Bytes written to logs that this node leads; for replicas, to logs that it follows."""
+        """Bytes written to logs that this node leads. In the counters of replication traffic, bytes written to logs
+        that it follows."""
         self.bytes_out = 0
         """Bytes of records in responses."""
         self.bytes_rejected = 0
@@ -32,7 +33,7 @@ class Traffic:
         self.produces_failed = 0
         """Number of batches rejected because of a problem of this node, or of their records."""
         self.fetches = 0
-        """Number of partitions in answered fetches, with records or without."""
+        """Number of partitions in the fetches that got a response, whether or not records were returned."""
 
     def add(self, other: "Traffic") -> None:
         """Add the counts of a deleted topic, because sums over all topics must not fall."""
@@ -47,7 +48,7 @@ class TierTraffic:
 
     def __init__(self) -> None:
         self.copies = 0
-        """Number of attempts to put an object."""
+        """Number of attempts to upload an object."""
         self.copy_errors = 0
         """Number of attempts to put an object that failed."""
         self.copied_bytes = 0

@@ -54,7 +54,7 @@ class Task(Protocol):
     """
 
     def advance(self, now: Now, out: Out) -> bool:
-        """Make progress, and more while `Scheduler.left` is above 0.  Returns whether the task is done."""
+        """Make some progress, and continue while `Scheduler.left` is above 0. Returns whether the task is done."""
 
 
 class Scheduler:
@@ -117,7 +117,7 @@ class Scheduler:
         return False
 
     def add(self, key: Hashable, task: Task) -> None:
-        """Let a task wait for its turn."""
+        """Queue a task at the end of the lane `key`, without running it now."""
         if key in self.lanes:
             self.lanes[key].append(task)
             return
@@ -139,7 +139,7 @@ class Scheduler:
                 self._schedule(key)
 
     def wake(self, now: Now, out: Out) -> None:
-        """Give a turn to the tasks that wait."""
+        """Start a new turn, and advance the queued tasks until the work budget of the turn is used up."""
         self._turn, self.left = now.mono, self._limits.work_per_turn
         while self._ready and self.left > 0:
             key = next(iter(self._ready))
@@ -155,7 +155,7 @@ class Scheduler:
             self._clocked.remove(self)
 
     def _schedule(self, key: Hashable) -> None:
-        """Put a lane behind the others, or remove it if it is empty."""
+        """Move a lane to the end of the queue of lanes, or remove the lane if it is empty."""
         lane, holding = self.lanes[key], self._holding
         if not lane or lane[0].partial is None:
             holding.pop(key, None)

@@ -35,7 +35,8 @@ CONTROLLER_SETTINGS: Final = (
 """Settings that only the active controller reads, as in Kafka."""
 
 BROKER_SETTINGS: Final = ("auto.create.topics.enable", "offsets.topic.", "transaction.state.log.")
-"""Settings, and prefixes of settings, that are about the creation of topics and yet are read by brokers."""
+"""Settings, and prefixes of settings, that concern the creation of topics but are read by brokers, not by the
+controller."""
 
 _STRENGTH: Final = ("interval", "replicated", "sync")
 """The values of the setting `durability`, from the weakest to the strongest."""

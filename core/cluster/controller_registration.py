@@ -29,7 +29,7 @@ class ControllerHost(Protocol):
     """The host is the node of this controller. It is notified if the registration is rejected permanently."""
 
     def refused(self, why: str, out: Out) -> None:
-        """The cluster will never accept this node."""
+        """Handle a permanent rejection of the registration: the cluster will never accept this node."""
 
 
 class ControllerRegistration:
@@ -62,12 +62,13 @@ class ControllerRegistration:
 
     @property
     def is_in_image(self) -> bool:
-        """Whether this node has applied the registration of this process."""
+        """Return whether this node's metadata image contains the registration with this process's incarnation id."""
         registered = self._broker.metadata.image.controllers.get(NodeId(self._request.controller_id))
         return registered is not None and registered.incarnation == self._request.incarnation_id
 
     def poke(self, now: Now, out: Out) -> None:
-        """There is an active controller: register, unless a request is in flight or has succeeded."""
+        """Send the registration, unless a request is in flight or has succeeded. It is called when an active controller
+        is known."""
         if not self.done and not self._requested:
             self._requested = True
             timeout_ms = self._broker.config.broker_session_timeout_ms // 2

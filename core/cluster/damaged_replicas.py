@@ -65,7 +65,8 @@ class DamagedReplicas:
             self._broker.timers.set(self, now.mono)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Report all replicas that the controller would still elect."""
+        """Report to the controller, in one AssignReplicasToDirs request, all damaged replicas that it could still
+        elect."""
         self._in_flight = {partition: None for partition in self._waiting if self._needs_report(partition)}
         self._waiting = {}
         if not self._in_flight:
@@ -90,7 +91,8 @@ class DamagedReplicas:
         self._broker.controllers.send_request(request, REQUEST_TIMEOUT_MS, self, now, out)
 
     def _note(self, partition: TopicPartition, out: Out) -> None:
-        """Notify the operator once for each generation of a log; if no other broker has the records, say what to do."""
+        """Log an error about a damaged replica, once for each generation of its log. If no other broker has the
+        records, the message explains what the operator must do."""
         logs, image = self._broker.store.logs, self._broker.metadata.image
         log, state = logs.get(log_name(partition)), image.partition(partition)
         if log is None or not log.quarantined or state is None or self._noted.get(partition) == log.generation:

@@ -44,10 +44,11 @@ def configured_factor(topic: str, settings: Mapping[str, str]) -> int | None:
 def shortfalls(
     replicas: Mapping[str, Iterable[int]], settings: Mapping[str, str], brokers: int
 ) -> list[ReplicaShortfall]:
-    """The internal topics that have too few replicas.
+    """Return the internal topics that have too few replicas.
 
-    `replicas`: for each topic that exists, the number of replicas of each partition.  `settings`: those that are set in
-    a broker's file.  `brokers`: how many are registered; those with one `broker.machine` count as one.
+    `replicas` maps each existing topic to the replica counts of its partitions.  `settings` holds the settings in a
+    broker's configuration file.  `brokers` is the number of registered brokers, where brokers with the same
+    `broker.machine` count as one.
     """
     result = []
     for topic in FACTOR_SETTINGS:

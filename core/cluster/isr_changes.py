@@ -55,7 +55,8 @@ class IsrChanges:
             self._broker.timers.set(self, max(now.mono, self._backoff_until))
 
     def expire(self, now: Now, out: Out) -> None:
-        """Send all changes that wait: those of one step go into one request."""
+        """Send all queued ISR changes in one AlterPartition request, so that the changes of one step share a
+        request."""
         self._in_flight, self._waiting = self._waiting, {}
         topics: dict[bytes, list[AlterPartitionRequestPartitionData]] = {}
         for partition, proposal in self._in_flight.items():

@@ -192,7 +192,7 @@ class Links:
         self._refusals = Repeats()
 
     def secure(self, config: BrokerConfig, credentials: Mapping[str, "OwnCredentials"]) -> None:
-        """Use the protocols of the listeners, and log in to those with SASL."""
+        """Configure the security protocol of each listener, and the credentials for logging in to SASL listeners."""
         self._secured, self._credentials = config.secured, credentials
         self._controller_listener = next(iter(config.controller_listener_names), "")
 
@@ -235,8 +235,8 @@ class Links:
             self._dial(link, out)
 
     def ranges(self, lane: str, host: str, port: int) -> Mapping[int, tuple[int, int]]:
-        """The lowest and highest version of each API, as the node last reported them on this lane; empty before
-        that."""
+        """Return the lowest and highest version of each API, as the other node last reported them on this lane. The
+        result is empty before its first ApiVersions response."""
         link = self.links.get(LinkKey(lane, host, port))
         return {} if link is None else link.ranges
 
@@ -250,7 +250,7 @@ class Links:
         return link
 
     def _refuse(self, request: LinkRequest, why: RequestFailure, now: Now) -> None:
-        """End the request without sending it, as soon as the node is woken."""
+        """Fail the request without sending it. The failure is delivered at the next call of `wake`."""
         request.why = why
         self._wake_at(request, now.mono)
 
@@ -296,14 +296,14 @@ class Links:
     # Logging in --------------------------------------------------------------------------------------------------
 
     def _log_in(self, login: LinkLogin, now: Now, out: Out) -> None:
-        """Send the next request of a login.  No other is in flight."""
+        """Send the next request of a SASL login. No other request is in flight on the connection."""
         request = LinkRequest(login.attempt.request, login)
         request.link = login.link
         self._wake_at(request, now.mono + self.limits.dial_ms_max * MS)
         self._transmit(login.link, deque((request,)), now, out)
 
     def on_login_response(self, login: LinkLogin, body: Any, now: Now, out: Out) -> None:
-        """Continue a login, or send what has waited for it."""
+        """Handle a response of a SASL login: continue the login or, if it is complete, send the queued requests."""
         _, link, attempt = login
         try:
             attempt.on_response(body)
@@ -401,7 +401,8 @@ class Links:
         request.requester.on_response(body, now, out)
 
     def closed(self, conn: ConnId, now: Now, out: Out) -> None:
-        """A connection closed, or could not be opened.  A connection that this node closed itself is ignored."""
+        """Handle a connection that closed or could not be opened. A connection that this node closed itself is
+        ignored."""
         link = self._by_conn.get(conn)
         if link is not None:
             self._lost(link, None, RequestFailure.BROKEN, now, out)
@@ -419,7 +420,7 @@ class Links:
         self._drop(link, link.sent[0] if link.sent else None, RequestFailure.GARBLED, now, out)
 
     def _lost(self, link: Link, cause: LinkRequest | None, why: RequestFailure, now: Now, out: Out) -> None:
-        """The connection closed: end all its requests."""
+        """Handle a lost connection: fail all its requests, and set the backoff before the next attempt to connect."""
         if link.failures == 0:
             out.note("connection to another node lost", host=link.address.host, port=link.address.port)
         link.failures += 1

@@ -24,10 +24,10 @@ class ProducerIdWaiter(Protocol):
     """A waiter has requested a producer id, and receives the result."""
 
     def given(self, producer_id: int, out: Out) -> None:
-        """Take this producer id."""
+        """Receive the producer id that was allocated for this waiter."""
 
     def denied(self, out: Out) -> None:
-        """No producer id is available now."""
+        """Handle a failed allocation: no producer id is available now."""
 
 
 class ProducerIds:

@@ -36,10 +36,11 @@ from odradek.core.wire.brokers import (
 )
 
 RETRY_MS: Final = 100
-"""A request without a result is repeated after this time, or at once when a new controller is known."""
+"""The delay before an unsuccessful request is retried. The retry is immediate if a new controller becomes known."""
 
 NO_CONTROLLER_MS: Final = 2_000
-"""A broker that shuts down and finds no active controller for this long stops: the whole cluster may be stopping."""
+"""How long a broker in controlled shutdown waits for an active controller before it stops anyway, because the whole
+cluster may be stopping."""
 
 NOT_REGISTERED_ERRORS: Final = (ErrorCode.STALE_BROKER_EPOCH, ErrorCode.BROKER_ID_NOT_REGISTERED)
 """These errors mean that the controller no longer has this broker's registration."""
@@ -65,7 +66,7 @@ class BrokerHost(Protocol):
         """The broker may stop: the controller has allowed it, or no controller responds."""
 
     def refused(self, why: str, out: Out) -> None:
-        """The cluster will never accept this broker."""
+        """Handle a permanent rejection of the registration: the cluster will never accept this broker."""
 
 
 class BrokerRegistration:
@@ -114,7 +115,8 @@ class BrokerRegistration:
         return heard is not None and heard >= since and self.state is RegistrationState.IN
 
     def expire(self, now: Now, out: Out) -> None:
-        """A heartbeat, a retry or the end of the shutdown is due."""
+        """Handle the timer: send the heartbeat or retry that is due, or stop if the controlled shutdown has timed
+        out."""
         if (
             self.state is RegistrationState.LEAVING
             and min(self._leave_by, self._no_response_since + NO_CONTROLLER_MS * MS) <= now.mono
@@ -230,7 +232,7 @@ class BrokerRegistration:
             self._broker.replicas.leadership.session_renewed(now, out)
 
     def _schedule_heartbeat(self, now: Now) -> None:
-        """Wait for the next heartbeat.  If the active controller is in this process, it needs none."""
+        """Set the timer for the next heartbeat. No heartbeat is needed if the active controller is in this process."""
         if self._broker.metadata.controller is None:
             self._schedule(self._broker.config.broker_heartbeat_interval_ms, now)
 

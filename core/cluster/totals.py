@@ -18,12 +18,12 @@ class Total(NamedTuple):
 
     @property
     def nearly_full(self) -> bool:
-        """Whether seven tenths are used."""
+        """Whether at least 70% of the limit is used."""
         return 10 * self.used >= 7 * self.bound
 
 
 def of_cluster(image: Image, limits: Limits) -> Iterator[Total]:
-    """The totals that a controller enforces."""
+    """Yield the usage of each cluster-wide limit that the controller enforces."""
     yield total_of("limits.partitions", image.partition_count, limits)
     yield total_of("limits.acls", len(image.access.acls), limits)
     yield total_of("limits.quota.entities", len(image.access.quotas), limits)

@@ -71,8 +71,8 @@ def connection_rates(layers: Iterable[Mapping[str, str]]) -> dict[str, int]:
 
 
 def check_access(properties: Mapping[str, str]) -> None:
-    """Raise `ConfigError` for super users that Kafka's authorizer refuses, and for a default denial without an
-    authorizer."""
+    """Raise `ConfigError` for a super user that Kafka's authorizer rejects, and for
+    `allow.everyone.if.no.acl.found=false` without an authorizer."""
     for principal in _super_users(properties):
         if ":" not in principal and properties.get("authorizer.class.name", "").strip():
             raise ConfigError("super.users", _not_a_principal(principal))
@@ -82,7 +82,8 @@ def check_access(properties: Mapping[str, str]) -> None:
 
 
 def access_warnings(properties: Mapping[str, str]) -> list[tuple[str, str]]:
-    """Super users that never match, as (setting, reason).  They grant nothing, so the node may start."""
+    """Return a warning (setting, reason) for each entry of `super.users` that can never match a principal. Such entries
+    grant nothing, so the node may start."""
     wrong = [
         principal
         for principal in _super_users(properties)

@@ -15,7 +15,7 @@ _FORM: Final = re.compile(rf"(?:\[({_HOST})\]|({_HOST}))?:0{{0,9}}([0-9]{{1,5}})
 
 
 class Address(NamedTuple):
-    """A host and a port.  An IPv6 host has brackets only in the text."""
+    """A host and a port. An IPv6 host is stored without brackets; `__str__` adds them."""
 
     host: str
     port: int
@@ -25,8 +25,8 @@ class Address(NamedTuple):
 
 
 def parse_address(text: str, default_port: int | None = None) -> Address | None:
-    """The address in `HOST:PORT`, `:PORT`, `[IPV6]:PORT` or `IPV6:PORT`; None for other text.  The host may be empty,
-    and the port 0.  With `default_port`, a host alone is an address too."""
+    """Parse `HOST:PORT`, `:PORT`, `[IPV6]:PORT` or `IPV6:PORT`, and return None for any other text. The host may be
+    empty, and the port may be 0. If `default_port` is given, a host without a port is accepted too."""
     if default_port is not None and _lacks_port(text):
         text = f"{text}:{default_port}"
     match = _FORM.fullmatch(text)
@@ -37,7 +37,7 @@ def parse_address(text: str, default_port: int | None = None) -> Address | None:
 
 
 def without_protocol(text: str) -> str:
-    """The address in `PLAINTEXT://HOST:PORT`.  Kafka ignores the protocol of an address to connect to."""
+    """Strip a prefix such as `PLAINTEXT://` from an address. Kafka ignores the protocol of an address to connect to."""
     return text.partition("://")[2] if "://" in text else text
 
 

@@ -185,7 +185,7 @@ class ListenerSettings:
         return ListenerSettings(self._texts, self.listener, mechanism)
 
     def source(self, name: str) -> str:
-        """The whole name under which a setting is set; empty if it is not."""
+        """Return the full name, with its prefix, under which the setting is set, or "" if it is not set."""
         return next((prefix + name for prefix in self._prefixes if prefix + name in self._texts), "")
 
     def __getitem__(self, name: str) -> Any:

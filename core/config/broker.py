@@ -478,9 +478,9 @@ _LOOSE = (
     "replica.fetch.min.bytes",
     "replica.fetch.wait.max.ms",
 )
-"""Kafka starts with values below the minimum of these settings, and they mean the same as the minimum."""
+"""Settings for which Kafka accepts values below the minimum at startup. Such a value means the same as the minimum."""
 
 BROKER |= {name: BROKER[name]._replace(loose=True) for name in _LOOSE}
 
 SINGLE_NODE_DEFAULTS = {"offsets.topic.replication.factor": "1"}
-"""Defaults that are different on a node that is a quorum of its own."""
+"""Defaults that replace the usual ones on a node that is the only member of its quorum."""

@@ -22,7 +22,7 @@ _NUMBER: Final = Setting(OVERRIDES.name, ConfigType.INT, None, "One limit.", 0, 
 
 @lru_cache(maxsize=4)
 def limits_by_address(text: str) -> Mapping[str, int]:
-    """The limits in a value of the setting.  Raises `ConfigError`."""
+    """Parse `max.connections.per.ip.overrides` into the connection limit of each address. Raises `ConfigError`."""
     limits: dict[str, int] = {}
     for entry in filter(str.strip, text.split(",")):
         host, _, number = entry.rpartition(":")

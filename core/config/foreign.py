@@ -32,7 +32,8 @@ REFUSED: Final = {
     _TIERING: "tiered storage loads no plug-in here: name the bucket in remote.storage.url",
     "security.providers": _PLUGIN,
 }
-"""Settings of Kafka that protect something.  They are accepted only with Kafka's default."""
+"""Unimplemented Kafka settings that protect something, each with the reason for rejecting it. They are accepted only
+with Kafka's default value."""
 
 MISSED: Final = {
     "config.providers": "providers are asked only for the settings with which a node starts",
@@ -44,7 +45,8 @@ MISSED: Final = {
     "offsets.topic.compression.codec": "__consumer_offsets is not compressed",
     "transaction.two.phase.commit.enable": "two-phase commit is not supported",
 }
-"""Settings of Kafka whose effect a user would miss, unless they have Kafka's default."""
+"""Unimplemented Kafka settings whose effect a user would miss if the value differs from Kafka's default, each with an
+explanation."""
 
 MISSED_AT_START: Final = {
     "group.share.dlq.manager.class.name": _PLUGIN,
@@ -85,7 +87,8 @@ GUARANTEE_SETTINGS: Final = (
 same holds for the settings of TLS and SASL."""
 
 _CHECKS: Final = re.compile(r"(^|\.)(crl|ocsp|revoc|verif|auth|requir|expect|allow|assertion|class)")
-"""Words in the name of an unknown setting of TLS or SASL that ask for a check, or for another way to log in."""
+"""Matches the words which show that an unknown TLS or SASL setting enables a security check, or another way to log
+in."""
 
 _CUSTOM_NAME: Final = re.compile(r"[A-Za-z0-9._-]{1,255}")
 _CLASSES: Final = (".class", ".classes", ".class.name")
@@ -154,7 +157,7 @@ def custom(name: str) -> Setting:
 
 
 def has_no_effect(name: str) -> bool:
-    """Whether Kafka has the setting, and every value of it may be ignored."""
+    """Return whether this is a Kafka setting that can safely be ignored, whatever its value."""
     setting, base = kafka_definition(name), unprefixed(name)
     return setting is not None and base not in REFUSED and not (_layer(base) and _CHECKS.search(base))
 
@@ -216,10 +219,10 @@ def _meant_protocols(listeners: str, properties: Mapping[str, str]) -> list[str]
 
 
 def _layer(name: str) -> str:
-    """The layer of a protocol to which a setting belongs: SSL, SASL or none."""
+    """Return the security layer that a setting belongs to: "SSL", "SASL", or "" for neither."""
     return {"ssl": "SSL", "sasl": "SASL", "delegation": "SASL"}.get(name.partition(".")[0], "")
 
 
 def _is_used(name: str, properties: Mapping[str, str]) -> bool:
-    """Whether the setting belongs to TLS or SASL, and a listener has that layer."""
+    """Return whether the setting belongs to TLS or SASL and some listener uses that layer."""
     return bool(layer := _layer(name)) and any(layer in protocol for protocol in protocols_named(properties).values())

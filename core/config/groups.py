@@ -68,7 +68,8 @@ _RANGES: Final = {
     "group.share.min.partition.max.record.locks": (100, 2_000),
     "group.share.max.partition.max.record.locks": (2_000, 10_000),
 }
-"""The settings of the broker whose range is narrower than that of a group's setting."""
+"""The (minimum, maximum) of each broker setting whose range is narrower than that of the corresponding group
+setting."""
 
 STANDBY_TAGS: Final = "streams.rack.aware.assignment.tags"
 
@@ -94,7 +95,7 @@ _WITHOUT_EFFECT: Final = (
     Setting("streams.assignor.name", ConfigType.STRING, None, "No effect: there is one assignor.", choices=("sticky",)),
     Setting("streams.assignor.offload.enable", ConfigType.BOOLEAN, "true", "No effect: the coordinator assigns."),
 )
-"""Settings that Kafka's groups have, with the ranges of a Kafka broker that has its defaults."""
+"""Kafka's group settings that have no effect here. Their ranges are those of a Kafka broker with default settings."""
 
 GROUP: Final = {
     name: Setting(name, ConfigType.INT, str(default), doc, least, INT_MAX, synonyms=((f"group.{name}", 1),))
@@ -104,7 +105,7 @@ GROUP: Final = {
 
 
 def bound_of(name: str, which: str) -> str:
-    """The name of the broker's `min` or `max` for a setting of groups."""
+    """Return the name of the broker setting that bounds the group setting `name`. `which` is "min" or "max"."""
     kind, _, rest = name.partition(".")
     return f"group.{kind}.{which}.{rest.removeprefix('num.')}"
 

@@ -87,7 +87,7 @@ def plain_users(settings: ListenerSettings) -> dict[str, str]:
 
 
 def known_mechanism(setting: str, text: str) -> str:
-    """The mechanism with this name, in any case.  Raises `ConfigError`."""
+    """Return the upper-case name of the SASL mechanism in `text`. Raises `ConfigError` if it is not supported."""
     if text.upper() == "GSSAPI":
         raise ConfigError(setting, NO_KERBEROS)
     if text.upper() not in MECHANISMS:

@@ -34,7 +34,7 @@ class Listener(NamedTuple):
 
 
 class QuorumVoter(NamedTuple):
-    """A controller that votes, and its address for the other nodes."""
+    """A voter of the controller quorum, with the address at which the other nodes reach it."""
 
     id: int
     host: str
@@ -142,7 +142,7 @@ def _names(properties: Mapping[str, str], setting: str) -> list[str]:
 
 
 def _pairs(text: str) -> list[tuple[str, str]]:
-    """The entries of `NAME:PROTOCOL,…` in upper case.  Blanks and empty entries do not count."""
+    """Parse `NAME:PROTOCOL,…` into upper-case (name, protocol) pairs. Whitespace and empty entries are ignored."""
     entries = (entry.rpartition(":") for entry in text.upper().split(",") if entry.strip())
     return [(name.strip(), protocol.strip()) for name, _, protocol in entries]
 
@@ -193,8 +193,8 @@ def _listeners(setting: str, values: Mapping[str, Value]) -> list[Listener]:
 
 
 def _secured(values: Mapping[str, Value], opened: list[Listener], quorum: tuple[str, ...]) -> dict[str, str]:
-    """The protocols other than PLAINTEXT, by listener, including those of other nodes.  As in Kafka, a listener of the
-    quorum is PLAINTEXT by default only if all others are."""
+    """Return the security protocol of each listener that is not PLAINTEXT, including the listeners of other nodes. As
+    in Kafka, a controller listener defaults to PLAINTEXT only if all other listeners are PLAINTEXT."""
     setting = "listener.security.protocol.map"
     protocols: dict[str, str] = {}
     for name, protocol in _pairs(str(values[setting] or "")):

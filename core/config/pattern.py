@@ -15,7 +15,7 @@ the program is known."""
 
 
 class Pattern:
-    """A compiled expression.  Raises ValueError for one that is invalid or too large."""
+    """A compiled regular expression. The constructor raises `ValueError` if the expression is invalid or too large."""
 
     __slots__ = ("_program", "_size")
 
@@ -42,7 +42,7 @@ class Pattern:
 
 
 class OutOfSteps(Exception):
-    """The steps of a `Matcher` are used up."""
+    """Raised when a match could exceed the remaining step budget of a `Matcher`."""
 
 
 class Matcher:

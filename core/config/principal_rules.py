@@ -50,7 +50,7 @@ def _rule(pattern: str, replacement: str, case: str) -> PrincipalRule:
 
 
 def user_of(rules: tuple[PrincipalRule, ...], subject: str) -> str | None:
-    """The user for a subject in the form of RFC 2253; None if no rule matches."""
+    """Return the user name for a certificate subject in RFC 2253 form, or None if no rule matches."""
     for rule in rules:
         if match := rule.pattern.fullmatch(subject):
             return _replaced(rule, match)

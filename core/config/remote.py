@@ -173,7 +173,8 @@ def bucket_address(url: str) -> BucketAddress:
 
 
 def check_store(properties: Mapping[str, str]) -> None:
-    """Raise `ConfigError` unless the settings name no store, or one that can be used without a search for keys."""
+    """Validate the settings of the object store, if one is configured. Raises `ConfigError` unless the store can be
+    used without searching for credentials."""
     if not properties.get(URL, "").strip():
         return
     scheme = bucket_address(properties[URL]).scheme

@@ -52,7 +52,7 @@ class NetworkSettings(Protocol):
 
 
 def accepting(config: NetworkSettings, layer: str) -> list[ListenerSettings]:
-    """The listeners of this node whose protocol has this layer: "SSL" or "SASL"."""
+    """Return the settings of each listener of this node whose protocol uses `layer`, which is "SSL" or "SASL"."""
     return _having(config, layer, [listener.name for listener in (*config.listeners, *config.controller_listeners)])
 
 
@@ -70,7 +70,7 @@ def _having(config: NetworkSettings, layer: str, names: list[str]) -> list[Liste
 
 
 def mechanisms(settings: ListenerSettings) -> tuple[str, ...]:
-    """The mechanisms of a listener.  Raises `ConfigError`."""
+    """Return the SASL mechanisms that are enabled on a listener. Raises `ConfigError` for an unsupported one."""
     return tuple(known_mechanism(settings.source(ENABLED), name) for name in settings[ENABLED])
 
 
@@ -94,7 +94,8 @@ def own_logins(config: NetworkSettings) -> list[ListenerSettings]:
 
 
 def missing_for_login(settings: ListenerSettings) -> str:
-    """What a client lacks to log in with the mechanism of these settings; empty if nothing."""
+    """Return a message naming the settings that a client still needs to log in with its SASL mechanism, or "" if none
+    is missing."""
     login_options = options(settings)
     if settings.mechanism == OAUTHBEARER:
         return "" if settings[TOKEN_URL] or UNSIGNED_USER in login_options else f"{OAUTHBEARER} needs {TOKEN_URL}"

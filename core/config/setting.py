@@ -45,7 +45,7 @@ class ConfigError(Exception):
 
 
 def all_of(errors: Sequence[ConfigError]) -> ConfigError:
-    """The errors of several settings as one, so that a user sees all of them at once."""
+    """Combine the errors of several settings into one error, so that the user sees all of them at once."""
     if len(errors) == 1:
         return errors[0]
     messages: dict[str, str] = {}
@@ -91,7 +91,8 @@ class Setting(NamedTuple):
 
 
 def read(setting: Setting, text: str) -> Value:
-    """The value of a setting's text.  Raises `ConfigError` if the text is not of its type or out of its range."""
+    """Parse the text of a setting into its value. Raises `ConfigError` if the text has the wrong type or is out of
+    range."""
     if len(text) > VALUE_CHARS_MAX:
         raise ConfigError(
             setting.name, f"Invalid value for configuration {setting.name}: longer than {VALUE_CHARS_MAX}"
@@ -122,8 +123,8 @@ def as_text(value: Value) -> str | None:
 
 
 def canonical(setting: Setting, text: str) -> str:
-    """A value as DescribeConfigs shows it, however it was typed.  Invalid text, which only a setting without effect can
-    have, is shown as it is."""
+    """Normalise the text of a setting to the form that DescribeConfigs shows. Invalid text, which only a setting
+    without effect can have, is returned unchanged."""
     try:
         if setting.loose and setting.type is ConfigType.LIST:
             return ",".join(part.strip() for part in text.split(","))
@@ -144,7 +145,7 @@ def _as_java_double(value: float) -> str:
 
 
 def similar(name: str, names: Iterable[str]) -> str:
-    """The one of `names` that was probably meant; empty if none is similar."""
+    """Return the entry of `names` of which `name` is probably a misspelling, or "" if none is similar."""
     from difflib import get_close_matches  # noqa: PLC0415 (only a mistake needs it; starting up must not pay for it)
 
     return "".join(get_close_matches(name[:200], names, n=1, cutoff=0.9))
@@ -167,7 +168,8 @@ def strongest(setting: Setting, own: Value, synonyms: Mapping[str, Value]) -> Va
 
 
 def shown(text: str, chars_max: int = 200) -> str:
-    """A client's text for use in a message: shortened, and only printable ASCII, so that it cannot forge log lines."""
+    """Return a client's text shortened and escaped to printable ASCII, so that it cannot forge log lines when it is
+    quoted in a message."""
     return text[:chars_max].encode("unicode_escape").decode("ascii")
 
 

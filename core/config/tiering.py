@@ -120,7 +120,8 @@ class TieredTopicSettings(Protocol):
 
 
 def local_retention(topic: TieredTopicSettings) -> tuple[int, int]:
-    """Milliseconds and bytes for which uploaded records stay on the disk; -1 is no limit."""
+    """Return the local retention of a tiered topic as (milliseconds, bytes). It limits how much of the uploaded log
+    stays on disk; -1 means no limit."""
     ms, size = topic.local_retention_ms, topic.local_retention_bytes
     return (topic.retention_ms if ms == SAME_AS_TOTAL else ms, topic.retention_bytes if size == SAME_AS_TOTAL else size)
 

@@ -293,9 +293,9 @@ ACCEPTED: dict[str, Setting] = {**WITHOUT_EFFECT, SMALL_SEGMENTS.name: SMALL_SEG
 """All settings that a topic can have."""
 
 OWN = ("durability",)
-"""Settings that Kafka's topics do not have.  DescribeConfigs calls them read-only, although a client can change them:
-MirrorMaker 2 then leaves them out, whereas Kafka would refuse all settings of the copy for one that it does not
-know."""
+"""Topic settings that Kafka does not have. DescribeConfigs reports them as read-only, although a client can change
+them, so that MirrorMaker 2 does not copy them. A Kafka cluster would reject all settings of the mirrored topic because
+of a single unknown one."""
 
 REFUSED = {
     "message.downconversion.enable": "it was removed in Kafka 4.0",

@@ -9,7 +9,7 @@ from odradek.core.config.setting import LONG_MAX, ConfigType, Setting
 from odradek.core.limits import SETTINGS, Limits
 
 NEARLY_FULL: Final = "a total is near its limit: raise the setting, or remove what is not needed"
-"""The warning when seven tenths of a total are used."""
+"""The warning that is logged when 70% of a `limits.*` setting is used."""
 
 TXN_IDS: Final = "limits.transactional.ids.bytes"
 

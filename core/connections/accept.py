@@ -30,7 +30,8 @@ class Acceptor:
         """Whether a timer for the next check for idle connections is set."""
 
     def opened(self, event: ev.Opened, now: Now, out: Out) -> None:
-        """A connection opened.  It is served as its listener says, or closed at once if there are too many."""
+        """Create the session for a new connection according to its listener, or close the connection at once if a
+        connection limit is reached."""
         broker = self._broker
         host = event.peer[0]
         if self._is_at_limit(host):
@@ -64,7 +65,8 @@ class Acceptor:
         return others and len(config.listeners) > 1 and session.listener == config.inter_broker_listener_name
 
     def _is_at_limit(self, host: str) -> bool:
-        """Whether there are too many connections.  The settings may change while the broker runs."""
+        """Return whether the limit on all connections, or on those from `host`, is reached. The limits may change while
+        the broker runs."""
         broker = self._broker
         limits, config = broker.limits, broker.config
         max_total = config.max_connections
@@ -76,7 +78,7 @@ class Acceptor:
         )
 
     def closed(self, event: ev.Closed, now: Now, out: Out) -> None:
-        """A connection closed.  One that was not accepted is ignored."""
+        """Remove the session of a closed connection. A connection that was never accepted is ignored."""
         broker = self._broker
         session = broker.sessions.pop(event.conn, None)
         if session is None:

@@ -41,11 +41,11 @@ class SessionFetch(WaitingFetch, Protocol):
     """A waiting fetch of a session."""
 
     def supersede(self, out: Out) -> None:
-        """The next fetch of the session has arrived: respond at once, without records."""
+        """Respond at once and without records, because the next fetch of the session has arrived."""
 
 
 class WatchedReplica(Protocol):
-    """A partition's leader, as a session knows it."""
+    """The interface of a partition's leader that a fetch session uses to listen for changes."""
 
     @property
     def partition(self) -> TopicPartition: ...
@@ -121,7 +121,8 @@ class FetchSession:
             self.watch(leader, key)
 
     def watch(self, leader: WatchedReplica, key: Key) -> None:
-        """Listen to the leader of a partition, until it reports a change while no fetch waits."""
+        """Register this session as a listener of a partition's leader. It stays registered until the leader reports a
+        change while no fetch is waiting."""
         self.watched[leader.partition] = (leader, key)
         leader.listen(self)
 
@@ -131,7 +132,7 @@ class FetchSession:
         return None if known is None else self.cached.get(known[1])
 
     def poke(self, partition: TopicPartition, out: Out) -> None:
-        """A partition changed: the next fetch checks it, and so do those that wait."""
+        """Mark a changed partition as dirty, so that the next fetch checks it, and notify the waiting fetches."""
         leader, key = self.watched[partition]
         cached = self.cached.get(key)
         if cached is not None:
@@ -169,10 +170,12 @@ class FetchSessions:
         return len(self._by_use)
 
     def open(self, request: FetchRequest, by_id: bool, now: Instant) -> tuple[FetchSession, bool]:
-        """The session of a request, updated by it, and whether the response contains only changes.
+        """Find or create the session of a request, and apply the request to it. Returns the session, and whether the
+        response is incremental.
 
-        A request without a session, or one for which there is no room, gets a temporary session with the number 0.
-        Raises Refused: FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, FETCH_SESSION_TOPIC_ID_ERROR (KIP-516).
+        A request that uses no session, or whose session does not fit into the cache, gets a temporary session with id
+        0.  Raises `Refused` with FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH or
+        FETCH_SESSION_TOPIC_ID_ERROR (KIP-516).
         """
         count = 0
         for topic in request.topics:
@@ -215,8 +218,8 @@ class FetchSessions:
         return session
 
     def _create(self, by_id: bool, count: int, now: Instant) -> FetchSession | None:
-        """A new session.  If there are too many, it replaces the one unused for longest, if that is old enough.  None
-        if there is no room."""
+        """Create a session for `count` partitions. If the cache is full, evict the least recently used sessions that
+        have been idle for `EVICT_AFTER_NS`. Returns None if the session still does not fit."""
         while len(self._by_use) >= self._slots or self.partitions + count > self._partitions_total:
             oldest = next(iter(self._by_use.values()), None)
             if oldest is None or now - oldest.used < EVICT_AFTER_NS:

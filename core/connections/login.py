@@ -42,7 +42,7 @@ RENEW_MS_MIN: Final = 1000
 
 
 class LoginStage(Enum):
-    """What a login waits for."""
+    """The stage of a SASL login. Each value describes what the login waits for in that stage."""
 
     NEW = "a handshake"
     EXCHANGING = "the next message of the mechanism"

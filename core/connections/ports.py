@@ -32,7 +32,7 @@ class AcceptorServices(ImageServices, Protocol):
     access: AccessRules
     throttler: Throttler
     authenticator: "Authenticator | None"
-    """None on a node without TLS, SASL and delegation tokens."""
+    """The node's authenticator, or None if the node uses none of TLS, SASL and delegation tokens."""
 
     def listener_at(self, local: tuple[str, int]) -> tuple[str, bool]:
         """The name of the listener with this address, and whether it is a listener of the controllers."""

@@ -76,7 +76,7 @@ class ServedApi:
         self._counted += self.calls_until_timed
 
     def time_soon(self) -> None:
-        """Time the next call.  The driver asks for this periodically: after a burst, thousands of rare requests would
-        otherwise pass before the next one is timed."""
+        """Select the next call for timing. The driver triggers this periodically: after a burst, thousands of
+        infrequent requests would otherwise pass before the next one is timed."""
         self._counted -= self.calls_until_timed - 1
         self.calls_until_timed = self._stride = 1

@@ -24,12 +24,12 @@ NO_RESPONSE: Chunks = ()
 
 
 Handlers = Mapping[tuple[int, int], ServedApi]
-"""What serves a request, by API key and version."""
+"""Maps an API key and version to the `ServedApi` that handles such requests."""
 
 ANONYMOUS: Final = "User:ANONYMOUS"
 
 TIMED_MAX: Final = 256
-"""The number of timed calls kept until the driver takes them."""
+"""The maximum number of timed calls that are kept until the driver collects them."""
 
 
 class Call:
@@ -172,7 +172,8 @@ class Session:
         """Whether the client authenticated with a delegation token."""
 
     def begin(self, call: Call, out: Out) -> None:
-        """Add a request.  At the bounds the node stops reading from the connection, and TCP slows the client down."""
+        """Add a received request to the queue. If the limit on requests in flight or on backlog bytes is reached, stop
+        reading from the connection, so that TCP slows the client down."""
         calls, backlog = self.calls, self.backlog
         calls.append(call)
         self.last_seen = call.received
@@ -207,7 +208,7 @@ class Session:
         )
 
     def finish(self, call: Call, response: Chunks, out: Out) -> None:
-        """The response to `call` is ready.  Send it, and later ones that are ready, as far as the order allows."""
+        """Store the response to `call`, and send, in request order, all ready responses at the head of the queue."""
         assert call.response is None, "a request is answered once"
         call.response = response
         call.body = None
@@ -227,7 +228,7 @@ class Session:
             backlog.resume_starved(out)
 
     def _release(self, out: Out) -> None:
-        """Let the held calls that need not wait any longer be served, in order."""
+        """Emit `CallUnblocked`, in request order, for each held call that no longer has to wait for an earlier call."""
         pending_apis: set[int] = set()
         for call in self.calls:
             held = self.held.get(call)
@@ -256,8 +257,8 @@ class Session:
         self.backlog.resume_starved(out)
 
     def resume_if_drained(self, out: Out) -> None:
-        """Read from the connection again when at most half of its bound is in use and the backlog has room; otherwise
-        wait for that."""
+        """Resume reading from the connection if at most half of `in_flight_max` requests are in flight and the node's
+        backlog is not full. If only the backlog is full, register to be resumed when it drains."""
         if not self.paused or self.muted_until or len(self.calls) * 2 > self.in_flight_max:
             return
         if self.backlog.full:

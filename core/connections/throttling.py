@@ -32,14 +32,15 @@ if TYPE_CHECKING:
 
 SECOND: Final = 1000 * MS
 DEBT_MAX: Final = 60 * SECOND
-"""Older debt is forgotten: a client that times out and sends again would otherwise never pay it back."""
+"""The longest delay that a client can owe for exceeding a quota. Debt beyond this is forgiven, because a client that
+times out and resends would otherwise never pay it back."""
 
 DELAY_MS_MAX: Final = 2**31 - 1
 NAME_CHARS: Final = 256
 """Clients whose names agree in this many leading characters share one allowance of a default quota."""
 
 MEASURE: Final = "request time is measured"
-"""The note that asks the driver for `Spent` events, or with `wanted=False` no longer does."""
+"""The note that makes the driver start sending `Spent` events, or stop sending them if it has `wanted=False`."""
 
 
 class Meter(Enum):
@@ -108,7 +109,7 @@ class Allowance:
 
 
 class Account:
-    """The allowances of a connection, for one client id and as of one change of the rules."""
+    """The quota allowances of a connection. They are valid for one client id and one version of the quota rules."""
 
     __slots__ = ("allowances", "changes", "client_id")
 
@@ -120,7 +121,7 @@ class Account:
 
 
 class Muted(NamedTuple):
-    """The timer of a connection that is not read from."""
+    """The timer that ends the throttling of a muted connection."""
 
     throttler: Throttler
     session: Session
@@ -131,7 +132,8 @@ class Muted(NamedTuple):
 
 
 class OverRate(NamedTuple):
-    """The timer of a connection from an address that opens too many: it is closed unserved."""
+    """The timer that closes a connection, without serving it, because its address has exceeded its connection creation
+    rate."""
 
     session: Session
 
@@ -236,7 +238,8 @@ class Throttler:
         return self._allowance(key, entity_and_rate, now)
 
     def delay(self, call: Call, until: Instant, out: Out) -> None:
-        """Do not read from the connection of a call before an instant, and say so in its response."""
+        """Mute the connection of a call until the instant `until`, and report the throttle time in the call's
+        response."""
         self._mute(call.session, until, call.received, out)
         call.response_hooks += (_set_throttle_time,)
 

@@ -27,13 +27,16 @@ if TYPE_CHECKING:
     from odradek.core.coordinator.host import HostedShard
 
 BATCH_BYTES: Final = 512 * 1024
-"""Largest batch of a restatement, unless one record is larger: a size that every reader accepts."""
+"""The maximum size of a batch in a restatement (a rewrite of the shard's live records at the end of its log), unless a
+single record is larger. Every reader accepts this size."""
 
 SEGMENT_BYTES: Final = 4 * 1024 * 1024
-"""A restatement closes an active segment of this size, so that compaction can remove what it repeats."""
+"""A restatement first rolls the active segment if it has at least this size, so that compaction can remove the records
+that are rewritten."""
 
 AHEAD_MAX: Final = 10_000
-"""A restatement pauses while this many records are not committed: the records of clients queue behind them."""
+"""A restatement pauses while more than this many records are uncommitted, because the records of clients queue behind
+them."""
 
 
 class HistorySpan:
@@ -118,7 +121,8 @@ class ShardHistory:
         out.note("shard log restated", level="debug", log=log.name, start=since.start, records=log.end - since.start)
 
     def committed(self, high_watermark: Offset, now: Now, out: Out) -> None:
-        """The high watermark moved: delete old segments if compaction must not, or does not, bound the log."""
+        """Handle an advance of the high watermark: delete old segments if compaction is not allowed to bound the log,
+        or is disabled."""
         if self._trim_to is None or high_watermark < self._trim_to[1]:
             return
         log = self._leader.log

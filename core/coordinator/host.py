@@ -42,9 +42,11 @@ delayed by this time, so that loads do not repeat without a pause."""
 
 
 class HostedShard(Protocol):
-    """What a host needs from its shard.  The shard applies its records in the step that hands them out.
+    """The interface that a host needs from its shard. The shard applies its records to its state in the same step in
+    which it emits them.
 
-    A method with a `budget` spends it for its work, and stops when nothing is left; the host calls it again.
+    A method with a `budget` charges its work to the budget, and stops when the budget is used up.  The host then calls
+    it again.
     """
 
     @property
@@ -55,10 +57,11 @@ class HostedShard(Protocol):
         """Process the shard's timers, because `deadline` has come."""
 
     def replayed(self, header: Header, records: list[LogRecord]) -> None:
-        """Take the next records of the log, all of one batch.  Raises `Refused` if one is unreadable."""
+        """Apply the next records of the log, which all belong to one batch. Raises `Refused` if a record is
+        unreadable."""
 
     def loaded(self, budget: Budget, now: Now, out: ShardOut) -> bool:
-        """The log is replayed: prepare to serve.  Returns whether that is complete."""
+        """Prepare to serve requests after the log has been replayed. Returns whether the preparation is complete."""
 
     def committed(self, steps: list[Any], now: Now, out: ShardOut) -> None:
         """Take the next steps for these values of `ShardOut.steps`. The records before them are now committed, however
@@ -135,7 +138,8 @@ class UnconfirmedResponse:
         self.requester.on_shard_response(self.body, out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
-        """Another node may have been the coordinator: the client gets an error and looks up the coordinator again."""
+        """Send the error `code` instead of the response, because another node may have been the coordinator. The client
+        then looks up the coordinator again."""
         self.requester.on_shard_response(self.shard.failed(self.body, code), out)
 
 
@@ -168,7 +172,8 @@ class ShardHost(Generic[S]):
         self.held: deque[HeldResponse] = deque()
         """The responses that wait for the high watermark, oldest first."""
         self.steps: deque[tuple[Offset, list[Any]]] = deque()
-        """Next steps of the shard, each with the offset below which the log must be committed."""
+        """The follow-up actions of the shard, each with the offset that the high watermark must reach before it
+        runs."""
         self.shard = self._fresh_shard()
         self.history = self._history(HistorySpan(leader.log.end))
         self.loading = False
@@ -310,7 +315,7 @@ class ShardHost(Generic[S]):
         return now.mono + self._broker.config.offsets_commit_timeout_ms * MS
 
     def _run_committed_steps(self, now: Now, out: Out) -> None:
-        """Let the shard take the next steps whose records are committed."""
+        """Pass to the shard the follow-up actions whose records are now committed, and perform its output."""
         due: list[Any] = []
         while self.steps and self.steps[0][0] <= self.leader.high_watermark:
             due += self.steps.popleft()[1]

@@ -60,6 +60,7 @@ class ShardHosts(Generic[S]):
         return host
 
     def host_at(self, leader: Leader) -> ShardHost[S] | None:
-        """The shard of a partition; None for a partition of another topic, or if its shard is not open yet."""
+        """Return the host of the leader's shard, or None if the partition belongs to another topic or its shard is not
+        open yet."""
         host = self.hosts.get(leader.partition.partition)
         return host if host is not None and host.leader is leader else None

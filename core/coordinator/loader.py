@@ -140,7 +140,8 @@ class ShardLoader:
             replay.next, replay.until = self.checkpoint.start, log.end
 
     def broke(self, why: str, now: Now, out: Out) -> None:
-        """The log cannot be replayed: the shard stays closed, because serving would lose committed state."""
+        """Stop loading and quarantine the log, because it cannot be replayed. The shard stays closed, since serving
+        would lose committed state."""
         self.stop()
         out.note("shard cannot be loaded", shard=self._host.name, level="error", why=why)
         self._host.leader.log.quarantine(why, out)

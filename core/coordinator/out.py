@@ -86,7 +86,7 @@ class ShardOut:
         self.acts.append(ShardAppend(records, timestamp, replies, undo, producer))
 
     def note(self, text: str, **fields: Any) -> None:
-        """Emit a `Note`: log line, metric and coverage mark in one."""
+        """Emit a `Note`, which serves as a log line, as a metric, and as a coverage mark for the simulator."""
         self.notes.append(Note(text, fields))
 
 
@@ -106,5 +106,5 @@ class Budget:
         self.left = left
 
     def spend(self, records: int, size: int = 0) -> None:
-        """Count records, or other items of similar cost, with `size` bytes together."""
+        """Charge the budget for `records` records, or other items of similar cost, with a total of `size` bytes."""
         self.left -= work_of(records, size)

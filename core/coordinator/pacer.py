@@ -49,7 +49,7 @@ class Pacer:
         self.jobs.pop(job, None)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Spend what is left of the budget of this instant."""
+        """Run slices of the queued jobs until the budget of this turn is used up."""
         budget, jobs = self._budget, self.jobs
         if now.mono != self._at:
             self._at, budget.left = now.mono, self._per_step
@@ -67,7 +67,8 @@ class Pacer:
 
 
 class DiscardedTables:
-    """A job that empties tables: freeing a million objects at once would take too long."""
+    """A job that empties discarded dictionaries in slices, because freeing a million objects at once would take too
+    long."""
 
     __slots__ = ("_tables",)
 

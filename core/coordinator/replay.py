@@ -27,8 +27,8 @@ class Sink(Protocol):
     """The machine whose state is rebuilt."""
 
     def replayed(self, batch: memoryview, header: Header, first: Offset, now: Now) -> None:
-        """Take the next batch; its records before `first` are deleted.  Raises `Refused` when the batch is
-        unreadable."""
+        """Apply the next batch, except its records below the offset `first`, which are deleted. Raises `Refused` if the
+        batch is unreadable."""
 
     def finished(self, now: Now, out: Out) -> None:
         """Handle the end of the replay: every batch was passed to `replayed`."""
@@ -92,7 +92,7 @@ class Replay:
         self.read_next(now, out)
 
     def stop(self) -> None:
-        """Hand over nothing more: the state is no longer needed."""
+        """Stop the replay, because the state is no longer needed. The sink receives no more batches."""
         self._stopped = True
         self._broker.timers.cancel(self)
 

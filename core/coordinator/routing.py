@@ -19,7 +19,8 @@ def java_hash(text: str) -> int:
 
 
 _cached_hash = lru_cache(4096)(java_hash)
-"""Every request of a group needs the hash of its id, and a transaction needs it five times."""
+"""`java_hash` with a cache. Every request of a group needs the hash of its id, and a transaction needs it five
+times."""
 
 
 def _hash(text: str) -> int:
@@ -37,7 +38,7 @@ def shard_of(group_id: str, shards: int) -> int:
 
 
 def txn_shard_of(txn_id: str, shards: int) -> int:
-    """The partition of `__transaction_state` that contains this id: by the absolute value of the hash, with 0 for the
-    one value that has none (Kafka's `Utils.abs`)."""
+    """Return the partition of `__transaction_state` that contains this transactional id. Like Kafka's `Utils.abs`, it
+    uses the absolute value of the hash, and 0 for the hash -2**31."""
     value = _hash(txn_id)
     return (min(value, (1 << 32) - value) & 0x7FFFFFFF) % shards

@@ -196,7 +196,7 @@ class Broker:
         self.authorizer = Authorizer(config, limits, self.access)
         self.throttler = Throttler(config, limits, self.access, self.timers, self.sessions)
         self.clocked: list[Clocked] = [store.committer, self.links]
-        """Machines that are so often busy that they have a deadline of their own."""
+        """The machines that are busy so often that they keep their own `deadline` instead of using `timers`."""
         self.scheduler = Scheduler(limits, self.clocked)
         """The scheduler for work that takes too long for one step."""
         self.topics: dict[str, Topic] = {}
@@ -321,8 +321,8 @@ class Broker:
         return leader if registration is not None and not registration.fenced else self.config.node_id
 
     def address_for(self, session: Session) -> tuple[str, int]:
-        """The address of this node for clients of this connection: the advertised one, else the one that they connected
-        to."""
+        """Return the address at which clients of this connection should reach this node: the listener's advertised
+        address or, if there is none, the local address of the connection."""
         return self.advertised.get(session.listener, session.local)
 
     # Answering ---------------------------------------------------------------------------------------------------
@@ -408,7 +408,8 @@ class Broker:
             self._readers.pop(ticket, None)
 
     def reader_of(self, ticket: int) -> FileReader | None:
-        """The machine that waits for a read that is complete; None if it no longer waits."""
+        """Remove and return the machine that waits for the completed read `ticket`, or return None if it no longer
+        waits."""
         return self._readers.pop(ticket, None)
 
 

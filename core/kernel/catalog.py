@@ -223,7 +223,8 @@ class Catalog:
         return next((hooks for hooks in self._hooks if hooks.owns(record)), None)
 
     def _apply_topic(self, topic_image: Described, changed: Iterable[int] | None, now: Now, out: Out) -> None:
-        """Give the changed partitions, or all, their roles here, then make the topic visible to clients."""
+        """Apply the roles (leader or follower) of this node for the `changed` partitions, or for all partitions if it
+        is None. Then make the topic visible to clients."""
         broker = self._broker
         config = self.config_of(topic_image.name)
         topic = broker.topics_by_id.get(topic_image.topic_id)
@@ -416,8 +417,8 @@ class Catalog:
             self._broker.replicas.throttle(TopicPartition(topic.id, index), index in leading, index in following)
 
     def _configure_log(self, log: Log, config: LogConfig, now: Now) -> None:
-        """Apply the settings of one log.  Bytes that a weaker durability left unsynced are synced as the new one
-        requires."""
+        """Apply new settings to a log. Bytes that were left unsynced under a weaker durability setting are synced as
+        the new setting requires."""
         log.configure(config, now)
         if log.quarantined:
             return

@@ -38,7 +38,9 @@ class RemoteStorage(Protocol):
         """Propose a new log start offset for DeleteRecords.  Raises `Refused` as `Log.advance_start` does."""
 
     def lookup(self, log: Log, target: WallMs | None, upto: Offset) -> RecordSearch:
-        """As `Log.by_time`, or without a `target` as `Log.by_max_time`."""
+        """Create a search, over remote and local records below `upto`, for the first record with a timestamp of at
+        least `target` (like `Log.by_time`). If `target` is None, it finds the record with the largest timestamp (like
+        `Log.by_max_time`)."""
 
     def end_of_epoch(self, log: Log, epoch: int) -> tuple[int, Offset]:
         """As `Log.end_of_epoch`, but also for an epoch that ends before the local start."""

@@ -99,7 +99,7 @@ class Life:
         return None if self._broker_registration is None else self._broker_registration.request.incarnation_id
 
     def is_current(self) -> bool:
-        """Whether the image has all that was committed before this process started."""
+        """Whether the metadata image contains everything that was committed before this process started."""
         broker = self._broker
         if self._controller_registration is not None:
             return self._controller_registration.is_in_image or broker.metadata.controller is not None
@@ -168,8 +168,8 @@ class Life:
     # The cluster -------------------------------------------------------------------------------------------------
 
     def directory_ready(self, fact: log_facts.DirectoryReady, now: Now, out: Out) -> None:
-        """Appends may begin: take part in the quorum, and register as a broker.  From this note on the driver accepts
-        connections on the quorum's listeners."""
+        """Join the quorum and start the node's registration, now that the data directory accepts appends. The note
+        `JOINING_QUORUM` makes the driver accept connections on the controller listeners."""
         self.stage = Stage.JOINING
         broker = self._broker
         if BROKER_ROLE in broker.config.process_roles:
@@ -191,8 +191,9 @@ class Life:
             self._ready(out)
 
     def joined(self, now: Now, out: Out) -> None:
-        """This broker is registered and not fenced (see `BrokerHost`): its partitions get their roles.  Called again
-        after each new registration.  A node that was asked to stop before it was ready does not become ready."""
+        """Apply the roles of this broker's partitions, now that it is registered and unfenced (see `BrokerHost`). This
+        is called again after each new registration. A node that began to stop before it was ready does not become
+        ready."""
         broker = self._broker
         if self.stage is Stage.STOPPING and not broker.ready:
             return
@@ -224,8 +225,8 @@ class Life:
         out.note(READY, cluster_id=broker.cluster_id, node_id=broker.config.node_id, clean=self.clean)
 
     def publish(self, records: tuple[Metadata, ...], now: Now, out: Out) -> None:
-        """Metadata is committed (see `Publisher`).  A broker that is stopping applies it too: it must not write to
-        partitions that other brokers lead by now."""
+        """Apply committed metadata records (see `Publisher`). A stopping broker applies them too, because it must not
+        write to partitions that other brokers now lead."""
         broker = self._broker
         if broker.ready and self._broker_registration is not None:
             self._catalog.publish(records, now, out)

@@ -103,13 +103,13 @@ def _compaction_config(topic: TopicConfig) -> CompactionConfig:
 
 
 def metadata_log_config() -> LogConfig:
-    """The metadata log: always synced, never deleted by age (KAFKA-14238)."""
+    """Return the settings of the metadata log, which is always synced and never deleted by age (KAFKA-14238)."""
     return LogConfig(durability=Durability.SYNC, deletes=False, system=True, file_delete_delay_ms=0)
 
 
 def bounded_by(limits: Limits, config: BrokerConfig) -> Limits:
-    """The bounds in force: those of the code, reduced by Kafka's settings; -1 in a setting means no bound.  A total
-    that is set replaces that of the code.
+    """Return the effective limits: `limits`, lowered by Kafka's settings in `config`, where -1 means unlimited. A
+    `limits.*` setting that is set explicitly replaces the built-in value.
 
     Settings that may change while the broker runs (`max.connections`) are applied where they are used.
     """

@@ -69,7 +69,7 @@ class Checked:
         self.newer: tuple[Instant, Offset] = (BEFORE_ALL, AFTER_ALL_OFFSETS)
         """(Instant, offset): everything from this offset on was written at this instant or later."""
         self.older = self.newer
-        """The value of `newer` before the current one."""
+        """The previous value of `newer`."""
         self.ranges: list[CheckedRange] = []
         """The most recently checked ranges, the newest last."""
 
@@ -119,10 +119,12 @@ class Checked:
 def read(
     log: Log, offset: Offset, max_bytes: int, upto: Offset, at_least_one: bool, since: Instant, whole: bool = True
 ) -> Slice | Probe | Unchecked:
-    """As `reader.read`, but only bytes that were written or checked at `since` or later.
+    """Read batches like `reader.read`, but return only bytes that were written, or had their CRCs checked, at `since`
+    or later.
 
-    Returns `Unchecked` for the next part that must be checked first.  If `whole` is False, the part that is checked
-    already is returned instead.  Records before the local start are read from the tier (`RemoteRecords.read`).
+    If some bytes must be checked first, returns an `Unchecked` for the next such part.  If `whole` is False, the part
+    that is already checked is returned instead.  Records below the local log start offset are read from the tier
+    (`RemoteRecords.read`).
     """
     if offset < log.start and log.remote is not None and offset >= log.earliest:
         return log.remote.read(log, offset, max_bytes, upto, at_least_one, since)
@@ -151,7 +153,8 @@ def read(
 
 
 def learn(log: Log, unchecked: Unchecked, data: bytes, now: Now, out: Out) -> None:
-    """Remember that these bytes are intact, or quarantine the log."""
+    """Check the bytes that were read for `unchecked`. Record the range as checked if they are intact, and otherwise
+    quarantine the log."""
     if is_stale(log, unchecked):
         return
     why = damage(log, unchecked, data)

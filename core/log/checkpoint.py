@@ -27,7 +27,8 @@ if TYPE_CHECKING:
 
 NEXT_FRAME: Final = -1
 PIECE_BYTES_MAX: Final = MIB
-"""A piece ends with the log whose description reaches this size."""
+"""The size at which a piece of the new journal ends. The description of the log that reaches this size is still
+included."""
 
 
 class Checkpoint:
@@ -46,9 +47,10 @@ class Checkpoint:
         self._waiting = 0
         """Number of files being synced."""
         self._piece = 0
-        """Sequence of the frame with the last piece."""
+        """The sequence number of the journal frame that holds the latest piece."""
         self._certified_by = 0
-        """Sequence of the frame with the last certificates; 0 before it, NEXT_FRAME when it was refused."""
+        """The sequence number of the journal frame that holds the last certificates. It is 0 before that frame is
+        written, and `NEXT_FRAME` if its write was refused."""
 
     def begin(self, out: Out) -> None:
         self._recorder.begin()
@@ -100,7 +102,7 @@ class Checkpoint:
             self._certified_by = NEXT_FRAME
 
     def frame_synced(self, out: Out) -> None:
-        """Another frame of the journal is durable."""
+        """Handle a journal frame that has become durable: write the next piece if the previous piece is now durable."""
         if self._undescribed and self._piece <= self._recorder.synced:
             self._put_piece(out)
 

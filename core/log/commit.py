@@ -60,7 +60,8 @@ DESCRIPTION_BYTES: Final = 128
 """The approximate size of the journal entry that describes a log with one segment."""
 
 DESCRIPTION_SHARE: Final = 512
-"""A checkpoint that only shortens recovery waits for this many times the bytes that the last one wrote."""
+"""A checkpoint whose only purpose is to shorten recovery waits until the appended bytes reach this multiple of the
+bytes that the previous checkpoint wrote."""
 
 
 class Committer:
@@ -120,11 +121,11 @@ class Committer:
         self.round: Round | None = None
         self.rounds = 0
         self.batches = 0
-        """Batches that all rounds so far made durable, or are about to."""
+        """The total number of batches that commit rounds have made durable, including those of the round in flight."""
         self.removing = 0
         """Number of file removals in flight."""
         self.deleted_log_removals: dict[str, int] = {}
-        """The removals in flight that belong to deleted logs, by log name."""
+        """The number of file removals in flight for each deleted log, by log name."""
         self.recreated: dict[str, Log] = {}
         """New logs that take no appends yet, because files of a deleted log of the same name are still to be
         removed."""
@@ -141,7 +142,7 @@ class Committer:
         """While closing: whether to write the clean-shutdown marker."""
         self.closing_frame = 0
         self.unfinished: list[Log] = []
-        """While closing: logs that may still delay it."""
+        """During shutdown, the logs that may still delay the closing of the directory."""
 
     # Calls from the logs (see `LogDirectory` in log.py) ------------------------------------------------------------
 
@@ -172,8 +173,8 @@ class Committer:
             self.checkpoint.steady(name, out)
 
     def add_log(self, log: Log, now: Now) -> None:
-        """Add a new log.  If its name was used before (a replica was moved away and is back), it takes no appends until
-        the old files are removed."""
+        """Add a new log. If a deleted log had the same name (a replica was moved away and back), the new log accepts no
+        appends until the old files are removed."""
         self.recorder.expedite_removals(log, now)
         if log.name in self.recorder.dropped:
             log.cutting += 1
@@ -275,8 +276,8 @@ class Committer:
     # Rounds --------------------------------------------------------------------------------------------------------
 
     def settle(self, now: Now, out: Out) -> None:
-        """Begin a round if one is due.  Call it once at the end of each step; it is cheap when there is nothing to
-        do."""
+        """Begin a commit round if one is due. Call this once at the end of each step; it is cheap when there is nothing
+        to do."""
         if not self.refusal or self.closing:
             if self.dirty and self.round is None and not (self.has_large_append and self._postpones(now)):
                 self._begin_round(now, out)
@@ -360,7 +361,7 @@ class Committer:
             self._end_round(current, now, out)
 
     def _end_round(self, current: Round, now: Now, out: Out) -> None:
-        """The whole round is synced: move `durable` of its logs."""
+        """Finish a commit round whose syncs are all complete: advance the `durable` offset of its logs."""
         self.round = None
         for log, generation, covered, end in current.parts:
             if log.generation != generation or self.logs.get(log.name) is not log:
@@ -382,8 +383,8 @@ class Committer:
     # The journal ---------------------------------------------------------------------------------------------------
 
     def begin_journal(self, old: list[FileName], out: Out) -> None:
-        """Begin a new journal that describes every log.  The old ones are removed when every file is durable by
-        itself."""
+        """Begin a new journal that describes every log. The `old` journals are removed once every file that they cover
+        has itself been synced."""
         self.since_checkpoint = self.unscanned = 0
         self.journal_overdue = False
         self.checkpoint = Checkpoint(self.recorder, old)
@@ -412,8 +413,8 @@ class Committer:
         return sequence
 
     def _run_deferred(self, now: Now, out: Out) -> None:
-        """Perform the removals and truncations that the journal holds durably and that are due.  On a full disk none
-        waits for its time: the operator may have deleted these records to make room."""
+        """Perform the due removals and truncations of files that the journal has durably recorded. On a full disk their
+        delays are skipped, because the operator may have deleted these records to free space."""
         for removal in self.recorder.deferred.take(now.mono, early=self.fullness.scarce):
             removed = sum(isinstance(effect, Remove) and type(effect.then) is Removed for effect in removal.effects)
             out.effects += removal.effects
@@ -467,7 +468,8 @@ class Committer:
         self._expedite_cut(log)
 
     def _expedite_cut(self, log: Log) -> None:
-        """A flush counts only when the journal holds the log's last truncation, so that frame must not wait."""
+        """Make the next journal frame urgent if the log uses flushes and has a truncation that is not yet in a frame. A
+        flush counts only once the journal holds the log's last truncation."""
         if log.config.flushes and self.recorder.pending_cuts.get(log.name) == 0:
             self.recorder.urgent = True
 
@@ -573,8 +575,8 @@ class Committer:
                 log.store_index(segment, out)
 
     def _is_delayed(self, waits: Callable[[Log], bool]) -> bool:
-        """Whether a log still delays the shutdown.  A log that no longer does is not checked again: nothing is appended
-        to it."""
+        """Return whether any log still delays the shutdown, according to the predicate `waits`. A log that no longer
+        delays it is not checked again, because nothing more is appended to it."""
         unfinished = self.unfinished
         while unfinished and (unfinished[-1].quarantined or not waits(unfinished[-1])):
             unfinished.pop()

@@ -27,7 +27,8 @@ if TYPE_CHECKING:
 SEARCHED_RECORDS_MAX: Final = 1_000_000
 
 SLICE_BYTES_MIN: Final = 8192
-"""If the ranges to send are smaller on average, they are copied: that costs less than a system call for each."""
+"""If the file ranges to send average fewer bytes than this, they are copied into one buffer, which is cheaper than a
+system call for each."""
 
 
 class SelectedBatches(NamedTuple):
@@ -86,15 +87,16 @@ class CompactedRead:
         return self._pending_read
 
     def begins_inside(self, probe: Probe | Unchecked, data: bytes) -> bool:
-        """Whether the consumer's offset is inside the first batch, and records are missing there."""
+        """Return whether the consumer's fetch offset lies inside the first batch of `data`, and compaction has removed
+        records from that batch."""
         if probe is not self._pending_read or len(data) < HEADER_BYTES:
             return False
         header = parse(data)
         return header.base_offset < self.offset and header.count > 0 and thin.is_thinned(header)
 
     def learn(self, probe: Probe | Unchecked, data: bytes, reaches: bool = True) -> None:
-        """Choose among the batches that the log has just checked.  `reaches` is the result of `reaching`, if the
-        consumer `begins_inside`."""
+        """Select the batches to send from the bytes whose CRCs the log has just checked. If `begins_inside` was true,
+        pass the result of `reaching` as `reaches`; the first batch is skipped if it is False."""
         pending = self._pending_read
         if pending is None or probe is not pending or self.log.quarantined or checked.is_stale(self.log, pending):
             return
@@ -126,8 +128,8 @@ class CompactedRead:
 
 
 def reaching(batch: bytes, offset: Offset) -> Sliced[bool]:
-    """Whether a batch that begins before the consumer's offset still has a record for it (KAFKA-5443).  True also if
-    its records are too many, or cannot be read."""
+    """Compute whether a batch that begins before the consumer's fetch offset still has a record at or after that offset
+    (KAFKA-5443). The result is also True if the batch has too many records to search, or cannot be decoded."""
     if parse(batch).count > SEARCHED_RECORDS_MAX:
         return True
     try:

@@ -13,13 +13,14 @@ class Durability(IntEnum):
     """The durability of a log determines what an acknowledgement waits for on this node."""
 
     SYNC = 0
-    """Written and synced, by group commit."""
+    """An append is acknowledged after it has been written and synced by group commit."""
 
     REPLICATED = 1
-    """Written to the page cache; synced in the background, at checkpoints."""
+    """An append is acknowledged once it is in the page cache. It is synced in the background, at checkpoints."""
 
     INTERVAL = 2
-    """Written to the page cache; synced in the background, at most `flush_ms` later."""
+    """An append is acknowledged once it is in the page cache. It is synced in the background, at most `flush_ms`
+    later."""
 
 
 SYNC: Final = Durability.SYNC

@@ -109,8 +109,8 @@ def _roll_back_producers(log: Log, to: Offset, now: Now, out: Out) -> None:
 
 
 def _emit(log: Log, effects: list[Effect], was_durable: bool, now: Now, out: Out) -> None:
-    """Truncate the files: at once if none of the removed bytes was ever proven durable, else when the journal records
-    it."""
+    """Emit the effects that truncate the files. If any of the removed bytes was proven durable, they are deferred until
+    the journal has recorded the truncation."""
     if was_durable:
         log.cutting += 1
         log.directory.recorder.defer(log, effects, now)
@@ -163,7 +163,8 @@ def _cut_segment(log: Log, segment: Segment, position: int, to: Offset, effects:
 
 
 def _reopen(log: Log, segment: Segment, effects: list[Effect]) -> None:
-    """New batches will follow those in the index file: remove the file, and keep the index in memory."""
+    """Prepare a closed segment for further appends: remove its index file, which would become outdated, and keep its
+    index in memory."""
     log.directory.indexes.forget(log.name, [segment])
     if segment.index_stored:
         _remove(segment.index_file, effects)

@@ -34,34 +34,34 @@ class DeferredRemovals:
     def __init__(self) -> None:
         self._number = 0
         self._counts: dict[str, int] = {}
-        """The number of waiting items of each log that has any."""
+        """The number of queued removals by log name, for the logs that have any."""
         self._unrecorded: list[DeferredRemoval] = []
-        """Items that no frame records yet."""
+        """Removals that are not yet recorded in any journal frame."""
         self._frames: dict[int, list[DeferredRemoval]] = {}
-        """Items whose frame is not synced yet, by its sequence."""
+        """Removals whose journal frame is not synced yet, by the frame's sequence number."""
         self._ready: list[DeferredRemoval] = []
-        """A heap of the items that the journal holds durably."""
+        """A heap of the removals that the journal has durably recorded, ordered by their due time."""
         self.deadline: Instant | None = None
-        """When `take` returns something next.  Items that the journal does not hold yet have no time: they wait for its
-        sync."""
+        """The next time at which `take` will return a removal, or None. Removals that are not yet durable in the
+        journal do not count, because they wait for its sync."""
 
     def __len__(self) -> int:
         return len(self._unrecorded) + len(self._ready) + sum(len(items) for items in self._frames.values())
 
     def add(self, due: Instant, name: str, effects: tuple[Effect, ...], cutting: bool = False) -> None:
-        """Add an item, which the next frame will record."""
+        """Queue a removal or truncation for the log `name`. The next journal frame will record it."""
         self._number += 1
         self._counts[name] = self._counts.get(name, 0) + 1
         self._unrecorded.append(DeferredRemoval(due, self._number, name, effects, cutting))
 
     def has(self, name: str) -> bool:
-        """Whether an item of this log is waiting."""
+        """Return whether a removal is queued for the log `name`."""
         return name in self._counts
 
     def withdraw(self, name: str) -> list[DeferredRemoval]:
-        """Take out all items of this log, in the order in which they were added.
+        """Dequeue and return all removals of the log `name`, in the order in which they were added.
 
-        O(1) if there are none, else O(all waiting items).
+        This takes O(1) if there are none, and otherwise time linear in the number of all queued removals.
         """
         if self._counts.pop(name, 0) == 0:
             return []
@@ -96,7 +96,8 @@ class DeferredRemovals:
         self.deadline = self._ready[0].due if self._ready else None
 
     def take(self, now: Instant, early: bool = False) -> list[DeferredRemoval]:
-        """Take out the items that are due, in order; with `early` also those whose time has not come."""
+        """Dequeue and return, in order, the durably recorded removals that are due. With `early`, also return those
+        that are not due yet."""
         due = []
         while self._ready and (early or self._ready[0].due <= now):
             item = heappop(self._ready)

@@ -29,8 +29,8 @@ class Epochs:
         return tuple(zip(self.epochs, self.starts, strict=True))
 
     def assign(self, epoch: int, start: Offset) -> None:
-        """Let `epoch` begin at `start`.  Does nothing if this epoch or a newer one is known.  Replaces epochs without
-        records."""
+        """Record that the leader epoch `epoch` begins at the offset `start`, replacing any epochs that have no records.
+        Does nothing if this epoch or a newer one is already known."""
         if epoch <= self.latest:
             return
         assert epoch >= 0, epoch
@@ -47,18 +47,19 @@ class Epochs:
         return self.epochs[i] if i >= 0 else NO_EPOCH
 
     def around(self, offset: Offset) -> tuple[int, Offset]:
-        """(The epoch of the record at `offset`, or -1 as in `at`; the offset where the next epoch begins)."""
+        """Return the epoch of the record at `offset` (-1 if it is older than all known epochs), and the offset at which
+        the next epoch begins (`AFTER_ALL_OFFSETS` if there is none)."""
         i = bisect_right(self.starts, offset)
         ends = self.starts[i] if i < len(self.starts) else AFTER_ALL_OFFSETS
         return (self.epochs[i - 1] if i > 0 else NO_EPOCH), ends
 
     def end_offset_for(self, epoch: int, log_end: Offset) -> tuple[int, Offset]:
-        """(Largest epoch <= `epoch`, the offset where it ends), as OffsetForLeaderEpoch answers; (-1, -1) if it is
-        unknown.
+        """Return the largest known epoch <= `epoch` and its end offset, as in an OffsetForLeaderEpoch response, or (-1,
+        -1) if the epoch is unknown.
 
-        An epoch newer than the latest is unknown.  The latest one ends at the log's end.  An epoch older than all known
-        ones ends where the first known one begins (KIP-101; KIP-279: the largest epoch <= the requested one, not only
-        that one).
+        An epoch newer than the latest is unknown.  The latest epoch ends at `log_end`.  An epoch older than all known
+        epochs ends where the first known epoch begins (KIP-101).  KIP-279 specifies the largest epoch <= the requested
+        one, instead of an exact match.
         """
         if epoch == NO_EPOCH or not self.epochs or epoch > self.latest:
             return NO_EPOCH, NO_OFFSET
@@ -70,11 +71,10 @@ class Epochs:
         return self.epochs[i - 1], self.starts[i]
 
     def agreed_end(self, epoch: int, end: Offset, log_end: Offset) -> Offset:
-        """The offset up to which this log agrees with one whose largest epoch <= ours is `epoch` and ends at `end`
-        (KIP-279).
+        """Return the offset up to which this log agrees with the leader's log (KIP-279). `epoch` is the leader's
+        largest epoch <= our latest epoch, and `end` is its end offset at the leader.
 
-        If that epoch is unknown here, the logs may agree on the whole of the largest smaller one, and on nothing after
-        it.
+        If this log does not have `epoch`, the logs can agree at most up to the end of this log's largest smaller epoch.
         """
         known, known_end = self.end_offset_for(epoch, log_end)
         return end if known == NO_EPOCH else min(end, known_end)
@@ -95,7 +95,7 @@ class Epochs:
         self.starts[0] = start
 
     def cut_all(self) -> None:
-        """The log was emptied."""
+        """Remove all epochs, because the log was emptied."""
         self.epochs.clear()
         self.starts.clear()
         self.latest = NO_EPOCH

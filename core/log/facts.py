@@ -14,16 +14,18 @@ class LogMoved(NamedTuple):
 
 
 class StartKept(NamedTuple):
-    """`kept_start` of this log moved: after a power cut the log begins there or later."""
+    """A new start offset of the log `name` has become durable (`Log.kept_start`): after a power cut, the log begins at
+    that offset or later."""
 
     name: str
 
 
 class AppendsUndone(NamedTuple):
-    """The disk is full: every append of this log from offset `to` on is undone.  Answer with KAFKA_STORAGE_ERROR.
+    """The disk is full, and every append to this log from offset `to` onward has been undone. The affected requests
+    must get KAFKA_STORAGE_ERROR.
 
-    A crash before the file is truncated may restore these records: the error says that the append failed, not that the
-    records are absent.
+    A crash before the file is truncated may restore these records, so the error means that the append failed, not that
+    the records are absent.
     """
 
     name: str
@@ -37,8 +39,8 @@ class SpaceChanged(NamedTuple):
 
 
 class LogQuarantined(NamedTuple):
-    """Corruption or a read error below the durable boundary: this log is neither served nor truncated, only replicated
-    again."""
+    """The log has corruption or a read error in bytes that were durable. It is neither served nor truncated, and can
+    only be replicated again."""
 
     name: str
     why: str
@@ -67,4 +69,5 @@ class DirectoryFailed(NamedTuple):
 
 
 class DirectoryClosed(NamedTuple):
-    """Everything is durable, and the clean-shutdown marker is written if the logs are whole: the node can halt."""
+    """The data directory is closed, and the node can halt. Everything is durable, and the clean-shutdown marker has
+    been written unless the logs may lack records."""

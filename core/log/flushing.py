@@ -34,7 +34,7 @@ class FlushTimes:
         self._prune()
 
     def take(self, now: Instant) -> list[str]:
-        """Take out the logs that are due, the earliest first."""
+        """Dequeue and return the names of the logs whose flush is due, earliest first."""
         due = []
         while self._heap and self._heap[0][0] <= now:
             at, name = heappop(self._heap)

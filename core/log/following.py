@@ -78,8 +78,8 @@ def _checked(log: Log, buffer: memoryview) -> list[Header]:
 
 
 def stage(log: Log, header: Header, batch: memoryview, now: Now, out: Out) -> None:
-    """Add a checked batch to a log that `is_ready`; `Log.write_staged` must follow.  If it is larger than a segment
-    should be, it gets a segment of its own."""
+    """Stage a validated batch in a log for which `is_ready` is true. The caller must then call `Log.write_staged`. A
+    batch that exceeds the segment size gets a segment of its own."""
     segment, size, end = log.active, len(batch), header.next_offset
     if segment is None or log.must_roll(segment, header, size, now):
         log.write_staged(out)

@@ -77,19 +77,21 @@ class Index:
         return IndexEntry(self.offsets[i], self.positions[i], self.times[i])
 
     def floor(self, offset: Offset) -> IndexEntry:
-        """The last entry that is not after the batch that holds `offset`."""
+        """Return the last index entry at or before the batch that holds `offset`."""
         i = bisect_right(self.offsets, offset) - 1
         assert i >= 0, offset
         return self.entry(i)
 
     def floor_position(self, position: int, offset: Offset) -> tuple[int, Offset]:
-        """The last boundary that is <= `position` and whose offset is <= `offset`: (position, offset)."""
+        """Return (position, offset) of the last index entry whose position is <= `position` and whose offset is <=
+        `offset`."""
         i = min(bisect_right(self.positions, position), bisect_right(self.offsets, offset)) - 1
         assert i >= 0, (position, offset)
         return self.positions[i], self.offsets[i]
 
     def before_time(self, time: WallMs) -> IndexEntry:
-        """The last entry that has no record of `time` or later before it."""
+        """Return the last index entry before which all records have timestamps below `time`. A search for `time` can
+        start there."""
         return self.entry(max(0, bisect_left(self.times, time) - 1))
 
     def at_position(self, position: int) -> IndexEntry:
@@ -97,7 +99,8 @@ class Index:
         return self.entry(bisect_right(self.positions, position) - 1)
 
     def take(self, stored: "Index") -> None:
-        """Take over the entries of an index file.  Entries after its last one stay."""
+        """Replace this index's entries with those of `stored`, which was read from an index file. Entries beyond the
+        last stored entry are kept."""
         i = bisect_right(self.positions, stored.positions[-1])
         self.offsets = stored.offsets + self.offsets[i:]
         self.positions = stored.positions + self.positions[i:]
@@ -124,7 +127,7 @@ def encode(summary: Summary, index: Index) -> bytes:
 
 
 def decode(data: bytes) -> tuple[Summary, Index] | None:
-    """The content of an index file; None if it is torn, damaged or no index."""
+    """Decode an index file into its summary and index. Returns None if the data is torn, damaged, or not an index."""
     if len(data) < _HEAD.size + ENTRY_BYTES + _CRC.size or data[:4] != _MAGIC:
         return None
     body = memoryview(data)[: -_CRC.size]

@@ -43,7 +43,8 @@ class IndexCache:
         """The bound on `size`, in bytes."""
         self.size = 0
         self._entries: dict[tuple[str, Offset], tuple[Segment, int]] = {}
-        """(Segment, bytes of its index when it was added), in the order of the clock's hand."""
+        """Maps (log name, base offset) to the segment and the size of its index when it was added, in the order in
+        which the CLOCK eviction algorithm visits them."""
         self.landmarks: dict[LandmarkKey, Landmark] = {}
         """The results of recent reads, the oldest first. Those of truncated or deleted segments match no key any
         more."""

@@ -38,7 +38,7 @@ class Inventory:
         return file in self._sizes
 
     def __getitem__(self, file: FileName) -> int:
-        """The size; KeyError when there is no such file."""
+        """Return the size of the file in bytes. Raises `KeyError` if there is no such file."""
         return self._sizes[file]
 
     def get(self, file: FileName, missing: int = 0) -> int:
@@ -74,7 +74,7 @@ class Inventory:
 
     @property
     def logs(self) -> tuple[str, ...]:
-        """Directories with files of a log in them."""
+        """The names of the subdirectories that contain segment or index files."""
         return tuple(self._by_log)
 
     def of(self, name: str) -> tuple[FileName, ...]:

@@ -87,9 +87,10 @@ class Parsed(NamedTuple):
     has_gap: bool
     """Whether whole frames follow a frame that is not whole."""
     damaged: bool = False
-    """A frame is not whole although a later one says that it was durable: no crash explains that."""
+    """Whether a frame is broken although a later frame records it as durable. A crash cannot cause this."""
     garbled: bool = False
-    """There are other bytes than whole frames and the beginning of one: a killed process does not explain that."""
+    """Whether the journal has bytes other than complete frames and the beginning of one more frame. Killing the process
+    cannot cause this."""
     headless: bool = False
     """The journal does not begin with a whole frame."""
 
@@ -98,12 +99,14 @@ JOURNAL_NAME: Final = re.compile(r"journal/(\d{20})-([0-9a-f]{16})")
 
 
 def journal_file(journal_id: int, salt: int) -> FileName:
-    """The name contains the salt, so that a damaged first frame can be told from a torn one."""
+    """Return the file name of a journal. The name contains the salt, so that a damaged first frame can be distinguished
+    from a torn one."""
     return f"journal/{journal_id:020}-{salt:016x}"
 
 
 def certificate(name: str, base: Offset, mark: Mark, epoch: int) -> JournalEntry:
-    """The proof that a file is durable up to `mark`: end offset, last batch's position and CRC, leader epoch."""
+    """Build a CERTIFICATE entry, which records that a segment is durable up to `mark`. It holds the end offset, the
+    position and CRC of the last batch, and the leader epoch."""
     data = _CERTIFICATE.pack(mark.end, mark.last_at, mark.last_crc, epoch)
     return JournalEntry(CERTIFICATE, name, base, mark.position, data)
 
@@ -114,8 +117,8 @@ def mark_of(entry: JournalEntry) -> Mark:
 
 
 def frame(salt: int, number: int, entries: list[JournalEntry], durable: int = 0) -> Frame:
-    """Pack entries; their data is referenced, not copied.  `durable` is the number of the last frame of this journal
-    that is known to be durable, or 0."""
+    """Build a journal frame from the entries, whose data is referenced and not copied. `durable` is the number of the
+    last frame of this journal that is known to be durable, or 0."""
     distance = number - durable if durable and number - durable < _DISTANCES else 0
     sequence = _NAMES_DURABLE_FRAME + number * _DISTANCES + distance
     payload: list[Buffer] = []
@@ -134,7 +137,8 @@ def frame(salt: int, number: int, entries: list[JournalEntry], durable: int = 0)
 
 
 def parse(data: Buffer, salt: int, take: Callable[[list[JournalEntry]], None] | None = None) -> Parsed:
-    """All entries of all whole frames, in order.  With `take` they are passed to it frame by frame, and not kept."""
+    """Parse a journal, and return the entries of all its intact frames in order. If `take` is given, it receives the
+    entries frame by frame, and they are not kept in the result."""
     view = memoryview(data)
     entries: list[JournalEntry] = []
     at, last, torn, damaged = 0, -1, False, False
@@ -163,7 +167,8 @@ def parse(data: Buffer, salt: int, take: Callable[[list[JournalEntry]], None] | 
 
 
 def _numbers(sequence: int) -> tuple[int, int]:
-    """The number of a frame, and that of the frame which it names as durable; 0 for one that is not known."""
+    """Split a frame's sequence field into the frame's own number and the number of the last frame that was durable when
+    it was written. An unknown number is 0."""
     if sequence < _NAMES_DURABLE_FRAME:
         return 0, 0
     number, distance = divmod(sequence - _NAMES_DURABLE_FRAME, _DISTANCES)
@@ -171,7 +176,8 @@ def _numbers(sequence: int) -> tuple[int, int]:
 
 
 def _is_beginning(rest: memoryview, salt: int) -> bool:
-    """Whether these bytes are the first part of a frame, and not a whole one with another length."""
+    """Return whether `rest` is the incomplete beginning of a frame, as opposed to a complete frame with a damaged
+    length field."""
     if len(rest) < _FRAME.size:
         return True
     magic, owner, sequence, length, crc = _FRAME.unpack_from(rest)
@@ -193,7 +199,8 @@ def _frame_at(view: memoryview, at: int, salt: int, last: int) -> tuple[int, mem
 
 
 def _next_frame(data: Buffer, view: memoryview, at: int, salt: int, last: int) -> int | None:
-    """The position of a whole frame after a broken one: then the journal is damaged, and this is no torn tail."""
+    """Return the position of the next intact frame after a broken one, or None. If there is such a frame, the broken
+    one is not a torn tail, and the journal is damaged."""
     needle = _MAGIC + struct.pack(">q", salt)
     whole = data if isinstance(data, bytes | bytearray) else bytes(view)
     while True:

@@ -121,7 +121,8 @@ class Log:
         """A number that changes with every truncation. Two logs of one name never share a value, and a completion that
         carries an older generation is ignored."""
         self.start: Offset = start
-        """The local start: no record before it is on this disk.  Unless the log is tiered, it is the log start."""
+        """The local log start offset: no earlier record is on this disk. Unless the log is tiered, it is also the log
+        start offset."""
         self.tier: Tier | None = None
         """The part of the log that is in the object store, as the quorum has decided. `remote` reads it."""
         self.remote: RemoteRecords | None = None
@@ -138,7 +139,7 @@ class Log:
         self.flush_requested: Offset = start
         """A sync was requested for everything written before this offset, unless the log was truncated since."""
         self.extent: tuple[Offset, Offset] = (0, 0)
-        """While the log is quarantined: its start and its end before the damage, as far as they are known."""
+        """For a quarantined log, its start and end offsets before the damage, as far as they are known."""
         self.quarantined = ""
         """Why the log can be neither read nor written; empty while it is intact."""
         self.mirrored: tuple[ErrorCode, str] | None = None
@@ -150,9 +151,9 @@ class Log:
         self.epochs = Epochs()
         self.producers = Producers(limits.producer_undos, budget=directory.producers)
         self.covered_base: Offset = start
-        """Every segment before the one at this base is durable in its own file."""
+        """A base offset such that all earlier segments are durable in their own files."""
         self.certified_base: Offset = start
-        """Every segment before the one at this base has its last certificate in the journal."""
+        """A base offset such that all earlier segments have their final certificates in the journal."""
         self.rebuild: Rebuild | None = None
         """Set while the producer state is read from the files after a truncation; appends are refused meanwhile."""
         self.size = 0
@@ -163,12 +164,13 @@ class Log:
         self.pending_end = Mark(0, start, 0, 0)
         """Where the active segment ends when every append is complete."""
         self.staged: list[memoryview] = []
-        """The batches for the next `Append`, and the CRC of the last.  Empty between two steps."""
+        """The batches that are staged for the next `Append` effect. The list is empty between steps. `staged_crc` is
+        the CRC of the last staged batch."""
         self.staged_crc = 0
         self.cutting = 0
         """Number of truncations that wait for the journal; appends are refused meanwhile."""
         self.lagging = False
-        """An append to a closed segment is not complete yet."""
+        """Whether an append to a segment that has since been closed is still in flight."""
         self.jitter_ms = 0
         self.next_retention: Instant = now.mono + config.retention_check_ms * MS
         self.recent_batches = limits.recent_batches
@@ -179,22 +181,26 @@ class Log:
 
     @property
     def acked_end(self) -> Offset:
-        """The end of what this replica may acknowledge under its durability.  The high watermark can move up to it."""
+        """The offset up to which this replica may acknowledge records under its durability setting. The high watermark
+        can advance up to it."""
         return self.durable if self.config.durability is SYNC else self.written
 
     @property
     def earliest(self) -> Offset:
-        """The log start offset, as clients see it: records before it are served from no tier."""
+        """The log start offset as clients see it. Earlier records are served neither from disk nor from the object
+        store."""
         tier = self.tier
         return self.start if tier is None or self.start > tier.end else tier.start
 
     @property
     def kept_earliest(self) -> Offset:
-        """No record before this offset is served here, even after a power cut."""
+        """The durable log start offset as clients see it: this replica serves no earlier record, even after a power
+        cut."""
         return self.kept_start if self.tier is None else min(self.kept_start, self.earliest)
 
     def aborted(self, file: str, first: Offset, upto: Offset) -> list[Aborted]:
-        """The aborted transactions in a slice of this file that is not stale."""
+        """Return the aborted transactions that overlap the offsets from `first` up to `upto`, for a slice that was read
+        from `file`. The slice must not be stale."""
         if self.remote is not None and self.remote.holds(file):
             return self.remote.aborted(file, first, upto)
         return self.producers.txns.aborted(first, upto)
@@ -244,8 +250,9 @@ class Log:
         return made(AppendInfo, (first, self.end - 1, now.wall if self.config.log_append_time else NO_TIMESTAMP))
 
     def stage(self, buffer: memoryview, header: Header, epoch: int, now: Now, out: Out) -> Offset | Duplicate:
-        """As `append`, but returns the base offset, and more batches can join the same `Append`.  Call `write_staged`
-        after the last, before any other use of the log."""
+        """Validate and stage one batch like `append`, but do not write it yet, so that several batches can share one
+        `Append` effect. Returns the base offset, or a `Duplicate` for a retry. Call `write_staged` after the last
+        batch, before any other use of the log."""
         directory = self.directory
         config = self.config
         if (
@@ -341,13 +348,16 @@ class Log:
         return self.epochs.latest
 
     def end_of_epoch(self, epoch: int) -> tuple[int, Offset]:
-        """(Largest epoch <= `epoch`, its end offset), as OffsetForLeaderEpoch answers; (-1, -1) if it is unknown."""
+        """Return the largest leader epoch <= `epoch` and its end offset, as in an OffsetForLeaderEpoch response, or
+        (-1, -1) if the epoch is unknown."""
         return self.epochs.end_offset_for(epoch, self.end)
 
     def common_end(self, epoch: int, end: Offset) -> Offset:
-        """Where to `truncate`, if the leader answered that its largest epoch up to ours is `epoch` and ends at `end`.
+        """Return the offset to `truncate` to, given the leader's response that its largest epoch <= our latest epoch is
+        `epoch` and ends at `end`.
 
-        Everything after that offset may differ.  If the log then ends in another epoch, ask the leader again (KIP-279).
+        The logs may differ after that offset.  If this log ends in a different epoch after the truncation, repeat the
+        request to the leader (KIP-279).
         """
         return min(self.epochs.agreed_end(epoch, end, self.end), self.end)
 
@@ -389,8 +399,8 @@ class Log:
             self.begin_segment(now, out)
 
     def begin_segment(self, now: Now, out: Out) -> Segment:
-        """Begin a new active segment at the log's end.  Its file is created by the first append.  Refuses as `append`
-        does."""
+        """Begin a new active segment at the log end offset. Its file is created by the first append. Raises
+        `Refused(KAFKA_STORAGE_ERROR)` while a truncation of the current active segment is not durable."""
         closed = self.active
         if closed is not None:
             if closed.stale:
@@ -421,7 +431,7 @@ class Log:
     # Completions -------------------------------------------------------------------------------------------------
 
     def appended(self, token: Appended, out: Out) -> bool:
-        """An append is complete.  Returns False if it was truncated meanwhile."""
+        """Handle a completed append. Returns False if the appended bytes have been truncated in the meantime."""
         _, generation, base, mark = token
         if generation != self.generation:
             return False
@@ -444,14 +454,14 @@ class Log:
         return True
 
     def cut_synced(self, base: Offset, out: Out) -> None:
-        """The truncation of the segment at `base` is durable."""
+        """Record that the truncation of the segment at `base` is durable."""
         segment = self.segment_at(base)
         if segment is not None and segment.stale:
             segment.stale = False
             out.emit(LogMoved(self.name))
 
     def synced(self, base: Offset, mark: Mark, out: Out) -> None:
-        """The file of the segment at `base` is durable up to `mark`."""
+        """Record that the file of the segment at `base` is durable up to `mark`."""
         segment = self.segment_at(base)
         if segment is None or mark.position <= segment.durable.position:
             return
@@ -463,7 +473,7 @@ class Log:
             self.store_index(segment, out)
 
     def now_durable(self, end: Offset, out: Out) -> None:
-        """Everything before `end` is durable, in the log's files or in the journal."""
+        """Advance `durable` to `end`, because all earlier records are durable in the log's files or in the journal."""
         if end > self.durable:
             self.durable = end
             out.facts.append(made(LogMoved, (self.name,)))
@@ -502,8 +512,8 @@ class Log:
         return unsynced_segments
 
     def uncertified(self) -> list[Segment]:
-        """The segments for the next certificates: from where the last certificates ended, up to and including the first
-        one with bytes that neither its file nor the journal covers."""
+        """Return the segments that the next certificates cover. They start at `certified_base`, and end with the first
+        segment that has bytes which are durable neither in its file nor in the journal."""
         segments = []
         for segment in self.segments[bisect_left(self.bases, self.certified_base) :]:
             segments.append(segment)
@@ -517,8 +527,8 @@ class Log:
         return [segment for segment in segments if segment.durable.position > 0]
 
     def restart_certification(self) -> None:
-        """A new journal begins: the segments that are not durable in their own files yet are certified again when they
-        are."""
+        """Reset `certified_base` for a new journal, so that segments that are not yet durable in their own files get
+        new certificates once they are."""
         self._unsynced_segments()
         self.certified_base = self.covered_base
 
@@ -597,8 +607,8 @@ class Log:
         return TimeLookup(self, None, upto)
 
     def locate(self, offset: Offset) -> Probe | None:
-        """What must be read before `truncate` can find the position of `offset`: pass the bytes to `learn` and call
-        again.  None if nothing must be read."""
+        """Return the `Probe` that must be read before `truncate` can find the file position of `offset`, or None if the
+        position is known. Pass the bytes to `learn`, and then call this method again."""
         return reader.locate(self, offset)
 
     def segment_at(self, base: Offset) -> Segment | None:
@@ -617,13 +627,13 @@ class Log:
     # Cutting -----------------------------------------------------------------------------------------------------
 
     def truncate(self, to: Offset, now: Now, out: Out) -> None:
-        """Remove everything from offset `to` on.  If `to` lies inside a batch, the whole batch is removed.
+        """Remove all records from offset `to` onward. If `to` lies inside a batch, the whole batch is removed.
 
-        The position of `to` must be known (the tail, or an index entry) or be a segment's start: call `locate` first.
-        Any depth is allowed; if `to` lies below the log start, the start moves back to it.  Never quarantines the log.
-        The caller decides whether `to` may lie below a high watermark.  A follower's appends are refused until the log
-        is `steady` again; `LogMoved` is told then.  If `to` is at or after the end, only epochs without records are
-        removed.
+        The file position of `to` must be known (the tail, or an index entry) or be the start of a segment, so call
+        `locate` first.  Any depth is allowed: if `to` lies below the log start offset, the start moves back to it.
+        This never quarantines the log.  The caller decides whether `to` may lie below a high watermark.  A follower's
+        appends are refused until the log is `steady` again, at which point `LogMoved` is emitted.  If `to` is at or
+        after the log end offset, only epochs without records are removed.
         """
         cutting.truncate(self, to, now, out)
 
@@ -633,7 +643,8 @@ class Log:
         cutting.reset(self, start, now, out)
 
     def producers_read(self, token: ProducersRead, data: bytes, now: Now, out: Out) -> None:
-        """A read for `rebuild` is complete.  Stale ones are ignored."""
+        """Pass the bytes of a completed read to the rebuild of the producer state. A read for an earlier rebuild is
+        ignored."""
         if self.rebuild is not None and token.generation == self.rebuild.generation:
             self.rebuild.learn(token, data, now, out)
 

@@ -32,7 +32,8 @@ class FoundRecord(NamedTuple):
 
 
 class CandidateBatch(NamedTuple):
-    """A batch whose header says that it has a record of the time `target` or later, and the offsets that count."""
+    """A batch to search, because its header shows a record with a timestamp of `target` or later. Only records in
+    `offsets` can match."""
 
     batch: memoryview
     header: Header
@@ -88,7 +89,7 @@ class TimeLookup:
         self._file = ""
         self._at = 0
         self._batch_bytes = 0
-        """Bytes that the current batch needs, if it did not fit into a probe."""
+        """The size of the current batch if it did not fit into the last read, and otherwise 0."""
         self._step = log.config.index_interval_bytes
         """The size of a read in bytes. It doubles with each probe, up to a limit."""
         self._seeks_max_timestamp = target is None
@@ -99,7 +100,8 @@ class TimeLookup:
         """Whether to trust the largest timestamps of segments; after a truncation they may be too large."""
 
     def next(self) -> Probe | CandidateBatch | FoundRecord | None:
-        """What to read or to search, or the result.  None: there is no such record."""
+        """Return the next step of the lookup: a `Probe` to read, a `CandidateBatch` to search, or the `FoundRecord`.
+        Returns None if there is no matching record."""
         if self._candidate is not None:
             return self._candidate
         while not self._done:
@@ -156,7 +158,8 @@ class TimeLookup:
             self._quarantine(probe.file, out)
 
     def searched(self, found: FoundRecord | None) -> None:
-        """Take the result of the candidate's search; None also if its records cannot be read."""
+        """Receive the result of searching the candidate batch. `found` is None if no record matched, or if the records
+        cannot be decoded."""
         candidate, self._candidate = self._candidate, None
         assert candidate is not None
         self._batch_bytes, self._step = 0, self._log.config.index_interval_bytes

@@ -27,7 +27,8 @@ OPEN: Final = b"open"
 
 
 def open_marker(boot_id: str) -> bytes:
-    """The content while a node runs.  `boot_id` is empty if the logs may lack records."""
+    """Return the content that the marker file has while the node is running. `boot_id` is empty if the logs may lack
+    records."""
     return OPEN + b" " + boot_id.encode() if boot_id else OPEN
 
 
@@ -43,7 +44,8 @@ def clean_marker(journal_id: int, states: list[tuple[str, bytes]]) -> bytes:
 
 
 def read_marker(data: bytes) -> tuple[int, dict[str, bytes]] | None:
-    """(Journal id, states by log name); None unless the last run ended cleanly and the marker is intact."""
+    """Decode the clean-shutdown marker into the journal id and the encoded state of each log, by name. Returns None
+    unless the last run ended cleanly and the marker is intact."""
     size = len(data) - _CRC.size
     if size < _HEAD.size or data[:4] != _MAGIC or crc32c(data[:size]) != _CRC.unpack_from(data, size)[0]:
         return None

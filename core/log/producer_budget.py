@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from odradek.core.log.log import Log
 
 SLACK: Final = 100
-"""The logs are counted again after limit / SLACK new producers."""
+"""The producers of all logs are recounted each time that limit / `SLACK` new producers have been added."""
 
 
 class ProducerBudget:

@@ -17,7 +17,8 @@ from crc32c import crc32c
 from odradek.core.types import NO_OFFSET, Offset, WallMs, made
 
 UNPACKED_MAX: Final = 16
-"""Number of producers of a partition kept as objects; further ones only while they have an open transaction."""
+"""The number of producers of a partition that are kept as objects. The others are packed into bytes, unless they have
+an open transaction."""
 
 _HEAD: Final = struct.Struct(">4sqi")
 _ENTRY: Final = struct.Struct(">qhqiqb")
@@ -62,7 +63,7 @@ class ProducerTable(Mapping[int, Producer]):
         self._packed_states: dict[int, bytes] = {}
         """All other producers, packed as in a snapshot."""
         self.appendix = b""
-        """What followed the producers in the snapshot that this table was decoded from."""
+        """The bytes that followed the producer entries in the snapshot from which this table was decoded."""
 
     def __getitem__(self, producer_id: int) -> Producer:
         state = self.find(producer_id)
@@ -88,7 +89,7 @@ class ProducerTable(Mapping[int, Producer]):
         return state
 
     def put(self, producer_id: int, state: Producer) -> bool:
-        """Store the state of the producer that was used last.  Returns whether it is new."""
+        """Store a producer's state, and mark it as the most recently used. Returns whether the producer is new."""
         unpacked = self._objects
         new = unpacked.pop(producer_id, None) is None and self._packed_states.pop(producer_id, None) is None
         unpacked[producer_id] = state
@@ -97,13 +98,14 @@ class ProducerTable(Mapping[int, Producer]):
         return new
 
     def pack_all(self) -> None:
-        """Pack all producers.  A producer that is used again is unpacked then."""
+        """Pack the states of all producers without an open transaction into bytes, to save memory. A state is unpacked
+        when it is used again."""
         for _ in range(len(self._objects)):
             self._pack_oldest()
 
     def _pack_oldest(self) -> None:
-        """Pack the object unused for longest.  If it has an open transaction, it stays an object and counts as the
-        newest."""
+        """Pack the least recently used producer state into bytes. If the producer has an open transaction, its state
+        stays an object and becomes the most recently used instead."""
         unpacked = self._objects
         oldest = next(iter(unpacked))
         state = unpacked.pop(oldest)
@@ -156,7 +158,7 @@ class ProducerTable(Mapping[int, Producer]):
 
 
 def is_whole(snapshot: bytes) -> bool:
-    """Whether the bytes are a snapshot, neither torn nor damaged."""
+    """Return whether the bytes are a complete producer snapshot with a valid CRC."""
     size = len(snapshot) - _CRC.size
     return (
         size >= _HEAD.size
@@ -166,8 +168,8 @@ def is_whole(snapshot: bytes) -> bool:
 
 
 def decode(snapshot: bytes) -> tuple[Offset, ProducerTable] | None:
-    """(Offset, producers) of a snapshot.  None if it is torn, damaged or no snapshot: it is then treated as missing
-    (KAFKA-9892)."""
+    """Decode a snapshot into its offset and its producer table. Returns None if the data is torn, damaged, or not a
+    snapshot; the snapshot is then treated as missing (KAFKA-9892)."""
     if not is_whole(snapshot):
         return None
     _, offset, count = _HEAD.unpack_from(snapshot)

@@ -26,15 +26,16 @@ from odradek.core.records.read import Record, records
 from odradek.core.types import NO_EPOCH, NO_SEQUENCE, Buffer, Offset, WallMs
 
 ENDED_MAX: Final = 10_000
-"""Ended transactions that are kept until their markers are committed.  An older one becomes readable a little early,
-with the right outcome: its coordinator decided it before the marker was written."""
+"""The maximum number of ended transactions that are tracked until the high watermark passes their markers. Beyond it,
+the oldest becomes readable slightly early. Its outcome is still correct, because the coordinator decided it before the
+marker was written."""
 
 ALL_PRODUCERS: Final = 2**63 - 1
-"""No producer has this id.  Its marker ends the state of every producer without an open transaction, and leaves the
-aborted transactions known.  To a client it is an ABORT of nothing."""
+"""A reserved producer id that no producer has. A marker with this id removes the state of every producer without an
+open transaction, but keeps the aborted transactions. Clients see it as an ABORT marker that aborts nothing."""
 
 MARKER_BYTES_MAX: Final = 128
-"""A marker has 78 bytes, and a few more after compaction."""
+"""An upper bound on the size of a marker's batch, which has 78 bytes, and a few more after compaction."""
 
 _KEY: Final = struct.Struct(">hh")
 _VALUE: Final = struct.Struct(">hi")
@@ -47,7 +48,8 @@ and version of the key.  Before the coordinator epoch: length and version of the
 _COUNT: Final = struct.Struct(">I")
 _ENDED: Final = struct.Struct(">qq")
 _ABORTED: Final = struct.Struct(">qqqq")
-"""Producer id, first offset, offset of the marker, and the lowest first offset that any later entry can have."""
+"""The layout of an entry in the index of aborted transactions: producer id, first offset, offset of the marker, and the
+lowest first offset that any later entry can have."""
 
 
 class TxnMarker(NamedTuple):
@@ -87,7 +89,8 @@ def marker_batch(marker: TxnMarker, timestamp: WallMs) -> bytearray:
 
 
 def read_marker(batch: Buffer) -> TxnOutcome | None:
-    """The outcome in a control batch, also of a later version with more fields; None if it holds none."""
+    """Return the transaction outcome in a control batch, or None if the batch is not a COMMIT or ABORT marker. Later
+    marker versions with more fields are accepted."""
     if len(batch) == HEADER_BYTES + _RECORD.size:
         before_kind, kind, before_epoch, epoch, _ = _RECORD.unpack_from(batch, HEADER_BYTES)
         if before_kind == _BEFORE_KIND and before_epoch == _BEFORE_EPOCH and kind in (_ABORT, _COMMIT):
@@ -100,7 +103,7 @@ def read_marker(batch: Buffer) -> TxnOutcome | None:
 
 
 def outcome_in(record: Record) -> TxnOutcome | None:
-    """The outcome in the record of a control batch; None if it holds none."""
+    """Return the transaction outcome in a control record, or None if the record is not a COMMIT or ABORT marker."""
     if record.key is None or record.value is None:
         return None
     if len(record.key) < _KEY.size or len(record.value) < _VALUE.size:
@@ -134,7 +137,8 @@ class PartitionTxns:
         return stable
 
     def aborted(self, first: Offset, upto: Offset) -> list[Aborted]:
-        """The aborted transactions that begin below `upto` and end at `first` or later, by marker."""
+        """Return the aborted transactions that begin below `upto` and end at `first` or later, ordered by the offsets
+        of their markers."""
         index = self._aborted
         transactions: list[Aborted] = []
         for at in range(self._position(first) if index else 0, len(index), _ABORTED.size):
@@ -146,7 +150,8 @@ class PartitionTxns:
         return transactions
 
     def end(self, producer_id: int, marker: Offset, aborted: bool, committed: Offset) -> None:
-        """A marker ends the open transaction of this producer.  The log is committed below `committed`."""
+        """Record that the marker at offset `marker` ends the producer's open transaction. Ended transactions whose
+        markers lie below the offset `committed` are no longer tracked."""
         first = self.open.pop(producer_id)
         ended = self.ended
         del ended[: max(bisect_left(ended, committed, key=_marker_of), len(ended) + 1 - ENDED_MAX)]
@@ -171,7 +176,7 @@ class PartitionTxns:
         return b"".join((_COUNT.pack(len(ended)), *ended, aborted)) if ended or aborted else b""
 
     def restore(self, data: bytes) -> None:
-        """Take the result of `encode`.  The caller sets `open`."""
+        """Restore the ended and aborted transactions from bytes that `encode` returned. The caller must set `open`."""
         middle = _COUNT.size + _COUNT.unpack_from(data)[0] * _ENDED.size if data else 0
         self.ended = list(_ENDED.iter_unpack(data[_COUNT.size : middle]))
         self._aborted = bytearray(data[middle:])

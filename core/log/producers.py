@@ -107,8 +107,9 @@ def after(header: Header, last_offset: Offset, producer: Producer | None) -> Pro
 
 
 def check_marker(marker: TxnMarker, producer: Producer | None) -> None:
-    """Refuses the marker of an earlier transaction with INVALID_PRODUCER_EPOCH, and that of an earlier coordinator with
-    TRANSACTION_COORDINATOR_FENCED.  A marker may be repeated as long as it ends nothing else (KAFKA-19999)."""
+    """Validate a transaction marker against its producer's state. Raises `Refused` with INVALID_PRODUCER_EPOCH for a
+    marker of an earlier transaction, and with TRANSACTION_COORDINATOR_FENCED for a marker from an earlier coordinator.
+    A repeated marker is accepted as long as it does not end another transaction (KAFKA-19999)."""
     if producer is None:
         return
     of_earlier = marker.bumped and marker.epoch == producer.epoch and producer.txn_first != NO_OFFSET
@@ -119,7 +120,8 @@ def check_marker(marker: TxnMarker, producer: Producer | None) -> None:
 
 
 def after_control(header: Header, producer: Producer | None) -> Producer:
-    """The state after the header of a marker: a newer epoch removes the older batches, and the transaction ends."""
+    """Return the producer's state after the transaction marker with this header. The transaction ends, and a newer
+    epoch clears the remembered batches."""
     before = producer if producer is not None else _UNKNOWN
     batches = before.batches if before.epoch >= header.producer_epoch else ()
     epoch = max(before.epoch, header.producer_epoch)
@@ -141,10 +143,11 @@ class Producers:
         self.partial = False
         """Producers whose last batches are only in the object store may be missing (see `adopt`)."""
         self.floor: Offset = 0
-        """`undo` can go back to this offset, not further."""
+        """The lowest log end offset to which `undo` can roll the state back."""
         self._undo: list[_Undo] = []
         self.verdicts: list[Verdict] | None = None
-        """A list that collects the verdicts, or None.  The simulator puts it here, and empties it."""
+        """A list that collects the result of each check of a producer's batch, or None. The simulator sets the list and
+        empties it."""
 
     def record_verdict(self, header: Header, duplicate: Duplicate | None) -> None:
         """Record that a client's batch was rejected or was a duplicate, if the simulator collects verdicts."""
@@ -174,7 +177,7 @@ class Producers:
         return self.table.find(producer_id)
 
     def load(self, table: ProducerTable, floor: Offset) -> None:
-        """Take over a snapshot: the state at log end `floor`."""
+        """Replace the state with `table`, a decoded snapshot that was taken at the log end offset `floor`."""
         self.table = table
         self.partial = len(table.appendix) % 2 == 1
         self.txns.restore(table.appendix[:-1] if self.partial else table.appendix)
@@ -211,10 +214,10 @@ class Producers:
             self.floor = oldest + 1
 
     def replay(self, header: Header, written: Offset | None = None, committed: Offset = 0, batch: Buffer = b"") -> None:
-        """Take a batch as it is in the log, without checking it, as recovery and followers do.
+        """Apply a batch from the log to the producer state without validating it, as recovery and followers do.
 
-        `written`: how far the log is written; None for a batch that is in the files already.  `batch`: bytes that
-        begin with the batch; only those of a marker are read.
+        `written` is the offset up to which the log is written, or None for a batch that is already in the files.
+        `batch` holds bytes that begin with the batch; they are read only if it is a transaction marker.
         """
         producer_id = header.producer_id
         before = self.table.find(producer_id)
@@ -245,8 +248,8 @@ class Producers:
                 self._undo[at] = undo._replace(before=_continued(uploaded, undo.before))
 
     def undo(self, to: Offset) -> bool:
-        """Go back to the state at log end `to`.  Returns False and changes nothing if that is before `floor`: replay
-        the log then."""
+        """Roll the state back to the log end offset `to`. If `to` is below `floor`, returns False and changes nothing,
+        and the caller must replay the log instead."""
         if to < self.floor:
             return False
         _restore(self.table, self._changed_since(to))
@@ -257,7 +260,8 @@ class Producers:
         return True
 
     def at(self, end: Offset) -> ProducerTable:
-        """The state at log end `end`, which `undo` can reach.  The caller must neither change nor keep it."""
+        """Return the producer table as it was at the log end offset `end`, which must not be below `floor`. The caller
+        must neither modify nor keep it."""
         assert end >= self.floor, (end, self.floor)
         changed = self._changed_since(end)
         if not changed:
@@ -267,8 +271,8 @@ class Producers:
         return then
 
     def _changed_since(self, end: Offset) -> dict[int, Producer | None]:
-        """The earlier states, at log end `end`, of the producers that changed since.  Those forgotten meanwhile are
-        left out, unless a transaction of theirs is open again."""
+        """Return, for each producer that has changed since the log end offset `end`, its state at that offset.
+        Producers that have since been forgotten are omitted, unless they had an open transaction at `end`."""
         earlier_states: dict[int, Producer | None] = {}
         for end_before, producer_id, before in reversed(self._undo):
             if end_before < end:
@@ -282,8 +286,8 @@ class Producers:
         return earlier_states
 
     def expire(self, before: WallMs) -> int:
-        """Forget the producers whose last record is older than `before` and that have no open transaction.  Returns how
-        many.  Call it regularly: it also packs the others."""
+        """Remove the producers whose last record is older than `before` and that have no open transaction, and return
+        their number. Call this regularly, because it also packs the states of the remaining producers."""
         self.table.pack_all()
         return self._forget(self.table.older_than(before))
 
@@ -297,7 +301,8 @@ class Producers:
         return len(gone)
 
     def cut_start(self, start: Offset) -> None:
-        """The log begins at `start` now.  Producers stay, so that a retry is still recognised (KAFKA-7190, KIP-360)."""
+        """Handle an advance of the log start offset to `start`. The producers' states are kept, so that a retry is
+        still recognised (KAFKA-7190, KIP-360)."""
         for producer_id, state in self.table.in_transactions().items():
             if state.txn_first < start:
                 self.table.put(producer_id, state._replace(txn_first=start))
@@ -311,13 +316,15 @@ class Producers:
         self.floor = floor
 
     def clear_undo(self, floor: Offset) -> None:
-        """The current state is the one at `floor`: `undo` cannot go back before it."""
+        """Discard the undo history, and record that the current state belongs to the log end offset `floor`. `undo`
+        cannot go below it."""
         self._undo.clear()
         self.floor = floor
 
 
 def _continued(earlier: Producer, later: Producer | None) -> Producer:
-    """A state that was made from the end of a log, with the batches of an earlier state that it lacks."""
+    """Merge two states of one producer. Returns `later`, which was built from the end of the log only, extended with
+    the older batches of `earlier` if their epochs match."""
     if later is None or later.epoch != earlier.epoch:
         return later or earlier
     older = [

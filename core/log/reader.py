@@ -98,7 +98,8 @@ def read(log: Log, offset: Offset, max_bytes: int, upto: Offset, at_least_one: b
 
 
 def locate(log: Log, offset: Offset) -> Probe | None:
-    """What must be read before `truncate` can find the position of `offset`; None if nothing must be read."""
+    """Return the `Probe` that must be read before `truncate` can find the file position of `offset`, or None if the
+    position is known."""
     segment = log.segment_of(offset)
     if segment is None or offset >= log.end or boundary_of(log, segment, offset) is not None:
         return None
@@ -107,7 +108,8 @@ def locate(log: Log, offset: Offset) -> Probe | None:
 
 
 def boundary_of(log: Log, segment: Segment, offset: Offset) -> tuple[int, Offset] | None:
-    """(Position, offset) of the boundary before the batch that holds `offset`; None if it is not known."""
+    """Return (file position, offset) of the start of the batch that holds `offset`, or None if that is not known
+    without a read."""
     if offset >= segment.next:
         return segment.size, segment.next
     if offset == segment.written.end:
@@ -162,7 +164,8 @@ def _locate(log: Log, segment: Segment, offset: Offset) -> int | Probe:
 
 
 def _floor(log: Log, segment: Segment, position: int, upto: Offset) -> tuple[int, Offset]:
-    """The last known boundary at or before `position` that has no record at or above `upto` before it."""
+    """Return (file position, offset) of the last known batch boundary at or before `position` that is preceded only by
+    records below `upto`."""
     best = segment.index.floor_position(position, upto)
     for window in _windows(log, segment):
         boundary = window.floor(position, upto) if window.close > best[0] else None
@@ -192,8 +195,8 @@ def _windows(log: Log, segment: Segment) -> list[Window]:
 
 
 def _probe(log: Log, segment: Segment, at: int, size: int, goal: Offset) -> Probe:
-    """A read that begins at a boundary.  If that is an index entry, boundaries found on the way can become entries
-    too."""
+    """Build a `Probe` that reads from the batch boundary at byte `at`. If that boundary is an index entry, the
+    boundaries that the read finds can become index entries too."""
     offset, position, time = segment.index.at_position(at)
     if position == at:
         return made(Probe, (segment.file, at, size, segment.base, log.generation, goal, offset, time, False))

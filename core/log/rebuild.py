@@ -89,7 +89,8 @@ class Rebuild:
         return at > 0
 
     def unreadable(self, token: ProducersRead, why: str, now: Now, out: Out) -> None:
-        """A read failed.  If retention removed the file meanwhile, nothing is lost."""
+        """Handle a failed read. If retention has removed the file in the meantime, the rebuild continues; otherwise the
+        log is quarantined."""
         if (token.base, token.at) != (self._base, self._at):
             return
         log = self.log

@@ -80,24 +80,26 @@ class Recorder:
         self.synced = 0
         """Every frame up to this sequence that was not refused is durable."""
         self.settled = 0
-        """The last frame whose sync is complete, whether its append was refused or not."""
+        """The sequence number of the last frame whose sync has completed, even if its append failed because the disk
+        was full."""
         self.deferred = DeferredRemovals()
         self.certificates: dict[str, Log] = {}
         """Logs whose files are durable further than the journal records."""
         self.dropped: dict[str, int] = {}
-        """Names of deleted logs, each with the number of the latest journal in which the deletion may be the last entry
-        for it."""
+        """Maps the name of each deleted log to the id of the latest journal in which its DROP may be the last entry
+        about that log."""
         self.pending_cuts: dict[str, int] = {}
-        """Logs with a truncation that the journal does not hold durably yet: sequence of its frame, 0 while it is
-        pending."""
+        """Maps each log whose truncation is not yet durable in the journal to the sequence number of the frame that
+        records it, or to 0 while it is in no frame."""
         self.in_flight: dict[int, list[JournalEntry]] = {}
         """The entries to repeat if a frame is refused, for the frames whose append is not complete, by sequence."""
         self._derived: dict[int, list[JournalEntry]] = {}
-        """The descriptions and certificates that `put` added to these frames.  They are made anew, not repeated."""
+        """The log descriptions and certificates that `put` added to the frames in `in_flight`, by sequence number. If a
+        frame is refused, they are rebuilt and not repeated."""
         self.starts: dict[int, dict[str, Offset]] = {}
         """Log starts in frames whose sync is not complete, by sequence."""
         self.urgent = False
-        """The next frame must not wait."""
+        """Whether the next frame must be written without delay."""
         self.lazy_due: Instant | None = None
         """The time by which the next frame must be written; None if there is no such deadline."""
         self._pending: list[JournalEntry] = []
@@ -112,12 +114,13 @@ class Recorder:
     # Entries -------------------------------------------------------------------------------------------------------
 
     def cut(self, log: Log, base: Offset, position: int) -> None:
-        """A segment was truncated: replay must not restore the bytes after `position`."""
+        """Queue a CUT entry for a truncated segment, so that replay does not restore the bytes after `position`."""
         self._pending.append(JournalEntry(journal.CUT, log.name, base, position, b""))
         self.pending_cuts[log.name] = 0
 
     def gone(self, log: Log, base: Offset) -> None:
-        """A segment was removed by a truncation.  On a full disk each append may begin and lose the same one."""
+        """Queue a GONE entry for a segment that a truncation has removed. A repeated entry is skipped, because on a
+        full disk every append may create and lose the same segment."""
         entry = JournalEntry(journal.GONE, log.name, base, 0, b"")
         earlier = (pending for pending in reversed(self._pending) if pending.name == log.name)
         if self.pending_cuts.get(log.name) != 0 or next(earlier, None) != entry:
@@ -125,12 +128,13 @@ class Recorder:
         self.pending_cuts[log.name] = 0
 
     def log_reset(self, log: Log) -> None:
-        """The log is reset: all earlier entries about it are void."""
+        """Queue a DROP entry for a log that was reset, which invalidates all earlier entries about it."""
         self._pending.append(JournalEntry(journal.DROP, log.name, 0, 0, b""))
         self.pending_cuts[log.name] = 0
 
     def quarantined(self, log: Log) -> None:
-        """Record the quarantine at once: the next run must not take the remaining bytes for the whole log."""
+        """Queue an urgent entry that records the log's quarantine, so that the next run does not mistake the remaining
+        bytes for the whole log."""
         self._pending.append(quarantine_entry(log))
         self.urgent = True
 
@@ -165,7 +169,8 @@ class Recorder:
 
     @property
     def swapping(self) -> bool:
-        """Whether a swap is in no written frame yet."""
+        """Whether a SWAP entry, which records that compaction replaced segments, has not been completely written to the
+        journal yet."""
         return any(
             entry.kind == journal.SWAP for entries in (self._pending, *self.in_flight.values()) for entry in entries
         )
@@ -177,8 +182,8 @@ class Recorder:
         self.urgent = True
 
     def expedite_removals(self, log: Log, now: Now) -> None:
-        """Perform the waiting removals of this log now, because it may use the same file names again.  It takes no
-        appends until they are done: a late removal would hit the new file."""
+        """Perform the deferred file removals of this log as soon as possible, because the log may reuse the file names.
+        The log accepts no appends until they are done, since a late removal would delete the new file."""
         late = self.deferred.withdraw(log.name)
         if late:
             log.cutting += 1 - sum(removal.cutting for removal in late)
@@ -308,7 +313,7 @@ class Recorder:
         return names
 
     def kept_starts(self) -> dict[str, Offset]:
-        """The log starts that became durable since the last call."""
+        """Return, by log name, the log start offsets that have become durable since the last call."""
         durable_starts: dict[str, Offset] = {}
         for sequence in [sequence for sequence in self.starts if sequence <= self.synced] if self.starts else ():
             durable_starts |= self.starts.pop(sequence)
@@ -352,8 +357,8 @@ class Recorder:
 
 
 def without_repeats(entries: list[JournalEntry]) -> list[JournalEntry]:
-    """Leave out each entry that equals the one before it about the same log.  On a full disk, every append that is
-    undone adds the same truncation."""
+    """Return the entries without those that equal the previous entry for the same log. On a full disk, every undone
+    append adds the same truncation."""
     last: dict[str, JournalEntry] = {}
     kept = []
     for entry in entries:

@@ -36,7 +36,7 @@ from odradek.core.types import FileName, Now, Offset
 
 
 class Fault(NamedTuple):
-    """An effect of a boot script failed."""
+    """The value that a boot script receives instead of a result when one of its effects has failed."""
 
     why: str
 
@@ -68,9 +68,9 @@ class Directory:
         self.has_gaps = False
         """Whether frames of a journal are missing."""
         self.damaged: FileName = ""
-        """A journal that lacks a frame which was durable."""
+        """The name of a journal in which a durable frame is missing or broken, or "" if there is none."""
         self.lost: dict[str, str] = {}
-        """Logs whose journaled bytes cannot be put back, and why."""
+        """Maps each log whose journaled bytes cannot be written back to its files to the reason."""
 
     @property
     def knows_log_starts(self) -> bool:
@@ -147,8 +147,8 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
 
 
 def _make_durable(journals: list[FileName]) -> Generator[list[Effect], Values, None]:
-    """Sync the journals.  After a kill the last frame may be in the page cache only, and a power cut would lose it
-    after this run has acknowledged what it holds."""
+    """Sync the journals. After the process was killed, the last frame may be only in the page cache. A power cut could
+    then lose it after this run has acknowledged the records in it."""
     for value in (yield [Sync(file, None) for file in journals]) if journals else ():
         if isinstance(value, Fault):
             raise Unrecoverable(f"the commit journal cannot be synced: {value.why}")
@@ -331,7 +331,7 @@ def _matches_shutdown_state(directory: Directory, name: str, bases: list[Offset]
 def _restored(
     name: str, config: LogConfig, log_directory: LogDirectory, now: Now, known: LogState, start: Offset
 ) -> Log:
-    """The log as a state describes it, with all bytes durable."""
+    """Build a `Log` from the stored state `known`, and mark all its bytes as durable."""
     log = Log(name, config, log_directory, now, start)
     log.cleaned, revisions = known.cleaned, dict(known.revisions)
     for summary, mark in known.segments:
@@ -464,8 +464,9 @@ class Scanner:
         return f"{self.directory.damaged} is damaged, so records may be missing: see `odradek log repair`"
 
     def _remove_deleted(self, bases: list[Offset]) -> Generator[list[Effect], Values, list[Offset]]:
-        """Remove the segments that retention had dropped, and whose `file.delete.delay.ms` was not over.  A marker or
-        a newer journal no longer names them.  Returns the other bases."""
+        """Remove the files of segments that retention had dropped before the restart, but whose `file.delete.delay.ms`
+        had not passed. The marker or a newer journal no longer lists them. Returns the base offsets of the remaining
+        segments."""
         log = self.log
         first = min(log.start, log.end, *log.bases[:1], *self.picture.files)
         deleted = [self._file(base) for base in bases if base < first]
@@ -537,7 +538,8 @@ class Scanner:
         return True
 
     def _batches(self, segment: Segment, size: int) -> Generator[list[Effect], Values, str]:
-        """Take every whole batch.  Returns why it stopped before the file's end, or an empty string."""
+        """Read the segment's file, and add every complete batch to the log. Returns the reason for stopping before the
+        end of the file, or ""."""
         chunk = self.log_directory.limits.recovery_read_bytes
         want = chunk
         while segment.size < size:
@@ -557,7 +559,8 @@ class Scanner:
         return ""
 
     def _take(self, segment: Segment, data: memoryview) -> tuple[int, int, str]:
-        """(Bytes taken, bytes that the next batch needs, what is wrong with it)."""
+        """Add the complete, valid batches at the start of `data` to the segment. Returns the number of bytes consumed,
+        the number of bytes that the next batch needs, and what is wrong with the next batch ("" if nothing)."""
         at = 0
         while at + HEADER_BYTES <= len(data):
             header = parse(data, at)
@@ -575,8 +578,8 @@ class Scanner:
         return at, HEADER_BYTES, ""
 
     def _why_misplaced(self, header: Header) -> str:
-        """Why the batch cannot follow the last one, or an empty string.  Offsets have no gap: an append is
-        missing there, or the base offset is damaged, which the CRC does not cover."""
+        """Return why the batch cannot follow the previous batch, or "" if it can. A log has no gaps in its offsets, so
+        a gap means that an append is missing, or that the base offset, which the CRC does not cover, is damaged."""
         end = self.log.end
         if not end <= header.base_offset <= max(end, self.log.start):
             return f"a batch at offset {header.base_offset}, {end} was expected"

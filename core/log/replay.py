@@ -123,8 +123,8 @@ class LogPicture:
                 return
 
     def swap(self, new: LogState) -> None:
-        """Compacted segments replace those from `new.start` to `new.end`, also in the earlier states: the next state
-        may count bytes that a power cut has lost."""
+        """Apply a SWAP entry: replace the segments from `new.start` to `new.end` with their compacted copies. The
+        earlier states are updated too, because the next state may count bytes that were lost in a power cut."""
         for base in [base for base in {**self.files, **self.revisions} if new.start <= base < new.end]:
             self.files.pop(base, None)
             self.revisions.pop(base, None)
@@ -159,7 +159,8 @@ class LogPicture:
 
     @property
     def proven_end(self) -> tuple[Offset, int] | None:
-        """(Base, position) of the durable boundary: nothing before it may be dropped.  None if nothing is proven."""
+        """The durable boundary as (segment base offset, file position), or None if no byte is proven durable. Recovery
+        must not drop anything before it."""
         bases = [base for base, file in self.files.items() if file.proven > 0]
         return (max(bases), self.files[max(bases)].proven) if bases else None
 
@@ -169,7 +170,8 @@ def _outside(known: LogState, new: LogState) -> list[tuple[Summary, Mark]]:
 
 
 def _reaches(known: LogState, base: Offset, position: int) -> bool:
-    """Whether the state counts bytes after a truncation point."""
+    """Return whether the state `known` includes bytes beyond the truncation point, which is byte `position` of the
+    segment at `base`."""
     return any((summary.base, summary.size) > (base, position) for summary, _ in known.segments)
 
 

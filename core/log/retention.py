@@ -86,8 +86,9 @@ def _close_segment_with_future_time(log: Log, now: Now, out: Out) -> None:
 
 
 def _expired_until(log: Log, now: Now, high_watermark: Offset, ms: int, size: int) -> Offset:
-    """The new log start: after the last of the oldest segments that are expired, or without which the log still has
-    `size` bytes.  The active segment is no exception (Kafka's `UnifiedLog.deletableSegments`)."""
+    """Return the new log start offset after retention. Oldest first, a segment is dropped if it is older than `ms`, or
+    if the log still has at least `size` bytes without it. This also applies to the active segment, as in Kafka's
+    `UnifiedLog.deletableSegments`."""
     excess = log.size - size if size >= 0 else 0
     start = log.start
     for position, segment in enumerate(log.segments):

@@ -42,7 +42,8 @@ def leftovers(files: Inventory, name: str, picture: LogPicture, knows_log_starts
 
 
 def _inside(offset: Offset, bases: list[Offset], picture: LogPicture) -> bool:
-    """Whether one of these segments begins at the offset, or is known to reach beyond it.  `bases` ascend."""
+    """Return whether one of the segments at `bases` begins at `offset`, or begins before it and is known to extend
+    beyond it. `bases` must be in ascending order."""
     at = bisect_right(bases, offset)
     if not at:
         return False

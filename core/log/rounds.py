@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class FileSynced(NamedTuple):
-    """Token of a round's direct sync."""
+    """The token of a commit round's sync of a segment file, as opposed to a sync of the journal."""
 
     round: int
 
@@ -49,11 +49,11 @@ class FlushedBehind(NamedTuple):
 
 
 class ReserveTaken(NamedTuple):
-    """Token of the append that fills the reserve file."""
+    """The token of the append that fills the reserve file, which sets space aside for a full disk."""
 
 
 class Vouched(NamedTuple):
-    """Token of the marker that records the current boot (see `Store.vouch`)."""
+    """The token of the write that records the current boot id in the marker file (see `Store.vouch`)."""
 
 
 class MarkerWritten(NamedTuple):

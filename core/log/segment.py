@@ -72,20 +72,20 @@ class Segment:
         self.file: FileName = log_file(directory, base, revision)
         self.created = created
         self.size = 0
-        """Bytes of all appends, complete or not."""
+        """The size of the segment in bytes, including appends that are still in flight."""
         self.next: Offset = base
-        """The offset after the last record of these appends."""
+        """The offset after the segment's last record, including appends that are still in flight."""
         self.written = Mark(0, base, 0, 0)
-        """Up to here appends are complete: a kill does not lose these bytes."""
+        """The point up to which appends have completed. These bytes survive a kill of the process."""
         self.durable = Mark(0, base, 0, 0)
-        """Up to here the file is synced: a power cut does not lose these bytes."""
+        """The point up to which the file has been synced. These bytes survive a power cut."""
         self.covered = 0
-        """Bytes that are durable here or in the journal."""
+        """The number of bytes, from the start of the file, that are durable either in this file or in the journal."""
         self.stale = False
         """The file was truncated and not synced since: a power cut may restore the removed bytes."""
         self.held: list[tuple[int, int, Buffer]] = []
-        """(Position, end position, bytes) of appends that may still go into the journal.  A batch that is too large for
-        the journal has no bytes here, so that its memory is free when it is written."""
+        """The (position, end position, bytes) of each append that may still be copied into the journal. The bytes of a
+        batch that is too large for the journal are not kept, so that its memory is freed once it is written."""
         self.first_time: WallMs = NO_TIMESTAMP
         """The first batch's largest timestamp.  Time-based rolling counts from it, as in Kafka."""
         self.max_time: WallMs = NO_TIMESTAMP
@@ -99,7 +99,7 @@ class Segment:
         self.index_stored = False
         """An index file exists."""
         self.index_used = False
-        """A reader used the index since the index cache last looked."""
+        """Whether a reader has used the index since the index cache last considered it for eviction."""
         self.recent = Window(base, 0)
         """The exact boundaries of the last batches."""
 
@@ -119,7 +119,8 @@ class Segment:
         return 0 <= ms < now - (self.max_time if self.max_time >= 0 else self.created)
 
     def restore(self, known: Summary) -> None:
-        """Take over a summary.  The file has at least that many bytes."""
+        """Set the segment's size, end offset and timestamps from a stored summary. The file must have at least the size
+        in the summary."""
         assert known.base == self.base
         _, self.size, self.next, self.first_time, self.max_time, self.max_time_offset, self.created = known
         self.recent = Window(self.next, self.size)
@@ -134,7 +135,7 @@ class Segment:
         self.index_loaded = False
 
     def settle(self, mark: Mark) -> None:
-        """Recovery found that the file ends at `mark` and is durable."""
+        """Mark the segment as written and durable up to `mark`, where recovery has found that its file ends."""
         assert mark.position == self.size
         self.written = self.durable = mark
         self.covered = mark.position

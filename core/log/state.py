@@ -30,9 +30,11 @@ class Cleaned(NamedTuple):
     end: Offset = 0
     """This replica has compacted everything before this offset."""
     thinned_end: Offset = 0
-    """From this offset on no record is missing.  It is larger than `end` where the leader had compacted already."""
+    """The offset from which on compaction has removed no record. It is larger than `end` if this replica copied records
+    that the leader had already compacted."""
     horizon: WallMs = -1
-    """When the tombstones and markers before `end` have expired; -1 if there are none."""
+    """The time by which all tombstones and transaction markers below `end` will have expired, or -1 if there are
+    none."""
 
     def cut(self, to: Offset) -> "Cleaned":
         """Return the progress of compaction for the part of the log before `to`."""

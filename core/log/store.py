@@ -77,7 +77,8 @@ def log_name(partition: TopicPartition) -> str:
 
 
 def partition_of(name: str) -> TopicPartition | None:
-    """The partition whose log has this directory; None if `log_name` does not make such names."""
+    """Return the partition for the name of a log directory, or None if the name does not have the format of
+    `log_name`."""
     topic_id, _, number = name.partition("-")
     if re.fullmatch(r"[0-9a-f]{32}", topic_id) is None or re.fullmatch(r"[0-9]{1,9}", number) is None:
         return None
@@ -318,12 +319,13 @@ class Store:
             committer.producers.enforce(out)
 
     def vouch(self, out: Out) -> None:
-        """The cluster now knows that the logs may lack records that an earlier run lost.  Record this boot in the
-        marker: while the system stays up, no record is lost even if this process is killed, and the next run can tell
-        so by the marker.
+        """Record the current boot id in the marker file. Call this once the cluster knows that the logs may lack
+        records that an earlier run lost. While the system stays up, no further record is lost even if this process is
+        killed, and the marker proves that to the next run.
 
-        It waits for the first frame of this run's journal: with this marker, recovery takes a torn frame in the newest
-        journal for damage."""
+        The write is delayed until the first frame of this run's journal is durable, because with this marker, recovery
+        treats a torn frame in the newest journal as damage.
+        """
         self._vouches = self.committer.recorder.synced == 0
         if self.boot_id and not self.committer.refusal and not self._vouches:
             out.do(Replace(MARKER, open_marker(self.boot_id), Vouched()))
@@ -401,13 +403,15 @@ class Store:
             committer.die(f"{type(token).__name__}: {why}", out)
 
     def _stored(self, token: Stored) -> None:
-        """An index that is stored on the disk can be dropped from memory."""
+        """Handle a written index file: add the index of a closed segment to the index cache, which may now evict it
+        from memory."""
         segment = self._segment_of(token)
         if segment is not None and segment is not self.logs[token.name].active:
             self.committer.indexes.add(token.name, segment)
 
     def _not_stored(self, token: Stored, out: Out) -> None:
-        """There is no room for the index file: the index is rebuilt when it is needed."""
+        """Handle an index file that could not be written because the disk is full. The index is rebuilt when it is
+        needed."""
         out.note("index file not stored, the disk is full", file=token.file)
         segment = self._segment_of(token)
         if segment is not None:

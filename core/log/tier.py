@@ -27,12 +27,12 @@ NO_GENERATION: Final = -1
 
 
 class Tier(NamedTuple):
-    """The records from `start` to `end` of one partition are in the store."""
+    """The remote part of one partition's log: the records from `start` up to `end` are in the object store."""
 
     generation: int
     """The offset in the metadata log at which this tier began. Turning tiering off and on begins a new generation."""
     number: int
-    """Counts the manifests of this generation."""
+    """The sequence number of the manifest within this generation."""
     start: Offset
     """The log start offset of the partition."""
     end: Offset
@@ -45,7 +45,7 @@ class Tier(NamedTuple):
     """Bytes of the batches of all segments."""
     segments: int = 0
     max_time: WallMs = NO_TIMESTAMP
-    """No record has a larger timestamp."""
+    """An upper bound on the timestamps of the records in the tier."""
     producer_max: int = NO_PRODUCER
     """The largest producer id in the snapshot at `end`."""
 
@@ -73,7 +73,7 @@ class Awaited(Exception):
         self.download = download
 
     def wait(self, waiter: ObjectWaiter) -> None:
-        """Notify this waiter, once."""
+        """Register `waiter` to be notified once, when the download ends."""
         self.download.waiters[waiter] = None
 
 
@@ -90,13 +90,14 @@ class RemoteRecords(Protocol):
         """Whether the records at this offset are being downloaded."""
 
     def covering(self, log: Log, first: Offset, after: Offset, max_bytes: int, at_least_one: bool) -> Slice:
-        """The batches that hold these offsets, as far as they fit and are in one chunk.  Raises `Awaited`."""
+        """Return the batches that hold the offsets from `first` up to `after`, as far as they fit into `max_bytes` and
+        lie in one chunk. Raises `Awaited` if a download is needed first."""
 
     def holds(self, file: FileName) -> bool:
         """Whether this is a file of the cache, and not known to be damaged."""
 
     def learn(self, probe: Probe | Unchecked, data: bytes, now: Now, out: Out) -> None:
-        """Check whole batches that were read from a file of the cache; there are none if it cannot be read."""
+        """Verify the whole batches that were read from a cache file. `data` is empty if the file could not be read."""
 
     def confirmed_until(self, log: Log, wanted: Offset, now: Now) -> Offset:
         """The replica wants to delete its local records before `wanted`, which is at most the tiered end.  Returns the
@@ -107,12 +108,13 @@ class RemoteRecords(Protocol):
         """Request the missing producer state of a log whose producers are `partial`."""
 
     def aborted(self, file: FileName, first: Offset, upto: Offset) -> list[Aborted]:
-        """The aborted transactions among these offsets of a file that it `holds`."""
+        """Return the aborted transactions that overlap the offsets from `first` up to `upto`, in a cache file for which
+        `holds` is true."""
 
 
 def continues(log: Log, tier: Tier) -> bool:
-    """Whether the log reaches the tiered end, with the records that were uploaded.  Only such a log may lead, or delete
-    its copy of them."""
+    """Return whether the local log reaches the end offset of the tier, and has the same records as were uploaded. Only
+    such a log may become leader, or delete its local copy of the uploaded records."""
     if log.end < tier.end:
         return False
     return log.start >= tier.end or tier.epoch == NO_EPOCH or log.epochs.at(tier.end - 1) == tier.epoch
@@ -170,8 +172,9 @@ def hold_back(log: Log, producer_id: int) -> None:
 
 
 def is_out_of_reach(log: Log, offset: Offset, last_epoch: int) -> bool:
-    """Whether a follower at this position must begin again at the tiered end: it lacks records that its leader has only
-    in the store, or the leader cannot tell any more whether it has the right ones (KAFKA-15241)."""
+    """Return whether a follower at this fetch position must restart at the end offset of the tier. That is the case if
+    it lacks records that the leader has only in the object store, or if the leader can no longer verify that its
+    records match (KAFKA-15241)."""
     tier = log.tier
     if tier is None or log.earliest >= log.start or not log.earliest <= offset <= log.start:
         return False

@@ -29,7 +29,8 @@ class Window:
         """The file position after the last batch."""
 
     def add(self, end: Offset, size: int, batches_kept: int) -> None:
-        """Add a batch of `size` bytes at `close`. At most twice `batches_kept` batches are remembered, the newest."""
+        """Add a batch of `size` bytes that ends at offset `end` to the end of the window (the position `close`). Only
+        the newest batches are kept, at most twice `batches_kept`."""
         ends = self.ends
         ends.append(end)
         self.positions.append(self.close)
@@ -46,7 +47,8 @@ class Window:
         return self.positions[bisect_right(self.ends, offset)]
 
     def floor(self, position: int, offset: Offset) -> tuple[int, Offset] | None:
-        """The last boundary that is <= `position` and whose offset is <= `offset`: (position, offset), or None."""
+        """Return (position, offset) of the last batch boundary whose position is <= `position` and whose offset is <=
+        `offset`, or None if the window has no such boundary."""
         if position >= self.close:
             i = len(self.positions)
         else:

@@ -177,7 +177,8 @@ class Scrub:
         return self._broker.store.logs.get(log.name) is log and not log.quarantined and not log.closed
 
     def _pause(self, size: int, now: Now) -> None:
-        """Wait as long as `size` bytes may take.  A pass aims at half the period, because logs grow meanwhile."""
+        """Set the timer for the next read, so that reading `size` bytes stays within the scrub's rate. The rate aims to
+        finish a pass in half of the interval, because the logs grow in the meantime."""
         wanted = max(BYTES_PER_S_MIN, 2 * self._total_bytes * 1000 // max(1, self._interval_ms))
         per_s = min(wanted, self._broker.config.log_scrub_io_max_bytes_per_second)
         self._broker.timers.set(self, now.mono + max(size, STEP_BYTES_MIN) * 1000 * MS // per_s + 1)
@@ -226,7 +227,7 @@ def encode(state: ScrubState) -> bytes:
 
 
 def decode(data: bytes) -> ScrubState:
-    """The state in the file.  If it is missing or damaged, a new pass begins."""
+    """Decode the state file. If it is missing or damaged, return the initial state, so that a new pass begins."""
     body = data[:-4]
     if len(body) < _FORM.size or body[:4] != _MAGIC or crc32c(body).to_bytes(4, "big") != data[-4:]:
         return ScrubState()

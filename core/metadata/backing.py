@@ -124,7 +124,8 @@ class Backing:
         self.moved(now, out)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """The bytes cannot be read: the log is quarantined, which the node learns as a fact."""
+        """Handle a failed read by quarantining the metadata log. The node learns of that through the fact
+        `LogQuarantined`."""
         probe, self._probe = self._probe, None
         assert probe is not None
         self.log.unreadable(probe, why, now, out)

@@ -32,7 +32,8 @@ ELECTION_PAUSE_MS: Final = 100
 """The pause between two batches of leader elections, when one batch is not enough."""
 
 REFETCH_DIVISOR: Final = 2
-"""A node whose connection closed must fetch again within the heartbeat interval divided by this."""
+"""After its connection has closed, a node must fetch metadata again within the heartbeat interval divided by this
+number."""
 
 
 class PropagationWait(NamedTuple):
@@ -73,8 +74,8 @@ class ControllerTasks:
         """The time of the next check for leaders that are not the preferred replicas."""
         self._liveness = Liveness(config.broker_session_timeout_ms)
         self._leaving: dict[NodeId, tuple[int, Offset]] = {}
-        """For each broker that shuts down: its epoch, and the end of the records that give its partitions to other
-        leaders."""
+        """For each broker in controlled shutdown: its broker epoch, and the end offset of the metadata records that
+        move its leaderships to other brokers."""
         self._conns: dict[ConnId, NodeId] = {}
         """The node that fetches metadata on each connection."""
         self._heartbeat_conns: dict[NodeId, ConnId] = {}
@@ -146,7 +147,8 @@ class ControllerTasks:
             self._schedule()
 
     def knows_its_fencing(self, node: NodeId, applied: Offset) -> bool:
-        """Whether the metadata below `applied` has every record that fenced this broker, in this term or before."""
+        """Return whether a broker that has applied the metadata below the offset `applied` has seen every record that
+        fenced it, in this controller term or earlier."""
         return applied >= min(self._fenced_below.get(node, self._term_start_offset), self._metadata.log.end)
 
     def is_overtaken(self, node: NodeId, conn: ConnId) -> bool:
@@ -208,7 +210,8 @@ class ControllerTasks:
     # Which metadata the brokers know -----------------------------------------------------------------------------
 
     def await_propagation(self, upto: Offset, within_ms: int, waiter: DecisionWaiter, now: Now, out: Out) -> None:
-        """Notify `waiter` when every live broker knows all metadata below `upto`, or after `within_ms`."""
+        """Notify `waiter` once every live broker has the metadata below the offset `upto`, or after `within_ms` at the
+        latest."""
         if self._all_know(upto):
             waiter.committed(now, out)
         else:
@@ -216,8 +219,8 @@ class ControllerTasks:
             self._schedule()
 
     def begin_shutdown(self, node: NodeId, broker_epoch: int, upto: Offset) -> None:
-        """A broker shuts down; the metadata below `upto` names the new leaders of its partitions.  Later calls for the
-        same broker epoch are ignored."""
+        """Record that a broker has begun a controlled shutdown, and that the metadata below the offset `upto` names the
+        new leaders of its partitions. Later calls with the same broker epoch are ignored."""
         if self._leaving.get(node, (-1, 0))[0] != broker_epoch:
             self._leaving[node] = (broker_epoch, upto)
 
@@ -248,14 +251,16 @@ class ControllerTasks:
         return all(high_watermarks.get(node, 0) >= upto for node in (*self._metadata.image.live_brokers(), *more))
 
     def fetched(self, conn: ConnId, node: NodeId, now: Now, out: Out) -> None:
-        """A node fetched metadata: it is alive, and its fetch says how much it knows."""
+        """Handle a metadata fetch from a node: record that the node is alive, and notify the waiters whose metadata has
+        now reached every live broker."""
         self._conns[conn] = node
         self._fetch_deadlines.pop(node, None)
         while self._propagation_waits and self._all_know(self._propagation_waits[0].upto):
             self._propagation_waits.popleft().waiter.committed(now, out)
 
     def _expire_propagation_waits(self, now: Now, out: Out) -> None:
-        """Notify waiters whose time is over: their metadata is committed, and the remaining brokers will learn it."""
+        """Notify the waiters whose wait for propagation has timed out. They succeed, because their metadata is
+        committed and the remaining brokers will fetch it later."""
         late = [wait for wait in self._propagation_waits if wait.due <= now.mono]
         if late:
             self._propagation_waits = deque(wait for wait in self._propagation_waits if wait.due > now.mono)

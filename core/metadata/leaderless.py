@@ -84,8 +84,8 @@ class LeaderlessWarning:
             self._broker.timers.set(self, now.mono + WARN_AFTER_MS * MS)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Notify the operator if there is still no leader.  Otherwise a leader was known meanwhile, and a later problem
-        has a timer of its own."""
+        """Log a warning if the quorum still has no leader. If a leader was known in the meantime, do nothing: a later
+        outage sets its own timer."""
         self._check(now, out)
         if self._since is not None and not self._warned and not self._stopping:
             self._warned = True

@@ -48,10 +48,10 @@ class MetadataWaiter(Protocol):
     """The waiter receives the result of loading the metadata."""
 
     def loaded(self, found: StoredMetadata, now: Now, out: Out) -> None:
-        """Everything was read."""
+        """Receive the stored metadata, after all of it has been read from disk."""
 
     def lost(self, why: str, now: Now, out: Out) -> None:
-        """The metadata cannot be read."""
+        """Handle a failure to read the metadata from disk. `why` is the reason."""
 
 
 class Loading:
@@ -93,7 +93,7 @@ class Loading:
         replay.read_next(now, out)
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
-        """A file was read: continue with the next."""
+        """Decode the election file or snapshot that was read, and continue with the next file."""
         file, _ = self._files.pop()
         try:
             if file == ELECTION_FILE:
@@ -106,7 +106,7 @@ class Loading:
         self._read_next(now, out)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """A file cannot be read."""
+        """Report to the waiter that the election file or the snapshot cannot be read."""
         self._waiter.lost(f"{self._files[-1][0]} cannot be read: {why}", now, out)
 
     def _restore(self, data: bytes) -> None:
@@ -131,5 +131,5 @@ class Loading:
         self._waiter.loaded(self.found, now, out)
 
     def broke(self, why: str, now: Now, out: Out) -> None:
-        """The rest of the log cannot be read."""
+        """Report to the waiter that the rest of the metadata log cannot be read."""
         self._waiter.lost(why, now, out)

@@ -86,16 +86,17 @@ class Publisher(Protocol):
     """A publisher applies committed metadata to this node."""
 
     def loaded(self, now: Now, out: Out) -> None:
-        """Everything on the disk was read.  It is not known yet which records after the image are committed."""
+        """Continue the startup, now that all metadata on disk has been read. It is not yet known which of the records
+        after the image are committed."""
 
     def lost(self, why: str, now: Now, out: Out) -> None:
-        """The metadata cannot be read."""
+        """Handle a failure to read the metadata from disk. `why` is the reason."""
 
     def publish(self, records: tuple[Metadata, ...], now: Now, out: Out) -> None:
-        """These records are committed and in the image."""
+        """Act on these metadata records, which are committed and already applied to the image."""
 
     def replaced(self, now: Now, out: Out) -> None:
-        """The image was replaced by a snapshot."""
+        """Act on the whole image, which has just been replaced with the content of a snapshot."""
 
     def controller_known(self, now: Now, out: Out) -> None:
         """An active controller is known: this node or another."""
@@ -114,7 +115,7 @@ class QuorumRequest:
         self._leaderless = leaderless
 
     def on_response(self, body: Any, now: Now, out: Out) -> None:
-        """Pass the response on."""
+        """Pass the response to Raft, and to the `LeaderlessWarning`."""
         self._raft.on_response(self._token, body, now, out)
         self._leaderless.on_response(self._to, body, now, out)
 
@@ -227,11 +228,11 @@ class MetadataLog:
         self._publisher.loaded(now, out)
 
     def lost(self, why: str, now: Now, out: Out) -> None:
-        """The metadata cannot be read (see `loading.MetadataWaiter`)."""
+        """Report to the publisher that the metadata cannot be read (see `loading.MetadataWaiter`)."""
         self._publisher.lost(why, now, out)
 
     def begin(self, now: Now, out: Out) -> None:
-        """The directory accepts appends: take part in the quorum."""
+        """Start Raft, now that the data directory accepts appends."""
         assert self.raft is not None
         self.raft.start(now, out)
         if self.controller_address is not None:
@@ -291,7 +292,8 @@ class MetadataLog:
         return isinstance(role, RaftLeader) or (isinstance(role, RaftFollower) and role.leader_responded)
 
     def fetched(self, call: Call, node: NodeId, now: Now, out: Out) -> None:
-        """A node fetched metadata; its request was answered or waits."""
+        """Notify the active controller's tasks that `node` has sent a metadata fetch, which has either received its
+        response or is parked."""
         if self.controller_tasks is not None:
             self.controller_tasks.fetched(call.session.conn, node, now, out)
 
@@ -301,12 +303,13 @@ class MetadataLog:
             self.controller_tasks.closed(conn, now)
 
     def moved(self, now: Now, out: Out) -> None:
-        """More of the log is written or durable."""
+        """Notify Raft that more of the metadata log has been written or has become durable."""
         if self.raft is not None:
             self.raft.moved(now, out)
 
     def undone(self, to: Offset, now: Now, out: Out) -> None:
-        """The disk was too full for the appends from offset `to` on."""
+        """Handle appends that were undone because the disk is full: drop the records from offset `to` onward from the
+        tail, and notify Raft."""
         assert self.raft is not None
         self.tail.cut(to)
         self.raft.undone(to, now, out)
@@ -431,8 +434,8 @@ class MetadataLog:
         self.raft.moved(now, out)
 
     def _install(self, snapshot: SnapshotId, now: Now, out: Out) -> None:
-        """A fetched snapshot is durable.  A node that is stopping leaves its log as the clean-shutdown marker describes
-        it: the next start finds the snapshot and begins with it."""
+        """Have Raft install a fetched snapshot that has become durable. A stopping node does not install it, and leaves
+        its log as the clean-shutdown marker describes it. Its next start finds the snapshot and begins with it."""
         assert self.raft is not None
         arrived = self.snapshots.arrived
         if self.log.closed or arrived is None or arrived[0] != snapshot:
@@ -455,7 +458,8 @@ class MetadataLog:
     # Deciding ----------------------------------------------------------------------------------------------------
 
     def _leader_known(self, fact: ports.LeaderKnown, now: Now, out: Out) -> None:
-        """Another node is the active controller, or none is known."""
+        """Handle a change of the known quorum leader. If another node is now the active controller, resume the work
+        that waits for one."""
         if self.controller_address is not None:
             self._controller_known(now, out)
 
@@ -500,14 +504,16 @@ class MetadataLog:
         return self.raft.voters.ids
 
     def _leading_ended(self, fact: ports.LeadingEnded, now: Now, out: Out) -> None:
-        """This node no longer leads the quorum.  Decisions that are not committed may be lost."""
+        """Stop being the active controller, because this node no longer leads the quorum. Uncommitted decisions may be
+        lost, so their waiters fail with NOT_CONTROLLER."""
         tasks, self.controller_tasks, self.controller = self.controller_tasks, None, None
         if tasks is not None:
             tasks.close(now, out)
         self.waiting.failed(0, ErrorCode.NOT_CONTROLLER, now, out)
 
     def _log_cut(self, fact: ports.LogCut, now: Now, out: Out) -> None:
-        """Decisions from offset `fact.to` on were lost."""
+        """Handle the loss of the decisions from offset `fact.to` onward. The active controller rebuilds its draft, and
+        fails their waiters with KAFKA_STORAGE_ERROR."""
         if self.controller_tasks is not None:
             self._rebuild_draft()
             self.controller_tasks.start_sessions(now)

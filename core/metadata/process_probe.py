@@ -22,7 +22,8 @@ LANE: Final = "probe"
 REFUSALS_REQUIRED: Final = 2
 """After this many refused connections the process counts as dead."""
 PAUSE_MS: Final = 100
-"""Time between two attempts: longer than the pause of `links` after a first failure."""
+"""The time between two attempts to connect. It is longer than the reconnect backoff of `Links` after a first
+failure."""
 
 
 class ProcessProbe:

@@ -148,7 +148,7 @@ class Snapshots:
         """The id and content of the last fetched snapshot, until it is loaded into the image."""
 
     def found(self, snapshot: SnapshotId, size: int) -> None:
-        """This snapshot was on the disk at the start."""
+        """Record the snapshot that was found on disk at startup as the latest one."""
         self.latest, self.bytes = snapshot, size
 
     def size(self, snapshot_id: SnapshotId) -> int | None:
@@ -193,5 +193,5 @@ class Snapshots:
             out.do(Remove(file_of(older), SnapshotRemoved(older)))
 
     def not_stored(self) -> None:
-        """The disk was too full for the snapshot."""
+        """Record that the write of a snapshot has failed because the disk is full."""
         self.storing = False

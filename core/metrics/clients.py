@@ -28,7 +28,7 @@ class TopicTraffic(NamedTuple):
 
 
 def topics(source: Source) -> Iterator[TopicTraffic | None]:
-    """Every topic that was used here."""
+    """Yield the traffic of each topic that clients have used on this node, and None for each other topic."""
     for topic in tuple(source.node.broker.topics.values()):
         traffic = topic.traffic
         yield TopicTraffic(topic.name, traffic) if traffic.produces or traffic.records_in or traffic.fetches else None
@@ -41,7 +41,7 @@ def all_topics(source: Source) -> Iterator[TopicTraffic | None]:
 
 
 def _topic(name: str, help: str, field: str) -> Metric:
-    """A counter of `Traffic`."""
+    """Declare a per-topic counter that reads the attribute `field` of `Traffic`."""
     return Metric(f"{TOPIC}_{name}_total", help, attrgetter(f"traffic.{field}"), COUNTER, f"{TOPIC}_{name}persec")
 
 
@@ -60,7 +60,7 @@ ALL_TOPICS = Table(all_topics, sums=_TOPICS)
 
 
 def copied_topics(source: Source) -> Iterator[Topic | None]:
-    """Every topic whose records were copied to or from this node."""
+    """Yield each topic that has replication traffic to or from this node, and None for each other topic."""
     for topic in tuple(source.node.broker.topics.values()):
         yield topic if topic.copied.bytes_in or topic.copied.bytes_out else None
 
@@ -117,7 +117,8 @@ class RequestCount(NamedTuple):
 
 
 def requests(source: Source) -> Iterator[RequestCount]:
-    """Every API that was requested.  A fetch counts as such, and once more by whether a client or a replica sent it."""
+    """Yield the request count of each API version that has been used. A fetch is counted twice: as a Fetch, and as a
+    consumer's or a replica's fetch."""
     broker = source.node.broker
     counts: dict[tuple[str, int], int] = {}
 
@@ -229,7 +230,8 @@ LISTENERS = Table(
 # Requests that wait, fetch sessions ----------------------------------------------------------------------------------
 
 OPERATIONS = {0: "Produce", 1: "Fetch", 11: "Rebalance", 21: "DeleteRecords", 43: "ElectLeader"}
-"""By API key, what Apache Kafka calls the requests that wait for something; the others go by the name of their API."""
+"""Apache Kafka's names for delayed operations, by API key. Other parked requests are reported under the name of their
+API."""
 
 PARKED = Table(
     lambda source: tuple(source.node.broker.parked),

@@ -77,7 +77,8 @@ class Durations:
         return both
 
     def end_period(self) -> None:
-        """End a period: percentiles no longer include the period before it."""
+        """End the current measurement period. From now on, percentiles no longer include the period that preceded
+        it."""
         self._before, self._now = self._now, self.buckets.copy()
         self._longest, self._totals = [self._longest[1], 0], [self._totals[1], self.total]
 
@@ -103,7 +104,7 @@ class Durations:
             yield name, (edge(index) + edge(index + 1)) / 2 / MS
 
     def below(self) -> Iterator[tuple[int, int]]:
-        """How many durations were shorter than each of `BOUNDS`."""
+        """Yield, for each of `BOUNDS`, the bound and the number of durations shorter than it."""
         sums = list(accumulate(self.buckets, initial=0))
         for bound in BOUNDS:
             yield bound, sums[bucket_of(bound)]

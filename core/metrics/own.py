@@ -46,7 +46,7 @@ JOURNAL = Table(
 
 
 class Held(NamedTuple):
-    """What one table holds in memory."""
+    """The number of bytes that one in-memory table occupies."""
 
     table: str
     bytes: int
@@ -70,7 +70,7 @@ MEMORY = Table(
 
 
 def of_broker(broker: Broker) -> Iterator[Total]:
-    """The totals that a broker enforces."""
+    """Yield the usage of each limit on shared resources that a broker enforces."""
     connections_max = min(broker.limits.connections_max, broker.config.max_connections)
     yield Total("max.connections", len(broker.sessions), connections_max)
     for feature in broker.features.hooks:
@@ -78,7 +78,7 @@ def of_broker(broker: Broker) -> Iterator[Total]:
 
 
 def totals(source: Source) -> Iterator[Total]:
-    """The totals that this node enforces."""
+    """Yield the usage of each limit on shared resources that this node enforces in its roles."""
     broker = source.node.broker
     if source.node.stage is not Stage.SERVING:
         return

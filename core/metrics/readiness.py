@@ -11,7 +11,7 @@ from odradek.core.types import NodeId
 
 
 def why_not_ready(node: ObservedNode) -> str:
-    """The reason in one line; empty if the node is ready."""
+    """Return a one-line reason why the node is not ready to serve, or "" if it is ready."""
     broker, stage = node.broker, node.stage
     if stage not in (Stage.JOINING, Stage.SERVING):
         return str(stage.value)

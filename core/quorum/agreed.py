@@ -25,8 +25,9 @@ AGREED: Final = ("durability", "min.insync.replicas")
 
 
 def agree(view: View, newcomer: NodeId) -> list[r.Metadata]:
-    """The records that give all brokers the same values when `newcomer` is not the only broker: the values of this
-    controller become those of the cluster."""
+    """Return the config records that make this controller's values of the `AGREED` settings the cluster-wide values, so
+    that all brokers use the same ones. There are no records if `newcomer`, the registering broker, is the only
+    broker."""
     image = view.image
     others = [node_id for node_id in sorted(image.brokers) if node_id != newcomer]
     if not others:
@@ -46,7 +47,8 @@ def agree(view: View, newcomer: NodeId) -> list[r.Metadata]:
 
 
 def kept_when_replaced(view: View) -> dict[str, str]:
-    """The cluster's settings that stay if AlterConfigs does not name them: a program for Kafka does not know them."""
+    """Return the cluster-wide settings that are kept when an AlterConfigs request omits them, because a tool written
+    for Kafka does not know them."""
     cluster_settings = view.image.settings(BROKER_RESOURCE, "")
     return {name: cluster_settings[name] for name in OWN if name in cluster_settings and len(view.image.brokers) > 1}
 

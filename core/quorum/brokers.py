@@ -144,13 +144,13 @@ def _restart(
     broker_epoch: int,
     caught_up: bool,
 ) -> None:
-    """A new process has replaced the old one, which no longer leads.  This holds even if its log is complete, because
-    no broker leads the same epoch twice (KAFKA-18106).
+    """Update the partitions of a broker whose new process has replaced the old one. The broker loses its leaderships
+    even if its logs are complete, because no broker may lead in the same leader epoch twice (KAFKA-18106).
 
-    The broker stays eligible where its log is complete: if its registration says so, or if the topic's durability puts
-    everything it promised on the disk.  With another disk it has no data, not even for partitions that it led last.
-    A partition without other replicas continues unchanged if its log is complete: no client could notice a difference,
-    and a single node starts without a record for each partition.
+    The broker stays eligible for leadership where its log is complete: if its registration says so, or if the topic's
+    durability setting syncs everything that it acknowledged.  With a different disk it has no data, not even for the
+    partitions that it led last.  A partition without other replicas stays unchanged if its log is complete: no client
+    could notice a difference, and a single node can then start without writing a record for each partition.
     """
     node_id = NodeId(request.broker_id)
     replaced = old is not None and old.log_dirs not in ((), request.log_dirs)
@@ -221,7 +221,8 @@ def _may_shut_down(image: Image, broker: RegisteredBroker, handover_known: bool)
 
 
 def _hand_over(view: View, broker: RegisteredBroker) -> tuple[r.Metadata, ...]:
-    """Elect other leaders; the broker keeps serving until all live brokers know them."""
+    """Return the records that begin a broker's controlled shutdown and elect other leaders for its partitions. The
+    broker keeps serving until all live brokers know the new leaders."""
     view.label(None, "Leave", broker.node_id)
     change = r.BrokerRegistrationChangeRecord(
         broker_id=broker.node_id, broker_epoch=broker.epoch, in_controlled_shutdown=1
@@ -230,7 +231,7 @@ def _hand_over(view: View, broker: RegisteredBroker) -> tuple[r.Metadata, ...]:
 
 
 def _unfence(view: View, broker: RegisteredBroker) -> tuple[r.Metadata, ...]:
-    """The broker may lead from now on, and leads the partitions that no other broker could."""
+    """Return the records that unfence a broker, and elect it for the leaderless partitions that it can lead."""
     view.label(None, "Unfence", broker.node_id)
     changes = PartitionChanges(view)
     _elect_missing_leaders(view.image, changes, _other_live_brokers(view.image, broker.node_id) | {broker.node_id})
@@ -239,8 +240,8 @@ def _unfence(view: View, broker: RegisteredBroker) -> tuple[r.Metadata, ...]:
 
 
 def fence(view: View, broker: RegisteredBroker, why: str = "Fence") -> tuple[r.Metadata, ...]:
-    """Fence the broker: it leaves every ISR, and other brokers lead its partitions.  `why`: the action (see
-    `view.DecisionAction`)."""
+    """Return the records that fence a broker: it leaves every ISR, and other brokers take over its leaderships. `why`
+    is the name of the action (see `view.DecisionAction`)."""
     view.label(None, why, broker.node_id)
     change = r.BrokerRegistrationChangeRecord(broker_id=broker.node_id, broker_epoch=broker.epoch, fenced=FENCE)
     return (*_remove_from_isrs(view, broker.node_id, whole=True), change)
@@ -263,7 +264,8 @@ def unregister(view: View, node_id: NodeId) -> Decision[None]:
 
 
 def _remove_from_isrs(view: View, node_id: NodeId, whole: bool) -> list[r.Metadata]:
-    """Remove the broker from every ISR; with `whole` it stays eligible."""
+    """Return the records that remove the broker from every ISR. If `whole` is true, its logs are complete, and it stays
+    eligible for leadership."""
     changes = PartitionChanges(view)
     live = _other_live_brokers(view.image, node_id)
     for topic, number, _ in _having(view.image, node_id):

@@ -92,10 +92,10 @@ class Controller:
         self._rng = rng
 
     def config(self) -> BrokerConfig:
-        """The settings of this node in force: the dynamic ones of this broker and of the cluster, then those that it
-        was started with.
+        """Return this node's effective settings. The dynamic settings of this broker and of the cluster take precedence
+        over the static ones.
 
-        The result is a new object only when the dynamic settings have changed.
+        The same object is returned until the dynamic settings change.
         """
         layers = (
             dict(self.image.settings(BROKER_RESOURCE, "")),
@@ -118,7 +118,7 @@ class Controller:
         return topics.create(self._view(), wanted, validate_only)
 
     def delete_topics(self, wanted: Iterable[DeleteTopicState]) -> Decision[tuple[DeletableTopicResult, ...]]:
-        """DeleteTopics v1-6; for versions before 6, pass a state with a name for each name."""
+        """Decide DeleteTopics v1-6. For versions before 6, pass one `DeleteTopicState` for each topic name."""
         return topics.delete(self._view(), wanted)
 
     def create_partitions(
@@ -142,7 +142,7 @@ class Controller:
     def describe_configs(
         self, resources: Sequence[DescribeConfigsResource], synonyms: bool = False, documentation: bool = False
     ) -> tuple[DescribeConfigsResult, ...]:
-        """DescribeConfigs v1-4."""
+        """Return the results of DescribeConfigs v1-4 for these resources."""
         return settings.describe(self._view(), resources, synonyms, documentation)
 
     def decide(self, rule: Callable[[View, Any], Decision[Any]], request: Any) -> Decision[Any]:
@@ -272,14 +272,14 @@ class Controller:
         return reassign.alter(self._view(), request)
 
     def list_reassignments(self, request: ListPartitionReassignmentsRequest) -> ListPartitionReassignmentsResponse:
-        """ListPartitionReassignments v0."""
+        """Return the response to ListPartitionReassignments v0, which lists the ongoing reassignments."""
         return reassign.list_ongoing(self._view(), request)
 
     def update_features(
         self, request: UpdateFeaturesRequest, fixed: Mapping[str, int]
     ) -> Decision[UpdateFeaturesResponse]:
-        """UpdateFeatures v0-2.  Raises INVALID_UPDATE_VERSION, INVALID_REQUEST; then nothing is updated.  `fixed` has
-        the levels of the features that the quorum itself manages."""
+        """Decide UpdateFeatures v0-2. `fixed` holds the levels of the features that the quorum itself manages. Raises
+        `Refused` with INVALID_UPDATE_VERSION or INVALID_REQUEST, in which case nothing is updated."""
         other_voters = [voter for voter in self._voters() if voter != self._static.node_id]
         return features.update(self._view(), request, fixed, other_voters)
 
@@ -289,7 +289,8 @@ class Controller:
         return brokers.unregister(self._view(), node_id)
 
     def unregister_controller(self, node_id: NodeId, is_voter: bool) -> Decision[None]:
-        """UnregisterController v0.  Raises CONTROLLER_ID_NOT_REGISTERED, INVALID_REQUEST."""
+        """Decide UnregisterController v0, which removes the registration of a controller. Raises `Refused` with
+        CONTROLLER_ID_NOT_REGISTERED or INVALID_REQUEST."""
         return features.unregister(self._view(), node_id, is_voter)
 
     def _view(self) -> View:

@@ -26,7 +26,7 @@ LOST: Final = (1).to_bytes(16, "big")
 
 
 def can_do_without(partition: PartitionImage, node: NodeId) -> bool:
-    """Whether this replica is eligible, and another one is too."""
+    """Return whether the replica on `node` is in the ISR or the ELR, and at least one other replica is too."""
     eligible = (*partition.isr, *partition.elr)
     return node in eligible and any(replica != node for replica in eligible)
 

@@ -32,17 +32,19 @@ _FAMILIES: Final = {
     if row.dynamic and len(family := (row.name, *(name for name, _ in row.synonyms))) > 1
     for name in (family if row.synonyms[0][1] > 1 else family[:1])
 }
-"""The names that Kafka shows as synonyms of a setting, the strongest first: those of the same time in other units."""
+"""Maps a setting to the names that Kafka shows as its synonyms, in order of precedence. These names express the same
+duration in different units."""
 
 _DIRS_RATE: Final = "replica.alter.log.dirs.io.max.bytes.per.second"
-"""Kafka shows the defaults of its internal settings as synonyms, but not those of its throttles."""
+"""A throttle setting whose default is not shown as a synonym. Kafka shows the defaults of its internal settings as
+synonyms, but not those of its throttles."""
 
 Layers = tuple[tuple[int, Mapping[str, str]], ...]
-"""Sources with their settings, the strongest first."""
+"""The config sources, each with its settings, in order of precedence."""
 
 
 class Synonym(NamedTuple):
-    """One layer of a setting: the value there, and its source."""
+    """The value of a setting in one config source, as an entry of the synonyms in DescribeConfigs."""
 
     name: str
     value: str | None
@@ -50,7 +52,7 @@ class Synonym(NamedTuple):
 
 
 class DescribedSetting(NamedTuple):
-    """One setting as shown.  The first of `synonyms` is the one in force."""
+    """One setting as DescribeConfigs shows it. The first of `synonyms` is the effective one."""
 
     name: str
     value: str | None
@@ -65,8 +67,8 @@ class DescribedSetting(NamedTuple):
 def effective_topic(
     image: Image, config: BrokerConfig, overrides: Mapping[str, str], names: Collection[str] | None = None
 ) -> list[DescribedSetting]:
-    """All settings of a topic with these overrides, by name; `config` has the broker's settings in force.  `names`:
-    only these."""
+    """Return the settings of a topic with these overrides, ordered by name. `config` holds the broker's effective
+    settings. If `names` is given, only those settings are returned."""
     layers, entries = _layers(image, config), []
     waiting = () if level.reached(image, level.RANGES_OF_KAFKA) else NEW_FOR_TOPICS  # Tools write back what they read.
     for setting in _chosen(ACCEPTED, names):
@@ -102,7 +104,8 @@ def effective_broker(
 
 
 def cluster_default(image: Image, names: Collection[str] | None = None) -> list[DescribedSetting]:
-    """The dynamic settings for all brokers; only those that are set, and as they were typed."""
+    """Return the cluster-wide dynamic broker settings. Only those that are set are included, with their values exactly
+    as they were entered."""
     configured, source = image.settings(BROKER_RESOURCE, ""), DYNAMIC_DEFAULT_BROKER_CONFIG
     return [
         _entry(
@@ -179,8 +182,8 @@ def _layers(image: Image, config: BrokerConfig) -> Layers:
 
 
 def _synonyms(layers: Layers, name: str) -> list[Synonym]:
-    """The values that a broker setting may come from, the strongest first.  As in Kafka, the list begins with the
-    setting itself, and is empty if that has no value."""
+    """Return the synonyms of a broker setting, in order of precedence. As in Kafka, the list begins with the setting
+    itself, and is empty if the setting has no value."""
     family = _FAMILIES.get(name) or dict.fromkeys((name, unprefixed(name)))
     synonyms = [
         Synonym(synonym_name, layer[synonym_name], source)

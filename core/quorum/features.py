@@ -43,7 +43,7 @@ _SINCE: Final = {
     GROUP_VERSION: level.CONSUMER_GROUPS,
     STREAMS_VERSION: level.CONSUMER_GROUPS,
 }
-"""The level of `odradek.version` with which a release has these features."""
+"""For each of these features, the first level of `odradek.version` at which a node supports it."""
 
 FEATURES: Final[Mapping[str, tuple[int, int]]] = {
     "eligible.leader.replicas.version": (1, 1),
@@ -54,11 +54,12 @@ FEATURES: Final[Mapping[str, tuple[int, int]]] = {
     STREAMS_VERSION: (0, 1),
     TRANSACTION_VERSION: (0, 2),
 }
-"""Name, and the lowest and highest level that this release supports.  The metadata records are those of Kafka 4.0."""
+"""Maps each feature to the lowest and highest level that this release supports. The metadata records are those of Kafka
+4.0."""
 
 IMPLICIT_LEVELS: Final[Mapping[str, int]] = {level.FEATURE: level.FIRST}
-"""The level of a feature that is not named: by a cluster without levels, or by a node, which then supports only this
-level.  Features that are not listed here have level 0 then."""
+"""The level that a feature is assumed to have if the cluster has not finalized it, or if a node's registration omits
+it. Such a node supports only this level. For features that are not listed here, the assumed level is 0."""
 
 UPGRADE = 1
 
@@ -110,8 +111,8 @@ def level_records(image: Image) -> tuple[r.Metadata, ...]:
 
 
 def check(image: Image, kind: str, features: Ranges) -> None:
-    """Raise UNSUPPORTED_VERSION for a node, a "broker" or a "controller", that does not support the levels of the
-    cluster."""
+    """Raise `Refused(UNSUPPORTED_VERSION)` if a registering node does not support the cluster's feature levels. `kind`
+    is "broker" or "controller", for the error message."""
     for name, agreed in levels(image).items():
         low, high = _range(features, name)
         if not low <= agreed <= high:
@@ -156,11 +157,11 @@ def register_controller(view: View, request: ControllerRegistrationRequest) -> D
 
 
 def unregister(view: View, node_id: NodeId, is_voter: bool) -> Decision[None]:
-    """Decide UnregisterController v0: the levels of a removed controller no longer hold back an upgrade.  Raises
-    INVALID_REQUEST for a voter, and CONTROLLER_ID_NOT_REGISTERED.
+    """Decide UnregisterController v0, so that a removed controller no longer blocks an upgrade of the feature levels.
+    Raises `Refused` with INVALID_REQUEST for a voter, and with CONTROLLER_ID_NOT_REGISTERED.
 
-    That must be possible before the upgrade that allows its record.  Until then the registration is replaced by one
-    without listeners that supports every level.
+    Unregistering must work even before the upgrade that allows UnregisterControllerRecord.  Until then, the
+    registration is replaced with one that has no listeners and supports every level.
     """
     if is_voter:
         why = f"Cannot unregister controller {node_id} because it is part of the voter set."

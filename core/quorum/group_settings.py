@@ -28,7 +28,7 @@ def configured(image: Image) -> list[str]:
 
 
 def check_name(name: str) -> None:
-    """Refuse a name that cannot have settings."""
+    """Raise `Refused(INVALID_REQUEST)` if the group id is empty, or too long for a group with settings."""
     if not 0 < len(name) <= NAME_CHARS_MAX:
         raise Refused(ErrorCode.INVALID_REQUEST, f"A group with settings has 1 to {NAME_CHARS_MAX} characters.")
 

@@ -13,7 +13,7 @@ from odradek.core.types import TopicId
 
 
 class Identity(NamedTuple):
-    """The ids of a data directory: the cluster's as text, and its own, which no other directory has (KIP-858)."""
+    """The identity of a data directory: the cluster id as text, and the unique directory id (KIP-858)."""
 
     cluster_id: str
     directory_id: bytes
@@ -50,7 +50,7 @@ def id_text(topic_id: TopicId) -> str:
 
 
 def id_bytes(text: str) -> bytes | None:
-    """The id whose text this is; None if the text is not an id."""
+    """Decode an id from Kafka's base64 form, or return None if the text is not a valid id."""
     try:
         decoded = urlsafe_b64decode(text + "==")
     except ValueError:

@@ -94,8 +94,9 @@ class ListenerAddress(NamedTuple):
 
 
 class RegisteredBroker(NamedTuple):
-    """A registered broker.  A fenced broker leads no partition and is not named to clients; one in controlled shutdown
-    no longer leads any.  `features` has the levels that it supports: name, lowest, highest."""
+    """A registered broker. A fenced broker leads no partition and is hidden from clients, and a broker in controlled
+    shutdown has given up its leaderships. `features` lists (name, lowest level, highest level) for each feature that it
+    supports."""
 
     node_id: NodeId
     epoch: int
@@ -109,7 +110,8 @@ class RegisteredBroker(NamedTuple):
 
 
 class RegisteredController(NamedTuple):
-    """A registered controller that is not a broker.  `features` as for a broker."""
+    """A registered controller that is not a broker. `features` lists (name, lowest level, highest level) for each
+    feature that it supports."""
 
     node_id: NodeId
     incarnation: bytes
@@ -180,7 +182,7 @@ class Image:
         object store requests it."""
         self.tiers: dict[TopicPartition, Tier] = {}
         self.reshapes = 0
-        """Counts the changes of topics, replicas and registrations.  Not a part of the content."""
+        """A counter of the changes to topics, replicas and registrations. It is not part of the image's content."""
 
     def copy(self) -> "Image":
         """An independent copy.  It shares all immutable parts: with 10,000 partitions in 1,000 topics a copy takes
@@ -483,8 +485,8 @@ def is_true(text: str | None) -> bool:
 
 
 def changed(old: PartitionImage, record: r.PartitionChangeRecord) -> PartitionImage:
-    """The partition after a record.  A record that names a leader is an election, even of the current leader (KIP-631):
-    the leader epoch grows."""
+    """Return the partition's state after applying a PartitionChangeRecord. A record that names a leader is an election
+    and bumps the leader epoch, even if it names the current leader (KIP-631)."""
     elected = record.leader != r.LEADER_UNCHANGED
     same_state = record.leader_recovery_state == r.RECOVERY_UNCHANGED
     replicas = old.replicas if record.replicas is None else _nodes(record.replicas)

@@ -25,7 +25,8 @@ from odradek.core.wire.placement import (
 )
 
 ANY_EPOCH = -1
-"""Requests before version 3 do not name the epoch of a broker."""
+"""The broker epoch that matches any registration. It is used for AlterPartition requests before version 3, which carry
+no broker epochs for the ISR."""
 
 
 def alter(view: View, request: AlterPartitionRequest) -> Decision[AlterPartitionResponse]:
@@ -93,8 +94,8 @@ def _alter_one(
 
 
 def _check_epochs(old: PartitionImage, leader: NodeId, wanted: AlterPartitionRequestPartitionData) -> None:
-    """Reject a request for another state of the partition.  A leader with newer epochs has metadata from a newer
-    controller."""
+    """Raise `Refused` unless the request comes from the partition's leader, with the current leader epoch and partition
+    epoch. Newer epochs mean that the leader has metadata from a newer controller, and give NOT_CONTROLLER."""
     if wanted.leader_epoch > old.leader_epoch or wanted.partition_epoch > old.partition_epoch:
         raise Refused(ErrorCode.NOT_CONTROLLER)
     if wanted.leader_epoch < old.leader_epoch:
@@ -114,8 +115,9 @@ def _check_isr(old: PartitionImage, isr: Sequence[NodeId], recovering: bool) -> 
 
 
 def _check_eligible(image: Image, states: Sequence[BrokerState]) -> None:
-    """Reject replicas that may have fewer records than the leader knows: on a broker that is fenced or shuts down
-    (KIP-841), or that was restarted since the leader's last information (KIP-903)."""
+    """Raise `Refused(INELIGIBLE_REPLICA)` for a replica that may have fewer records than the leader believes. That is a
+    replica whose broker is fenced or shutting down (KIP-841), or has restarted since the leader last heard from it
+    (KIP-903)."""
     for state in states:
         broker = image.brokers.get(NodeId(state.broker_id))
         if broker is None or broker.fenced or broker.in_controlled_shutdown:

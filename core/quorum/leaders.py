@@ -55,7 +55,7 @@ def elect(view: View, request: ElectLeadersRequest) -> Decision[ElectLeadersResp
 def _elect_one(
     changes: PartitionChanges, topic: TopicImage | None, number: int, kind: int, live: frozenset[NodeId]
 ) -> tuple[ErrorCode, str | None]:
-    """The result for one partition, for the response of ElectLeaders."""
+    """Run the election for one partition of an ElectLeaders request, and return its error code and message."""
     if topic is None or not 0 <= number < len(topic.partitions):
         return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "No such partition"
     old = changes.partition(topic, number)

@@ -38,43 +38,46 @@ NEWEST: Final = 4
 
 
 SETTINGS_OF_KAFKA: Final = 2
-"""Settings of topics that the first release does not know (`config.topic.WITHOUT_EFFECT`), and an empty cleanup.policy.
-"""
+"""The level that allows the topic settings that the first release does not know (`config.topic.WITHOUT_EFFECT`), and an
+empty `cleanup.policy`."""
 
 COMPACTION: Final = 2
-"""Compacted topics: logs with gaps between offsets, and segments that replace others."""
+"""The level that allows compacted topics, whose logs have gaps between offsets and segments that replace others."""
 
 TRANSACTIONS: Final = 2
-"""Transactional batches, markers, and the records of `__transaction_state`."""
+"""The level that allows transactional batches, transaction markers, and the records of `__transaction_state`."""
 
 SECURITY: Final = 2
-"""Metadata records for ACLs, quotas, SCRAM users and delegation tokens."""
+"""The level that allows the metadata records for ACLs, quotas, SCRAM users and delegation tokens."""
 
 ACL_NETWORKS: Final = 3
-"""ACLs whose host is a network.  A node of level 2 would read them and never apply them, a DENY too."""
+"""The level that allows ACLs whose host is a network. A node of level 2 would read such ACLs but never apply them, not
+even a DENY."""
 
 MIRRORS: Final = 3
-"""Mirrored topics: their metadata records, and the marker that ends the state of all producers."""
+"""The level that allows mirrored topics: their metadata records, and the marker that removes the state of all
+producers."""
 
 CLIENT_METRICS: Final = 3
-"""Subscriptions to the metrics of clients: settings of a new type of resource."""
+"""The level that allows subscriptions to client metrics, which are settings of a new resource type."""
 
 RANGES_OF_KAFKA: Final = 3
-"""Settings and values that Kafka 4.4 takes and nodes of level 2 cannot read (`config.released`)."""
+"""The level that allows the settings and values that Kafka 4.4 accepts but nodes of level 2 cannot read
+(`config.released`)."""
 
 SHARD_HISTORY: Final = 3
-"""The logs of coordinators keep their start.  Earlier releases would replay all of them, and serve no request
-meanwhile."""
+"""The level from which the coordinators' logs keep their old records instead of advancing the log start offset. Earlier
+releases would replay such a log in full, and serve no request in the meantime."""
 
 UNREGISTER_CONTROLLER: Final = 3
-"""The metadata record that removes the registration of a controller."""
+"""The level that allows the metadata record that removes the registration of a controller."""
 
 TIERED_STORAGE: Final = 3
-"""Tiered topics, and the metadata records for them."""
+"""The level that allows tiered topics and their metadata records."""
 
 CONSUMER_GROUPS: Final = 3
-"""The records of consumer, share and streams groups, in `__consumer_offsets` and `__share_group_state`; settings of
-groups."""
+"""The level that allows the records of consumer, share and streams groups in `__consumer_offsets` and
+`__share_group_state`, and the settings of groups."""
 
 STREAMS_TAGS: Final = 4
 """The client tags in the record of a streams group's epoch.  A node of level 3 would take them for a changed setting,

@@ -15,7 +15,7 @@ from odradek.core.types import TopicId, TopicPartition
 from odradek.core.wire.schema import array, boolean, int8, int32, int64, record, string, struct, uuid
 
 ID_RANGE_BITS: Final = 40
-"""A cluster with mirrored topics issues its producer ids from one range of this size."""
+"""A cluster with mirrored topics issues its producer ids from one range of 2 ** ID_RANGE_BITS ids."""
 
 
 @record(versions=(0, 0), flexible=0)
@@ -99,7 +99,8 @@ class Mirrors:
     partitions: dict[TopicId, dict[int, MirrorPartitionRecord]] = attrs.Factory(dict)
 
     def partition(self, topic_partition: TopicPartition) -> MirrorPartitionRecord:
-        """The record of a partition of a mirrored topic; one with the defaults if it has none yet."""
+        """Return the metadata record of a partition of a mirrored topic, or a record with default values if the
+        partition has none yet."""
         return self.partitions[topic_partition.topic_id].get(topic_partition.partition, _UNTOUCHED)
 
     def issues(self, producer_id: int) -> bool:

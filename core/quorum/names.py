@@ -31,7 +31,8 @@ def why_invalid(name: str) -> str | None:
 
 
 def collides(name: str) -> bool:
-    """Whether the name has a '.' or '_': metrics cannot distinguish these two."""
+    """Whether the name contains '.' or '_', and so can collide with another topic's name: metric names do not
+    distinguish these two characters."""
     return "." in name or "_" in name
 
 

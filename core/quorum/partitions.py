@@ -106,7 +106,10 @@ class PartitionChanges:
         self._after[topic.topic_id, number] = old._replace(partition_epoch=old.partition_epoch + 1)
 
     def leave(self, topic: TopicImage, number: int, node_id: NodeId, live: Container[NodeId], whole: bool) -> None:
-        """Take a broker out of the ISR.  With `whole` its log lacks nothing, so that it may stay eligible."""
+        """Remove a broker from the ISR of a partition.
+
+        `whole` means that the broker's log has lost no records, so that it may become an eligible leader replica (ELR).
+        """
         old = self.partition(topic, number)
         wanted = old._replace(isr=tuple([node for node in old.isr if node != node_id]))
         self.change(topic, number, wanted, live, lost=None if whole else node_id)
@@ -178,18 +181,20 @@ def settled(
     election: Electable,
     lost: NodeId | None,
 ) -> PartitionImage:
-    """The partition that `old` becomes when its ISR, replicas or recovery shall be as `wanted`.
+    """Return the new state of the partition `old` after its ISR, replicas or leader recovery state are changed to those
+    of `wanted`.
 
-    A reassignment whose new replicas are in sync is complete.  A replica that leaves an ISR that is then smaller than
-    `min_insync` stays eligible, except `lost`, whose log may lack records.  One of `live` leads.  A change of the
-    leader, and the removal of a replica, begin a new leader epoch.
+    A reassignment is completed if its new replicas are in sync. If the ISR falls below `min_insync`, the replicas that
+    leave it become eligible leader replicas (ELR), except for the broker `lost`, whose log may lack records. The leader
+    is chosen from the brokers in `live`. A change of the leader, or the removal of a replica, begins a new leader
+    epoch.
     """
     isr, replicas, adding, removing = _reassigned(wanted)
     enough = min(min_insync, len(replicas))
     elr: tuple[NodeId, ...] = ()
     if len(isr) < enough:
-        whole = (*old.isr, *wanted.elr)
-        elr = tuple([node for node in replicas if node in whole and node not in isr and node != lost])
+        complete_replicas = (*old.isr, *wanted.elr)
+        elr = tuple([node for node in replicas if node in complete_replicas and node not in isr and node != lost])
     added = [node for node in replicas if node not in old.replicas]
     catching_up = tuple([node for node in replicas if node in (*wanted.catching_up, *added) and node not in isr])
     empty = tuple([node for node in catching_up if node in (*wanted.empty, *added)])

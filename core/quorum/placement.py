@@ -19,17 +19,22 @@ from odradek.core.quorum.image import Image, PartitionImage, RegisteredBroker
 from odradek.core.types import NodeId
 
 MACHINE: Final = "odradek.machine"
-"""A registration has no field for the machine, so it names it as the only level of this feature.  Every release stores
-the features of a broker, and ignores those that it does not know."""
+"""The name of the feature whose level carries the `broker.machine` of a broker.
+
+A broker registration has no field for the machine, so the broker reports it as the only supported level of this
+feature. Every release stores the features of a broker, and ignores those that it does not know.
+"""
 
 
 def machine_feature(machine: int | None) -> tuple[tuple[str, int, int], ...]:
-    """What a broker with this `broker.machine` adds to the features in its registration."""
+    """Return the features that a broker with this `broker.machine` adds to its registration, each as (name, min level,
+    max level)."""
     return () if machine is None else ((MACHINE, machine, machine),)
 
 
 def machine_count(image: Image) -> int:
-    """The most replicas that a partition can have on the registered brokers."""
+    """Return the number of distinct machines of the registered brokers, which is the highest possible replication
+    factor."""
     return len({_machine(broker) for broker in image.brokers.values()})
 
 
@@ -93,7 +98,10 @@ class Placer:
         return placed
 
     def _shuffled(self, nodes: Sequence[NodeId], load: Mapping[NodeId, int]) -> list[NodeId]:
-        """The brokers in random order, except that of each pair the one with less load is in the first half."""
+        """Return the brokers in a random order that favours those with less load.
+
+        The brokers are paired at random, and the less loaded broker of each pair goes into the first half of the list.
+        """
         drawn = self._rng.sample(nodes, len(nodes))
         pairs = [sorted(drawn[at : at + 2], key=lambda node_id: load.get(node_id, 0)) for at in range(0, len(drawn), 2)]
         return [pair[0] for pair in pairs] + [pair[1] for pair in pairs if len(pair) == 2]
@@ -136,9 +144,10 @@ def _counted(nodes: Sequence[NodeId]) -> dict[NodeId, int]:
 def assigned(
     image: Image, assignments: Sequence[Sequence[int]], factor: int | None, first: int
 ) -> list[PartitionImage]:
-    """New partitions with the replicas that a client chose; the first one has the number `first`.
+    """Return new partitions with the replica assignments that a client chose, numbered from `first` on.
 
-    `factor` is the number of replicas of the topic's other partitions, or None.  Raises INVALID_REPLICA_ASSIGNMENT.
+    `factor` is the replication factor of the topic's existing partitions, or None if it has none. Raises
+    INVALID_REPLICA_ASSIGNMENT.
     """
     live = image.live_brokers()
     placed = []
@@ -165,8 +174,8 @@ def _new_partition(replicas: Sequence[NodeId], live: Sequence[NodeId]) -> Partit
 
 
 def check_assignment(brokers: Mapping[NodeId, RegisteredBroker], replicas: Sequence[int], factor: int | None) -> None:
-    """Raise INVALID_REPLICA_ASSIGNMENT unless these are registered brokers on different machines, and as many as
-    `factor` if it is given."""
+    """Raise INVALID_REPLICA_ASSIGNMENT unless `replicas` are registered brokers on different machines. If `factor` is
+    given, the number of replicas must equal it."""
     code = ErrorCode.INVALID_REPLICA_ASSIGNMENT
     start = "The manual partition assignment includes"
     if not replicas:

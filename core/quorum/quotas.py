@@ -20,7 +20,7 @@ from odradek.core.wire import quotas as wire
 EXACT: Final = 0
 DEFAULT: Final = 1
 ANY: Final = 2
-"""The ways in which a component of a filter matches."""
+"""EXACT, DEFAULT and ANY are the match types of a filter component in DescribeClientQuotas."""
 
 
 def alter(view: View, request: wire.AlterClientQuotasRequest) -> Decision[wire.AlterClientQuotasResponse]:
@@ -67,7 +67,10 @@ def _changes(known: quota.Quotas, entity: quota.Entity, ops: Sequence[wire.OpDat
 
 
 def describe(known: quota.Quotas, request: wire.DescribeClientQuotasRequest) -> wire.DescribeClientQuotasResponse:
-    """The entities that match all components.  Raises INVALID_REQUEST, and UNSUPPORTED_VERSION for an unknown type."""
+    """Return the quotas of the entities that match all filter components of the request.
+
+    Raises INVALID_REQUEST for an invalid filter, and UNSUPPORTED_VERSION for an unknown entity type.
+    """
     for component in request.components:
         if component.entity_type not in (quota.USER, quota.CLIENT_ID, quota.IP):
             why = f"{component.entity_type[:80]!r} is not a type of entity: use user, client-id or ip."

@@ -94,10 +94,11 @@ def _alter_one(
 
 
 def _towards(old: PartitionImage, target: Sequence[NodeId]) -> PartitionImage:
-    """The first step: the new replicas are added, and the others stay until the new ones are in sync.
+    """Return the partition at the start of a reassignment to `target`: the new replicas are added, and the old ones
+    stay until the new ones are in sync.
 
     Replicas that an earlier reassignment was adding and this one does not include stay in `adding`, and are also in
-    `removing`.  So cancelling restores the replicas from before the first reassignment.
+    `removing`. So cancelling restores the replicas from before the first reassignment.
     """
     before = [node for node in old.replicas if node not in old.adding]
     removing = [node for node in old.replicas if node not in target]
@@ -110,8 +111,10 @@ def _towards(old: PartitionImage, target: Sequence[NodeId]) -> PartitionImage:
 
 
 def _cancelled(old: PartitionImage, unclean: bool) -> PartitionImage:
-    """The partition with its replicas from before the reassignment.  If only new replicas are in sync, this loses
-    records."""
+    """Return the partition with the replicas that it had before its reassignment.
+
+    If only new replicas are in sync, cancelling loses records, and is refused unless `unclean` is true.
+    """
     if not old.adding and not old.removing:
         raise Refused(ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, "No partition reassignment is in progress.")
     isr = tuple([node for node in old.isr if node not in old.adding])
@@ -125,7 +128,8 @@ def _cancelled(old: PartitionImage, unclean: bool) -> PartitionImage:
 
 
 def list_ongoing(view: View, request: ListPartitionReassignmentsRequest) -> ListPartitionReassignmentsResponse:
-    """Answer ListPartitionReassignments v0: all reassignments, or those of the named partitions."""
+    """Return the response to ListPartitionReassignments v0: all ongoing reassignments, or those of the requested
+    partitions."""
     image = view.image
     wanted: list[tuple[str, Sequence[int]]]
     if request.topics is None:

@@ -38,7 +38,7 @@ from odradek.core.wire.schema import uuid as uuid_
 from odradek.core.wire.structs import decode_struct, encode_struct
 
 LEADER_UNCHANGED: Final = -2
-"""In a `PartitionChangeRecord`: no election took place."""
+"""The value of `PartitionChangeRecord.leader` when no election took place."""
 
 RECOVERY_UNCHANGED: Final = -1
 RECOVERED: Final = 0
@@ -87,7 +87,7 @@ class UnregisterBrokerRecord:
 
 @record(versions=(0, 0), flexible=0)
 class TopicRecord:
-    """A topic was created; its partitions follow."""
+    """A topic was created. The records of its partitions follow in the log."""
 
     name: str = string()
     topic_id: bytes = uuid_()
@@ -123,7 +123,7 @@ class PartitionRecord:
 
 @record(versions=(0, 0), flexible=0)
 class ConfigRecord:
-    """A setting of a resource was set; None removes it."""
+    """A setting of a resource was changed. A `value` of None removes the setting."""
 
     resource_type: int = int8()
     resource_name: str = string()
@@ -133,7 +133,7 @@ class ConfigRecord:
 
 @record(versions=(0, 2), flexible=0)
 class PartitionChangeRecord:
-    """A partition changes.  Fields that are None, and the leader -2, stay unchanged."""
+    """The state of a partition has changed. A field that is None, or a `leader` of -2, keeps its previous value."""
 
     partition_id: int = int32(default=-1)
     topic_id: bytes = uuid_()
@@ -178,7 +178,11 @@ class ProducerIdsRecord:
 
 @record(versions=(0, 2), flexible=0)
 class BrokerRegistrationChangeRecord:
-    """A registered broker was fenced (1) or unfenced (-1), or is shutting down (1); 0 changes nothing."""
+    """The state of a registered broker has changed.
+
+    `fenced` is 1 if the broker was fenced, and -1 if it was unfenced. `in_controlled_shutdown` is 1 if the broker is
+    shutting down. In both fields, 0 means no change.
+    """
 
     broker_id: int = int32()
     broker_epoch: int = int64()
@@ -206,7 +210,7 @@ class UnregisterControllerRecord:
 
 
 def endpoints(listeners: Iterable[Any]) -> tuple[BrokerEndpoint, ...]:
-    """The listeners of a node, from a request or from the image."""
+    """Convert the listeners of a node, from a request or from the image, to the endpoints of a registration record."""
     return tuple(
         BrokerEndpoint(
             name=listener.name, host=listener.host, port=listener.port, security_protocol=listener.security_protocol
@@ -216,7 +220,8 @@ def endpoints(listeners: Iterable[Any]) -> tuple[BrokerEndpoint, ...]:
 
 
 def features(supported: Iterable[Any]) -> tuple[BrokerFeature, ...]:
-    """The feature levels that a node supports, from its registration request."""
+    """Convert the supported feature levels in a node's registration request to the features of a registration
+    record."""
     return tuple(
         BrokerFeature(
             name=feature.name,
@@ -229,7 +234,7 @@ def features(supported: Iterable[Any]) -> tuple[BrokerFeature, ...]:
 
 @record(versions=(0, 0), flexible=0)
 class NoOpRecord:
-    """Changes nothing; the log advances."""
+    """A record that changes no metadata and only advances the end of the log."""
 
 
 Metadata = (
@@ -275,23 +280,24 @@ _TYPES: Final[dict[int, tuple[Any, int]]] = {
     29: (UnregisterControllerRecord, 0),
     **TIERING_TYPES,
 }
-"""The records by their type numbers, each with the version that is written: the lowest one with all fields used
-here."""
+"""Maps each record type number to the record's class and the version that is written. That is the lowest version that
+has all fields used here."""
 
 _NUMBERS: Final = {cls: (number, version) for number, (cls, version) in _TYPES.items()}
 
 
 def encode(metadata_record: Metadata) -> bytes:
-    """The value of the log record that contains this record."""
+    """Serialize a metadata record as the value of a record in the metadata log."""
     number, version = _NUMBERS[type(metadata_record)]
     return uvarint(_FRAME_VERSION) + uvarint(number) + uvarint(version) + encode_struct(metadata_record, version)
 
 
 def decode(value: Buffer) -> Metadata:
-    """A record from the value of a log record.
+    """Parse a metadata record from the value of a record in the metadata log.
 
-    Raises `WireError` if the value is not one, or if a newer release wrote it: then this release must stop.  The record
-    that raised the level of the cluster comes before everything that this release cannot read, and names the level.
+    Raises `WireError` if the value is not a metadata record, or if a newer release wrote it, in which case this node
+    must stop. The record that raised the cluster's feature level precedes everything that this release cannot read, and
+    names the level.
     """
     buf = memoryview(value)
     try:

@@ -65,14 +65,14 @@ class SettingOperation(Protocol):
 
 
 class Replacement(Protocol):
-    """One resource in AlterConfigs: the request has all its settings."""
+    """One resource in an AlterConfigs request, which replaces all settings of the resource."""
 
     resource_type: int
     resource_name: str
 
     @property
     def configs(self) -> Sequence[Alterable]:
-        """The settings."""
+        """The complete new settings of the resource."""
         ...
 
 
@@ -84,12 +84,13 @@ class ResourceChange(Protocol):
 
     @property
     def configs(self) -> Sequence[SettingOperation]:
-        """The operations."""
+        """The operations to apply to the settings of the resource."""
         ...
 
 
 class Altered(NamedTuple):
-    """The result for one resource.  The fields are those of both responses' resource structs."""
+    """The result for one resource. Its fields match the per-resource struct of both the AlterConfigs and the
+    IncrementalAlterConfigs response."""
 
     error_code: ErrorCode
     error_message: str | None

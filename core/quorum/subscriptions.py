@@ -18,7 +18,7 @@ NAME_CHARS_MAX: Final = 255
 
 
 def setting_definitions() -> Mapping[str, Setting]:
-    """The settings of a subscription."""
+    """Return the definitions of the settings that a client metrics subscription can have, by name."""
     from odradek.core.config.client_metrics import SUBSCRIPTION  # noqa: PLC0415 - start-up time
 
     return SUBSCRIPTION

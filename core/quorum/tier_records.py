@@ -9,15 +9,20 @@ from odradek.core.wire.schema import int32, int64, record, string, uuid
 
 @record(versions=(0, 0), flexible=0)
 class IncarnationRecord:
-    """The random id below which this cluster keeps its objects.  A cluster id would not do: containers share one."""
+    """Holds the random id under which this cluster keeps its objects in the object store.
+
+    The cluster id cannot serve this purpose, because clusters that run in containers can share one.
+    """
 
     incarnation: bytes = uuid()
 
 
 @record(versions=(0, 0), flexible=0)
 class TierRecord:
-    """The tier of a partition from now on, with the fields of `Tier`.  It ends with its topic, or when
-    `remote.storage.enable` is no longer true."""
+    """Sets the tiered storage state of a partition. Its fields are those of `Tier`.
+
+    The state is dropped when the topic is deleted, or when `remote.storage.enable` is no longer true.
+    """
 
     topic_id: bytes = uuid()
     partition_id: int = int32()
@@ -45,5 +50,5 @@ def tier_record(partition: TopicPartition, tier: Tier) -> TierRecord:
 
 
 def tier_in(struct: Any) -> Tier:
-    """The tier that a record or a proposal describes."""
+    """Build a `Tier` from the fields of the same names in a metadata record or a proposal."""
     return Tier._make([getattr(struct, field) for field in Tier._fields])

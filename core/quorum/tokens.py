@@ -44,13 +44,13 @@ class TokenRules:
         self._entropy = entropy
 
     def hmac_of(self, token_id: str) -> bytes:
-        """The secret of a token.  Its base64 is the password."""
+        """Return the HMAC of a delegation token. Its base64 encoding is the password with which a client logs in."""
         return hmac.digest(self._secret, token_id.encode(), "sha512")
 
     def create(
         self, image: Image, owner: str, requester: str, renewers: tuple[str, ...], lifetime_ms: int, wall: int
     ) -> Decision[DelegationTokenRecord]:
-        """A new token; those that have expired are removed with it.  Raises `Refused`."""
+        """Decide the creation of a delegation token. The same decision removes expired tokens. Raises `Refused`."""
         level.require(image, level.SECURITY, "A delegation token")
         if not all(principal.startswith("User:") for principal in (owner, *renewers)):
             raise Refused(ErrorCode.INVALID_PRINCIPAL_TYPE)
@@ -75,7 +75,10 @@ class TokenRules:
         return Decision((*(RemoveDelegationTokenRecord(token_id=token_id) for token_id in expired), token), token)
 
     def renew(self, image: Image, principal: str, secret: bytes, period_ms: int, wall: int) -> Decision[int]:
-        """Let a token expire after a period, at most that of the settings; the reply is the time.  Raises `Refused`."""
+        """Decide the renewal of a token, so that it expires after `period_ms`, capped at the configured period.
+
+        The reply is the new expiry time. Raises `Refused`.
+        """
         return self.expire(image, principal, secret, _at_most(period_ms, self._period_ms), wall)
 
     def expire(self, image: Image, principal: str, secret: bytes, period_ms: int, wall: int) -> Decision[int]:

@@ -132,8 +132,10 @@ def _check_name(image: Image, name: str, batch: _Batch) -> None:
 def _overrides(
     view: View, topic: CreatableTopic, batch: _Batch
 ) -> tuple[dict[str, str], tuple[CreatableTopicConfigs, ...]]:
-    """The settings of the new topic, including those that an internal topic always gets; and all settings as the
-    response shows them."""
+    """Return the config overrides of a new topic, and all of its settings as the CreateTopics response lists them.
+
+    The overrides include the settings that an internal topic always gets.
+    """
     missing = [config.name for config in topic.configs if config.value is None]
     if missing:
         raise Refused(
@@ -190,8 +192,10 @@ def check_overrides(view: View, name: str, overrides: dict[str, str]) -> None:
 
 
 def internal_settings(name: str, config: BrokerConfig, factor: int = 0) -> dict[str, str]:
-    """The settings that an internal topic is created with: it is compacted, and always has `sync` durability.
-    `factor`: its replicas, if they are not those of `config`."""
+    """Return the settings that an internal topic is created with: it is compacted, and always has `sync` durability.
+
+    `factor` is the topic's replication factor, or 0 for the one in `config`.
+    """
     if name == TRANSACTIONS_TOPIC:
         factor = factor or default_shape(name, config)[1]
         return internal_settings(OFFSETS_TOPIC, config) | {
@@ -218,7 +222,7 @@ def internal_settings(name: str, config: BrokerConfig, factor: int = 0) -> dict[
 
 
 def default_shape(name: str, config: BrokerConfig) -> tuple[int, int]:
-    """Partitions and replicas of a topic that is created without these numbers."""
+    """Return the default (partition count, replication factor) for the topic with this name."""
     if name == OFFSETS_TOPIC:
         return config.offsets_topic_num_partitions, config.offsets_topic_replication_factor
     if name == TRANSACTIONS_TOPIC:

@@ -85,7 +85,8 @@ def _check(change: Change) -> None:
 
 
 def credential(change: ScramCredentialUpsertion) -> UserScramCredentialRecord:
-    """The record of a new credential.  Raises UNACCEPTABLE_CREDENTIAL, UNSUPPORTED_SASL_MECHANISM."""
+    """Validate a new SCRAM credential, and return its metadata record. Raises UNACCEPTABLE_CREDENTIAL or
+    UNSUPPORTED_SASL_MECHANISM."""
     _check(change)
     scram = BY_CODE[change.mechanism]
     if not ITERATIONS_MIN <= change.iterations <= ITERATIONS_MAX:

@@ -16,7 +16,8 @@ Reply = TypeVar("Reply")
 
 
 class DecisionAction(NamedTuple):
-    """What was decided, for a broker or for one partition: an action of `specs/Controller.tla` with its witnesses."""
+    """Describes a decision about a broker or a partition as an action of `specs/Controller.tla`. `witnesses` are the
+    values with which the action is taken."""
 
     partition: TopicPartition | None
     action: str
@@ -35,7 +36,7 @@ class View(NamedTuple):
     """Collects the actions that are decided, if a checker needs them."""
 
     def label(self, partition: TopicPartition | None, action: str, *witnesses: Any) -> None:
-        """Report the action that is being decided."""
+        """Record which action of `specs/Controller.tla` is being decided. Does nothing if `labels` is None."""
         if self.labels is not None:
             self.labels.append(DecisionAction(partition, action, witnesses))
 

@@ -47,7 +47,8 @@ def encode_election(election: VoteState) -> bytes:
 
 
 def decode_election(data: bytes) -> VoteState:
-    """The state in the file; a missing file reads as empty.  Raises `Refused(CORRUPT_MESSAGE)`."""
+    """Parse the contents of the election file. Empty data, as for a missing file, gives the initial state. Raises
+    `Refused(CORRUPT_MESSAGE)`."""
     if not data:
         return VoteState()
     if len(data) != _FORM.size + _CRC.size or _CRC.unpack_from(data, _FORM.size)[0] != crc32c(data[: _FORM.size]):
@@ -104,15 +105,17 @@ class Ballot:
             self.write(out)
 
     def write(self, out: Out) -> None:
-        """Write the current state to the file.  One write at a time: later changes are in the next."""
+        """Start writing the current state to the election file. Only one write is in flight at a time, and later
+        changes go into the next write."""
         self.writing = self.number
         self.retry = False
         out.do(Replace(ELECTION_FILE, encode_election(self.election), ElectionStored(self.number)))
 
     def send(self, message: Any, out: Out) -> None:
-        """Send `message` as soon as every state that it may depend on is durable.
+        """Send `message` as soon as every election state that it may depend on is durable.
 
-        Beyond `held_max` it is dropped with a note: the other node will retry.
+        If `held_max` messages are already waiting, the message is dropped and this is logged. The other node will
+        retry.
         """
         if self.durable:
             out.emit(message)
@@ -122,11 +125,12 @@ class Ballot:
             out.note("quorum message dropped, its vote is not durable yet", held=self.held_max)
 
     def withdraw(self, kind: type) -> None:
-        """Drop the messages of this kind that still wait."""
+        """Drop the messages of the class `kind` that are still waiting for a state to become durable."""
         self.held = deque(pair for pair in self.held if not isinstance(pair[1], kind))
 
     def stored(self, token: ElectionStored, out: Out) -> None:
-        """A state is durable: send the messages that waited for it, and write the next state if there is one."""
+        """Handle a completed write of the election file: send the messages that waited for it, and write again if the
+        state has changed since."""
         self.saved = token.number
         self.writing = 0
         while self.held and self.held[0][0] <= self.saved:

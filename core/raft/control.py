@@ -53,7 +53,7 @@ class SnapshotFooterRecord:
 
 @record(versions=(0, 0), flexible=0)
 class KRaftVersionRecord:
-    """The version of the quorum's own protocol; from 1 on, voters can change."""
+    """Sets `kraft.version`, the version of the quorum's protocol. From version 1 on, the voter set can change."""
 
     k_raft_version: int = int16()
 
@@ -81,7 +81,7 @@ class VotersVoter:
 
 @record(versions=(0, 0), flexible=0)
 class VotersRecord:
-    """All voters from this record on."""
+    """Holds the complete voter set that is in force from this record on."""
 
     voters: tuple[VotersVoter, ...] = array(VotersVoter)
 
@@ -116,7 +116,8 @@ def build_control(bodies: tuple[Control, ...], base: Offset, epoch: int, wall: W
 
 
 def read_control(batch: Buffer) -> Iterator[ControlRecord]:
-    """The control records of a batch whose types are known.  Raises `WireError` or `Refused` for damaged records."""
+    """Yield the control records of a batch, skipping those of unknown types. Raises `WireError` or `Refused` for
+    damaged records."""
     for entry in records(batch):
         if entry.key is None or entry.value is None or len(entry.key) < 4:
             continue
@@ -126,7 +127,7 @@ def read_control(batch: Buffer) -> Iterator[ControlRecord]:
 
 
 def voters_record(voters: VoterSet) -> VotersRecord:
-    """The voter set as a record."""
+    """Convert a `VoterSet` to a `VotersRecord`."""
     return VotersRecord(
         voters=tuple(
             VotersVoter(
@@ -143,7 +144,7 @@ def voters_record(voters: VoterSet) -> VotersRecord:
 
 
 def voters_of(body: VotersRecord) -> VoterSet:
-    """The voter set in a record."""
+    """Convert a `VotersRecord` to a `VoterSet`."""
     return voter_set(
         *(
             Voter(

@@ -59,7 +59,7 @@ def act(raft: Raft, role: RaftFollower, now: Now, out: Out) -> Due:
 
 
 def needs_update(raft: Raft) -> bool:
-    """Whether the voter set has old addresses or versions of this voter (KIP-853)."""
+    """Whether the voter set lists outdated endpoints or supported versions for this voter (KIP-853)."""
     listed = raft.voters.of(raft.key.id)
     return raft.history.level > 0 and raft.is_voter and listed is not None and listed._replace(key=raft.key) != raft.me
 

@@ -16,7 +16,7 @@ from odradek.core.records.batch import Header
 from odradek.core.types import Buffer, Offset
 
 BEFORE_THE_LOG: Final[Offset] = -1
-"""The offset of the voter set that a node was formatted with."""
+"""The offset given to the initial voter set, which comes from formatting the node and not from a record in the log."""
 
 
 class VoterHistory:
@@ -56,7 +56,8 @@ class VoterHistory:
         )
 
     def at(self, end: Offset) -> tuple[VoterSet, int]:
-        """The voters and the level of the log below `end`, for a snapshot that ends there."""
+        """Return the voter set and the `kraft.version` that result from the records below `end`, for a snapshot that
+        ends there."""
         voters = [value for offset, value in self.entries if offset < end] or [self.entries[0][1]]
         levels = [value for offset, value in self.levels if offset < end] or [self.levels[0][1]]
         return voters[-1], levels[-1]

@@ -178,9 +178,11 @@ class RaftLeader:
         return [self.position_of(voter.key) for voter in voters.voters if voter.key.id != me.id]
 
     def majority_end(self, voters: VoterSet, me: ReplicaKey, durable: Offset) -> Offset:
-        """The offset below which a majority of the voters has everything durably; -1 when that is not known yet.
+        """Return the offset below which a majority of the voters has stored every record durably, or -1 if that is not
+        known yet.
 
-        A leader that is being removed does not count itself (KIP-853).
+        `durable` is the durable end of the leader's own log. A leader that is being removed from the voter set does not
+        count itself (KIP-853).
         """
         ends = [NO_OFFSET if position is None else position.end for position in self.progress_of_voters(voters, me)]
         if voters.has(me):

@@ -31,7 +31,8 @@ if TYPE_CHECKING:
     from odradek.core.raft.raft import Raft
 
 CHECK_QUORUM: Final = (3, 2)
-"""A leader resigns when no majority has fetched for this many fetch timeouts, as a fraction (KAFKA-15489)."""
+"""A leader resigns when no majority has fetched for this many fetch timeouts, given as (numerator, denominator)
+(KAFKA-15489)."""
 
 _data = maker(f.PartitionData)
 
@@ -82,12 +83,14 @@ def advance(raft: Raft, leader: RaftLeader, out: Out) -> None:
 
 
 def of_own_epoch(leader: RaftLeader, end: Offset) -> bool:
-    """Whether a record of this epoch is below `end`: records of older epochs are only committed together with one."""
+    """Whether a record of the leader's own epoch lies below the offset `end`. Records of older epochs may only be
+    committed together with such a record."""
     return end > leader.start
 
 
 def may_announce(raft: Raft, leader: RaftLeader) -> bool:
-    """Whether the controller has applied everything that was decided before this epoch (KAFKA-17333)."""
+    """Whether this node may begin to act as the active controller: a record of its epoch is committed, and all records
+    of earlier epochs are applied (KAFKA-17333)."""
     return raft.high_watermark > leader.start and raft.applied_to > leader.start
 
 

@@ -18,7 +18,7 @@ from odradek.core.wire.schema import maker
 
 TOPIC: Final = "__cluster_metadata"
 TOPIC_ID: Final = bytes(15) + b"\x01"
-"""The id that Kafka reserves for the topic (KIP-516)."""
+"""The topic id that Kafka reserves for the metadata topic (KIP-516)."""
 
 PARTITION: Final = 0
 
@@ -227,7 +227,11 @@ def change_response(adds: bool, code: ErrorCode, why: str | None) -> q.AddRaftVo
 
 
 def _nodes(kind: type[Any], known_leader: KnownLeader) -> tuple[Any, ...]:
-    """The address of the leader: its first listener, which is the one of the quorum."""
+    """Return the node endpoints for a response, as structs of the class `kind`.
+
+    The result holds the leader's first listener, which is the quorum's listener. It is empty if the leader or its
+    address is unknown.
+    """
     if known_leader.leader < 0 or not known_leader.endpoints:
         return ()
     first = known_leader.endpoints[0]

@@ -80,12 +80,12 @@ class Peers:
         self.retry[to] = until
 
     def reset(self) -> None:
-        """Drop all requests: the role that sent them has ended."""
+        """Forget all requests in flight and all backoffs, because the role that sent the requests has ended."""
         self.in_flight.clear()
         self.retry.clear()
 
     def deadline(self, now: Instant) -> Instant | None:
-        """When the next peer becomes available that is not available now."""
+        """Return the next time at which a backoff ends or a request in flight expires, or None if there is none."""
         times = [*self.retry.values()]
         for waiting in self.in_flight.values():
             times.append(waiting.expires)

@@ -22,7 +22,7 @@ class RaftConfig:
     """Kafka's `controller.quorum.*` settings and their defaults, in milliseconds and bytes."""
 
     election_timeout_ms: int = 1_000
-    """An election that is not won within this time, plus a random part of up to the same length, ends."""
+    """An election is abandoned if it is not won within this time plus a random jitter of up to the same length."""
     fetch_timeout_ms: int = 2_000
     """A leader that has not responded for this long is considered dead."""
     election_backoff_ms_max: int = 1_000
@@ -37,7 +37,7 @@ class RaftConfig:
     caught_up_ms: int = 3_600_000
     """A replica may become a voter if it has fetched, and was at the end of the log, within this time (KIP-853)."""
     update_voter_ms: int = 6_000
-    """How often a voter whose addresses in the voter set are old reports the new ones."""
+    """How often a voter reports its current endpoints while the voter set lists outdated ones."""
 
 
 class SnapshotId(NamedTuple):
@@ -68,7 +68,8 @@ class RaftLog(Protocol):
         """The epoch of the last record, or of the snapshot at which the log begins; -1 if there has never been one."""
 
     def end_offset_for(self, epoch: int) -> tuple[int, Offset]:
-        """(Largest epoch <= `epoch`, its end offset); (-1, -1) when there is none (KIP-101, KIP-279)."""
+        """Return the largest epoch in the log that is at most `epoch`, and its end offset; (-1, -1) if there is none
+        (KIP-101, KIP-279)."""
 
     def begin_epoch(self, epoch: int) -> None:
         """Record that this node leads `epoch` from the end of the log on."""
@@ -86,9 +87,10 @@ class RaftLog(Protocol):
         """Remove everything: the log is empty and begins at the end of the snapshot."""
 
     def read(self, offset: Offset, size: int, now: Now, out: Out) -> tuple[Records, int] | None:
-        """Whole batches from the one that contains `offset`, below `written`, at least one: (records, bytes).
+        """Read whole batches, beginning with the one that contains `offset` and staying below `written`. Returns the
+        records and their size in bytes; at least one batch is included.
 
-        None: a look-up is needed first; call again after `Raft.moved`.
+        Returns None if the position of `offset` must be looked up first. Call again after `Raft.moved`.
         """
 
 
@@ -109,8 +111,11 @@ class SnapshotStore(Protocol):
         """Take the next bytes of a snapshot that is being fetched; position 0 begins a new one."""
 
     def install(self, snapshot_id: SnapshotId, now: Now, out: Out) -> None:
-        """All bytes were received: check the snapshot (may raise `Refused`) and make it durable, then call
-        `Raft.installed` or `Raft.not_installed`."""
+        """Check a snapshot whose bytes have all been received, and make it durable.
+
+        The check may raise `Refused`. The store reports the outcome by calling `Raft.installed` or
+        `Raft.not_installed`.
+        """
 
 
 # The facts that the quorum emits --------------------------------------------------------------------------------------
@@ -154,7 +159,8 @@ class LeaderKnown(NamedTuple):
 
 
 class Leading(NamedTuple):
-    """This node leads `epoch`, and everything before is committed and applied here: the controller may decide."""
+    """Reports that this node leads `epoch`, and has applied all records of earlier epochs, which are committed. The
+    controller may now make decisions."""
 
     epoch: int
 
@@ -172,13 +178,13 @@ class Committed(NamedTuple):
 
 
 class LogCut(NamedTuple):
-    """Records from `to` on, none of them committed, were removed."""
+    """Reports that the log was truncated to the offset `to`. None of the removed records was committed."""
 
     to: Offset
 
 
 class SnapshotInstalled(NamedTuple):
-    """A snapshot of the leader replaced the log: load it."""
+    """Reports that a snapshot fetched from the leader has replaced the log. The receiver must load the snapshot."""
 
     id: SnapshotId
     voters: VoterSet

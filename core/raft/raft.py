@@ -123,7 +123,7 @@ class Raft:
         self.role: Role = Unattached(0)
         self.stopping = False
         self.retry_at: Instant | None = None
-        """When to try writing to a full disk again."""
+        """When to retry a write of the election state that failed because the disk was full."""
         self.deadline: Instant | None = None
         """When `wake` must be called next; None for never."""
 
@@ -188,7 +188,7 @@ class Raft:
     # Start and stop ----------------------------------------------------------------------------------------------
 
     def start(self, now: Now, out: Out) -> None:
-        """Begin with the state from the disk."""
+        """Start the replica in the role that follows from its log, snapshot and election state on disk."""
         snapshot = self.snapshots.latest
         if snapshot is not None and not self.contains(snapshot):
             voters, level = self.history.at(snapshot.end)
@@ -202,14 +202,14 @@ class Raft:
         self._drive(now, out)
 
     def wake(self, now: Now, out: Out) -> None:
-        """Do what is due."""
+        """Handle the timeouts and retries that are due. The caller invokes this at `deadline`."""
         if self.retry_at is not None and self.retry_at <= now.mono:
             self.retry_at = None
             self.ballot.write(out)
         self._drive(now, out)
 
     def stop(self, now: Now, out: Out) -> None:
-        """The node stops: resign as leader, and do not run for election again."""
+        """Prepare for the node's shutdown: resign as leader, and do not run for election again."""
         self.stopping = True
         if isinstance(self.role, RaftLeader):
             self.become_resigned(now, out)
@@ -231,7 +231,8 @@ class Raft:
         self._drive(now, out)
 
     def moved(self, now: Now, out: Out) -> None:
-        """The log's start, `written` or `durable` moved, or a look-up that a call had to wait for has finished."""
+        """React to a change of the log's `start`, `written` or `durable` offset, or to the end of an offset look-up
+        that a request was waiting for."""
         self.history.trim(self.log.start)
         self._drive(now, out)
 
@@ -251,12 +252,17 @@ class Raft:
         self._drive(now, out)
 
     def applied(self, upto: Offset, now: Now, out: Out) -> None:
-        """The controller has applied every record below `upto`."""
+        """Record that the controller has applied every record below the offset `upto`."""
         self.applied_to = max(self.applied_to, upto)
         self._drive(now, out)
 
     def installed(self, snapshot_id: SnapshotId, voters: VoterSet, level: int, now: Now, out: Out) -> None:
-        """A fetched snapshot is durable; `voters` is its voter set."""
+        """Handle a fetched snapshot that has become durable. `voters` and `level` are its voter set and its
+        `kraft.version`.
+
+        The log is reset to the snapshot if the snapshot ends above the high watermark and the log lacks its last
+        record.
+        """
         if isinstance(self.role, RaftFollower):
             self.role.download = None
         if snapshot_id.end > self.high_watermark and not self.contains(snapshot_id):
@@ -458,7 +464,8 @@ class Raft:
             poll.count(self.my_voter_key(), True)
 
     def my_voter_key(self) -> ReplicaKey:
-        """This replica as the voter set identifies it."""
+        """Return the key under which the voter set lists this node, or the replica's own key if the node is not
+        listed."""
         voter = self.voters.of(self.key.id)
         return self.key if voter is None else voter.key
 
@@ -474,7 +481,8 @@ class Raft:
     # Doing what is due -------------------------------------------------------------------------------------------
 
     def send_request(self, to: NodeId, endpoints: Endpoints, body: Any, now: Now, out: Out) -> Token:
-        """Send a request to a peer without a request in flight."""
+        """Send a request to a peer, and return the token that identifies it. No other request to that peer may be in
+        flight."""
         token = self.peers.record_request(to, now.mono + self.config.request_timeout_ms * MS)
         self.ballot.send(made(SendRequest, (to, endpoints, body, token)), out)
         return token
@@ -501,7 +509,7 @@ class Raft:
 
 
 def _act(raft: Raft, role: Role, now: Now, out: Out) -> tuple[Instant | None, ...]:
-    """Do what is due in this role; returns when more will be due."""
+    """Run the actions that are due in this role, and return the times at which further actions will be due."""
     match role:
         case RaftLeader():
             return leading.act(raft, role, now, out)

@@ -47,17 +47,19 @@ def leader_ready_for_change(raft: Raft) -> RaftLeader:
 
 
 def own_epoch_committed(raft: Raft, leader: RaftLeader) -> bool:
-    """Whether every change that an earlier leader began is either committed or lost."""
+    """Whether the leader has committed a record of its own epoch. From then on, every voter change that an earlier
+    leader began is either committed or lost."""
     return raft.high_watermark > leader.start
 
 
 def one_at_a_time(raft: Raft, leader: RaftLeader) -> bool:
-    """Whether no change is in progress."""
+    """Whether no change of the voter set is in progress or uncommitted."""
     return leader.change is None and raft.history.current_at < raft.high_watermark
 
 
 def write(raft: Raft, leader: RaftLeader, voters: VoterSet, now: Now, out: Out) -> Offset:
-    """Write the new set, which is in force at once.  Returns the new end of the log.  May raise `Refused`."""
+    """Append a new voter set to the log, where it takes effect at once. Returns the new end of the log. May raise
+    `Refused`."""
     return append_control(raft, leader, (voters_record(voters),), now, out)
 
 
@@ -226,13 +228,15 @@ def expire(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> Instant | None
 
 
 def undone(raft: Raft, leader: RaftLeader, to: Offset, out: Out) -> None:
-    """The log was cut at offset `to`: a change after it is lost."""
+    """Handle the truncation of the log to the offset `to`: a pending voter change whose record was removed fails with
+    KAFKA_STORAGE_ERROR."""
     if leader.change is not None and leader.change.upto > to:
         finish(raft, leader, ErrorCode.KAFKA_STORAGE_ERROR, "the disk is full", out)
 
 
 def abandon(raft: Raft, leader: RaftLeader, out: Out) -> None:
-    """This node no longer leads: whether the change takes place depends on the next leader."""
+    """Fail the pending voter change, if any, because this node no longer leads. Whether the change still takes effect
+    depends on the next leader."""
     if leader.change is not None:
         finish(raft, leader, ErrorCode.NOT_LEADER_OR_FOLLOWER, "the quorum has another leader now", out)
 

@@ -103,7 +103,7 @@ class Poll:
             (self.granted if granted else self.rejected)[voter] = None
 
     def mark_unreachable(self, voter: ReplicaKey) -> None:
-        """The voter could not be reached."""
+        """Record that a voter could not be reached, if its vote is still pending."""
         if self.is_pending(voter):
             self.unreachable[voter] = None
 

@@ -28,7 +28,8 @@ class ReplicaKey(NamedTuple):
 
 
 def matches(voter: ReplicaKey, other: ReplicaKey) -> bool:
-    """Whether `other` is the replica that was made a voter (KAFKA-14077: the node id alone is not sufficient)."""
+    """Whether the replica `other` is the voter `voter`. The node ids must be equal, and so must the directory ids if
+    the voter has one (KAFKA-14077: the node id alone is not sufficient)."""
     return voter.id == other.id and voter.directory in (NO_DIRECTORY, other.directory)
 
 
@@ -65,14 +66,14 @@ class VoterSet(NamedTuple):
         return len(self.voters) // 2 + 1
 
     def of(self, node: NodeId) -> Voter | None:
-        """The voter on this node, with any disk."""
+        """Return the voter with this node id, whatever its directory id, or None if there is none."""
         for voter in self.voters:
             if voter.key.id == node:
                 return voter
         return None
 
     def has(self, key: ReplicaKey) -> bool:
-        """Whether exactly this replica is a voter."""
+        """Whether this replica is a voter, judged by both its node id and its directory id."""
         voter = self.of(key.id)
         return voter is not None and matches(voter.key, key)
 
@@ -97,5 +98,5 @@ class VoterSet(NamedTuple):
 
 
 def voter_set(*voters: Voter) -> VoterSet:
-    """A set of these voters, in order."""
+    """Return a `VoterSet` of these voters, sorted by node id."""
     return VoterSet(tuple(sorted(voters, key=lambda voter: voter.key.id)))

@@ -31,8 +31,11 @@ Due = tuple[Instant | None, ...]
 
 
 def first_role(raft: Raft, now: Now) -> Role:
-    """The role after a restart.  A replica that led this epoch does not continue to lead it: its log may have lost
-    records, and others may have them with the same offsets and epoch (KAFKA-10527)."""
+    """Return the role that the replica takes after a restart.
+
+    A replica that led the current epoch does not continue to lead it. Its log may have lost records that other replicas
+    still have, and it would reuse their offsets in the same epoch (KAFKA-10527).
+    """
     leader = raft.leader
     if leader == raft.key.id:
         others = tuple(node for node in raft.voters.ids if node != leader)
@@ -92,7 +95,8 @@ def act_candidate(raft: Raft, role: Candidate, now: Now, out: Out) -> Due:
 
 
 def _backoff(raft: Raft, now: Now) -> Instant:
-    """When to run again after a defeat: after a random time, so that the candidates do not compete again."""
+    """Return when to run again after a lost election. The delay is random, so that the candidates do not compete
+    again."""
     return now.mono + (1 + raft.rng.randrange(raft.config.election_backoff_ms_max)) * MS
 
 
@@ -214,7 +218,8 @@ def begin_epoch(raft: Raft, request: q.BeginQuorumEpochRequest, ticket: Any, now
 
 
 def _leader_announced(raft: Raft, leader: NodeId, epoch: int, endpoints: Endpoints, now: Now, out: Out) -> None:
-    """The leader itself sent a message.  A replica that had given up this leader follows it again."""
+    """Handle a message that came from the leader itself. A replica that had stopped following this leader follows it
+    again."""
     if epoch == raft.epoch and leader == raft.leader:
         if isinstance(raft.role, Unattached | Prospective):
             raft.follow(leader, epoch, endpoints, now, out)
@@ -286,8 +291,8 @@ def on_vote_response(raft: Raft, token: Token, response: q.VoteResponse, now: No
 
 
 def unreachable(raft: Raft, token: Token) -> None:
-    """The connection to a peer closed or could not be opened: if it is a voter, the poll may not have to wait for
-    it."""
+    """Handle a connection to a peer that closed or could not be opened. If the peer is a voter, the current election
+    may not have to wait for its vote."""
     role = raft.role
     voter = raft.voters.of(token.to)
     if isinstance(role, Prospective | Candidate) and voter is not None:
@@ -362,7 +367,8 @@ def _top_level_error(raft: Raft, cluster: str | None) -> ErrorCode:
 
 
 def meant_for(raft: Raft, voter: int, directory: bytes) -> bool:
-    """Whether a message to a voter is for this replica: the node, and the disk that it had when it became a voter."""
+    """Whether a request addressed to the node id `voter` and the directory id `directory` is meant for this replica. An
+    id that is not set matches every replica."""
     if voter not in (NO_NODE, raft.key.id):
         return False
     return bytes(directory) in (NO_DIRECTORY, raft.key.directory)

@@ -37,10 +37,10 @@ _PLACE: Final = Struct(">qiibIhi")
 header_fields: Final = _HEADER.unpack_from
 
 HEADER_BYTES: Final = _HEADER.size
-"""Bytes before the records: 61."""
+"""The size of a batch header, which precedes the records: 61 bytes."""
 
 LENGTH_OVERHEAD: Final = 12
-"""The length field counts neither itself nor the base offset."""
+"""The bytes of a batch that its length field does not count: the base offset and the length field itself."""
 
 LENGTH_MIN: Final = HEADER_BYTES - LENGTH_OVERHEAD
 """The length field of a batch without records: 49."""
@@ -58,7 +58,7 @@ SNAPPY: Final = 2
 LZ4: Final = 3
 ZSTD: Final = 4
 CODEC_NAMES: Final = ("uncompressed", "gzip", "snappy", "lz4", "zstd")
-"""Kafka's names of the codecs, as `compression.type` spells them, at the codec's number."""
+"""Kafka's names of the codecs, as `compression.type` spells them, indexed by codec number."""
 
 COMPRESSION_MASK: Final = 0x07
 LOG_APPEND_BIT: Final = 0x08
@@ -198,7 +198,7 @@ class EpochRun(NamedTuple):
 
 
 class Damage(Exception):
-    """The bytes from `at` on are damaged; `why` says how."""
+    """Raised when the bytes of a buffer are damaged from the position `at` on. `why` describes the damage."""
 
     def __init__(self, at: int, why: str) -> None:
         super().__init__(at, why)

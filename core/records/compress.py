@@ -22,7 +22,7 @@ from odradek.core.records.batch import CODEC_NAMES, GZIP, LZ4, NONE, SNAPPY, ZST
 from odradek.core.types import Buffer
 
 PIECE_BYTES: Final = 64 * 1024
-"""Input is passed on in pieces of this size, and the output buffer begins with about the same size."""
+"""Input is fed to a codec in chunks of this size. The output buffer starts at about the same size."""
 
 OUTPUT_BYTES: Final = 256 * 1024
 """The largest output that is requested at once from a codec that allocates it itself."""
@@ -41,12 +41,12 @@ XERIAL_HEAD: Final = XERIAL_MAGIC + b"\x00\x00\x00\x01\x00\x00\x00\x01"
 """The header of snappy-java's framing. Blocks follow, each after its compressed size as a 32-bit number."""
 
 XERIAL_BLOCK_BYTES: Final = 32 * 1024
-"""Unpacked bytes of one block, as snappy-java writes it."""
+"""The uncompressed size of one block, as snappy-java writes it."""
 
 XERIAL_BLOCKS_FREE: Final = 64
 XERIAL_PACKED_BLOCK_BYTES_MIN: Final = 256
-"""The average packed size that blocks must have, except for the first XERIAL_BLOCKS_FREE: even 32 KiB of one repeated
-byte pack to six times as much."""
+"""The minimum average compressed size of snappy blocks, not counting the first XERIAL_BLOCKS_FREE blocks. Even 32 KiB
+of one repeated byte compress to six times this size."""
 
 SNAPPY_RATIO_MAX: Final = 22
 """A snappy element of 3 bytes unpacks to at most 64 bytes: a block that announces a higher ratio is malformed."""
@@ -58,7 +58,8 @@ ZSTD_IDLE_BYTES_MAX: Final = 256 * 1024
 ms per MB."""
 
 PACKED_PIECE_BYTES: Final = 8 * 1024
-"""Bytes that `packing` compresses in one slice: the highest levels take up to 4 µs for each."""
+"""The number of bytes that `packing` compresses in one slice of work. The highest compression levels take up to 4 µs
+per byte."""
 
 ZSTD_FAST_LEVEL_MAX: Final = 9
 ZSTD_SLOW_SOURCE_BYTES: Final = 512 * 1024
@@ -180,8 +181,8 @@ def packing(data: Buffer, codec: int, level: int | None, cap: int) -> Sliced[Buf
 
 
 def _stream(codec: int, level: int | None, size: int) -> tuple[bytes, Callable[[Any], bytes], Callable[[], bytes]]:
-    """The first bytes of a stream of `size` unpacked bytes, the function that adds a piece, and the one that ends
-    it."""
+    """Start a streaming compressor for `size` uncompressed bytes. Returns the first bytes of the stream, a function
+    that compresses the next chunk, and a function that ends the stream."""
     if codec == GZIP:
         gzip = zlib.compressobj(GZIP_LEVEL_DEFAULT if level is None else level, zlib.DEFLATED, 31)
         return b"", gzip.compress, gzip.flush
@@ -369,8 +370,8 @@ def _unsnap(data: Buffer, cap: int) -> Sliced[bytearray]:
 
 
 def _unsnap_block(block: memoryview, out: _Output, decompress_into: Callable[[memoryview, memoryview], int]) -> None:
-    """Unpack one raw block after the output so far.  The size that it announces must be within the cap and the
-    ratio."""
+    """Decompress one raw snappy block, and append the result to `out`. The uncompressed size that the block declares
+    must be within the output limit and SNAPPY_RATIO_MAX."""
     announced = _announced(block)
     if announced > len(block) * SNAPPY_RATIO_MAX:
         raise _unreadable(SNAPPY, f"{len(block)} bytes announce an output of {announced}")
@@ -387,7 +388,7 @@ def _unsnap_block(block: memoryview, out: _Output, decompress_into: Callable[[me
 
 
 def _announced(block: memoryview) -> int:
-    """The unpacked length at the start of a raw snappy block: a plain varint of 32 bits."""
+    """Return the uncompressed length that a raw snappy block declares at its start, as an unsigned 32-bit varint."""
     length = 0
     for index, byte in enumerate(block[:5]):
         length |= (byte & 0x7F) << (7 * index)

@@ -26,13 +26,13 @@ RECORD_BYTES_MIN: Final = 7
 """The shortest record: one byte for each of its seven parts."""
 
 DECOMPRESSED_BYTES_DEFAULT: Final = 64 * 1024 * 1024
-"""Unpacked bytes of one batch, if the caller sets no lower cap."""
+"""The maximum decompressed size of one batch, unless the caller sets a lower limit."""
 
 HEADERS_DEFAULT: Final = 1_000_000
 """The default bound on the record headers in a batch that is walked: twice as many as fit into 1 MiB."""
 
 SLICE_ITEMS: Final = 512
-"""Records or headers that are read in one slice, at about 1 µs each."""
+"""The number of records or record headers that are read in one slice of work. Each takes about 1 µs."""
 
 COPIED_BYTES_PER_WORK: Final = 2048
 
@@ -56,7 +56,8 @@ def body_of(
     decompressed_bytes_max: int = DECOMPRESSED_BYTES_DEFAULT,
     zstd_window_log_max: int = compress.ZSTD_WINDOW_LOG_DEFAULT,
 ) -> Buffer:
-    """The records of the batch at the start of `batch`, unpacked; a view of `batch` if they are not compressed."""
+    """Return the decompressed record bytes of the batch at the start of `batch`. If the batch is not compressed, the
+    result is a view of `batch`."""
     packed = memoryview(batch)[HEADER_BYTES : header.size]
     if not header.compression:
         return packed
@@ -221,10 +222,10 @@ def malformed(index: int, why: str) -> Refused:
 
 
 def chain(body: Buffer, count: int) -> None:
-    """Check that the lengths of `count` records lead from the first byte of `body` exactly to its end.
+    """Check that the length prefixes of `count` records lead from the first byte of `body` exactly to its end.
 
-    Refuses with INVALID_RECORD.  It proves less than `walk`: a reader that skips by length finds
-    every record, but what is inside is not checked.
+    Raises `Refused` with INVALID_RECORD. This is a weaker check than `walk`: it proves that a reader that skips by
+    length finds every record, but it does not check the contents of the records.
     """
     at = index = 0
     try:
@@ -246,7 +247,8 @@ def chain(body: Buffer, count: int) -> None:
 
 
 def _number(body: Buffer, at: int) -> tuple[int, int]:
-    """A varint of three bytes or more, with its zigzag encoding, and the position after it."""
+    """Read a varint of three bytes or more at `at`. Returns its value, still zigzag-encoded, and the position after
+    it."""
     second, third = body[at + 1], body[at + 2]
     if second > 0x7F and 0 < third < 0x80:
         return body[at] & 0x7F | (second & 0x7F) << 7 | third << 14, at + 3
@@ -255,7 +257,7 @@ def _number(body: Buffer, at: int) -> tuple[int, int]:
 
 
 def body_lengths(body: Buffer, count: int) -> Iterator[int]:
-    """The length that each record announces, for a body that `walk` found well-formed."""
+    """Yield the length prefix of each record in `body`, which `walk` must have found well-formed."""
     at = 0
     for _ in range(count):
         length, at = get_varint(body, at)
@@ -264,7 +266,7 @@ def body_lengths(body: Buffer, count: int) -> Iterator[int]:
 
 
 def body_timestamps_and_keys(body: Buffer, count: int) -> Iterator[tuple[int, int, bool]]:
-    """Index, timestamp delta and whether there is a key, for each record of a body that `walk` found well-formed."""
+    """Yield (index, timestamp delta, has a key) for each record in `body`, which `walk` must have found well-formed."""
     at = 0
     for index in range(count):
         length, at = get_varint(body, at)

@@ -43,7 +43,7 @@ _NULL: Final = 1
 _TIMESTAMP_BYTES_MAX: Final = 10
 
 _SIZES: Final = Struct(">8xI11xi30xi")
-"""Length, last offset delta and count of a header."""
+"""Unpacks the length, the last offset delta and the record count from a batch header."""
 
 
 def keys(body: bytes, count: int) -> tuple[list[bytes | None], list[int]]:
@@ -152,7 +152,8 @@ def emptied(header: Header, purged: bool) -> bytearray:
 
 
 def filler(first: Offset, end: Offset, leader_epoch: int, purged: bool) -> bytearray:
-    """A batch without records and producer, for the offsets from `first` to before `end`."""
+    """Build an empty batch without a producer id that covers the offsets from `first` up to, but not including,
+    `end`."""
     horizon = NO_TIMESTAMP if purged else None
     return build((), base_offset=first, last_offset=end - 1, leader_epoch=leader_epoch, delete_horizon=horizon)
 

@@ -60,11 +60,11 @@ RECORD_ERRORS_MAX: Final = 100
 """The most errors of single records that one rejection lists. Its message gives their total number."""
 
 NO_LIMIT_MS: Final = (1 << 63) - 1
-"""Kafka's default of `message.timestamp.before.max.ms`: any age."""
+"""Kafka's default of `message.timestamp.before.max.ms`, which accepts records of any age."""
 
 _BEGINNINGS: Final = {GZIP: b"\x1f\x8b\x08\0", LZ4: b"\x04\x22\x4d\x18", ZSTD: b"\x28\xb5\x2f\xfd"}
-"""The first bytes of what these codecs write.  Snappy is missing: one of its two forms begins with the data's
-length."""
+"""The magic bytes with which the output of each codec begins. Snappy has no entry, because one of its two formats
+begins with the length of the data."""
 
 COPIED_RECORD_BYTES: Final = 2048
 """Records smaller than this on average are copied before a walk, because bytes are read faster than a memoryview."""
@@ -84,7 +84,8 @@ class Rules:
     """Largest batch as the client sent it: `max.message.bytes`."""
 
     record_bytes_max: int | None = None
-    """Largest record in a compressed batch: `max.decompressed.message.bytes`.  Only a walk checks it."""
+    """The maximum size of a record in a compressed batch (`max.decompressed.message.bytes`). It is checked only when
+    the records are walked, that is, parsed one by one."""
 
     timestamp_type: int = CREATE_TIME
     """The topic's `message.timestamp.type`: CREATE_TIME or LOG_APPEND_TIME."""
@@ -93,7 +94,7 @@ class Rules:
     """`message.timestamp.before.max.ms`: how old a record may be (KIP-937)."""
 
     after_max_ms: int = 3_600_000
-    """`message.timestamp.after.max.ms`: how far ahead a record may be (KIP-937)."""
+    """`message.timestamp.after.max.ms`: how far in the future a record's timestamp may be (KIP-937)."""
 
     keys_required: bool = False
     """Whether every record needs a key: `cleanup.policy` contains `compact`."""
@@ -102,16 +103,17 @@ class Rules:
     """The codec that `compression.type` names; None for `producer`, which keeps what the client chose."""
 
     level: int | None = None
-    """The level for `target`, on the codec's own scale; None for its default."""
+    """The compression level for the codec `target`, on that codec's own scale; None for the codec's default."""
 
     produce_version: int = ZSTD_PRODUCE_VERSION
     """The version of the Produce request: zstd needs 7."""
 
     walk: bool = False
-    """Whether to walk the records even if no other rule requires it."""
+    """Whether to parse and check every record of the batch, even if no other rule requires it."""
 
     chain: bool = False
-    """Whether the lengths of uncompressed records must at least lead exactly to the end of the batch."""
+    """Whether to check that the length prefixes of uncompressed records lead exactly to the end of the batch, when the
+    records are not fully parsed."""
 
     walked_records_max: int = 100_000
     """Maximum number of records in a batch that is walked, at about 1 µs each; a batch with more is too large."""
@@ -127,9 +129,11 @@ class Rules:
 
 
 class Accepted(NamedTuple):
-    """A batch ready to be appended, except for its offset, epoch and LogAppendTime, which the log writes in place.
+    """A validated batch that is ready to be appended. The log still writes its offset, leader epoch and LogAppendTime
+    in place.
 
-    `buffer` is what the client sent, if nothing had to change; `header` is the header in it.
+    `buffer` holds the batch, and is the client's own buffer if nothing had to change. `header` is the parsed header of
+    that batch.
     """
 
     header: Header
@@ -137,11 +141,12 @@ class Accepted(NamedTuple):
 
 
 def check(records: Buffer, rules: Rules, now_ms: WallMs) -> tuple[Header, ...]:
-    """Check the records field of a produced partition, and return the headers in it: exactly one since magic 2.
-    `now_ms` is wall time.
+    """Validate the records field of one partition in a Produce request, and return its batch headers. Since magic 2
+    there is exactly one.
 
-    Raises Refused, or InvalidRecords if single records are at fault.  The order of the checks is Kafka's, so that a
-    batch with two faults gets the error that Kafka gives: shape, size, CRC, then meaning.
+    `now_ms` is wall time. Raises `Refused`, or `InvalidRecords` if individual records are at fault. The checks run in
+    Kafka's order (framing, size, CRC, then contents), so that a batch with two faults gets the same error as from
+    Kafka.
     """
     header = check_header(records, rules)
     if walk_needed(header, rules, now_ms):
@@ -161,8 +166,10 @@ def accept(records: Buffer, rules: Rules, now_ms: WallMs) -> Accepted:
 
 
 def accepting(records: Buffer, header: Header, rules: Rules, now_ms: WallMs) -> Sliced[Accepted]:
-    """The part of `accept` after `check_header`, in slices.  It does nothing without `walk_needed` or `rules.chain`,
-    and changes the buffer only in its last slice."""
+    """Run the part of `accept` that follows `check_header`, in slices of work.
+
+    It does nothing unless `walk_needed` or `rules.chain` is true, and it changes the buffer only in its last slice.
+    """
     max_timestamp = header.max_timestamp
     body: Buffer | None = None
     if walk_needed(header, rules, now_ms):
@@ -268,7 +275,8 @@ def _refuse_short(records: Buffer) -> None:
 
 
 def _refuse_magic(magic: int) -> None:
-    """Kafka 4 accepts only magic 2.  0 and 1 are an invalid record, any other value is corruption (KIP-724)."""
+    """Raise `Refused` unless the magic is 2, the only one that Kafka 4 accepts: INVALID_RECORD for 0 and 1, and
+    CORRUPT_MESSAGE for any other value (KIP-724)."""
     if magic in (0, 1):
         raise Refused(ErrorCode.INVALID_RECORD, f"magic {magic} is no longer supported, use magic {MAGIC}")
     if magic != MAGIC:
@@ -299,8 +307,10 @@ def _refuse_beginning(records: Buffer, codec: int) -> None:
 
 
 def _check_producer(header: Header) -> None:
-    """Producer id, epoch and sequence must be set together.  Without an id the other two are ignored: kafkajs sends
-    0."""
+    """Raise INVALID_RECORD unless the producer id, epoch and base sequence are all set.
+
+    In a batch without a producer id, the epoch and sequence are ignored, because kafkajs sends 0 for them.
+    """
     if header.producer_id < NO_PRODUCER:
         raise Refused(ErrorCode.INVALID_RECORD, f"invalid producer id {header.producer_id}")
     if header.producer_id == NO_PRODUCER:

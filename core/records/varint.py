@@ -29,7 +29,8 @@ def put_varint(out: bytearray, value: int) -> None:
 
 
 def get_varint(buffer: Buffer, at: int, bits: int = 32) -> tuple[int, int]:
-    """The number at `at`, and the position after it.  `bits` is 32 or 64.  Refuses with INVALID_RECORD."""
+    """Read the zigzag varint at `at`, and return its value and the position after it. `bits` is 32 or 64. Raises
+    `Refused` with INVALID_RECORD."""
     if at < len(buffer) and (raw := buffer[at]) < 0x80:
         return (raw >> 1) ^ -(raw & 1), at + 1
     if at + 1 < len(buffer) and 0 < (second := buffer[at + 1]) < 0x80:

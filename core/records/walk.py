@@ -68,7 +68,7 @@ class Walked(NamedTuple):
     delta_min: int
     delta_max: int
     keyless: int
-    """Records without a key."""
+    """The number of records without a key."""
 
 
 class RecordLayout(NamedTuple):

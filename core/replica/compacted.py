@@ -15,7 +15,8 @@ from odradek.core.types import Offset
 
 RECORDS_MAX: Final = 100_000
 UNPACKED_BYTES_MAX: Final = 16 << 20
-"""A larger batch is not searched for tombstones: it counts as one whose tombstones have expired."""
+"""A batch that decompresses to more than this is not searched for tombstones. It is treated as if its tombstones had
+expired."""
 
 RESPONSE_WORK_MAX: Final = 5_000
 """The budget of work (see `work`) for the batches of one response. Further batches are left to the next fetch."""
@@ -32,7 +33,7 @@ def continuing(batches: memoryview, end: Offset) -> memoryview:
 
 
 def within_work_budget(batches: memoryview) -> memoryview:
-    """The first batches, at least one, in which `lacks_deletions` can look without a long pause."""
+    """Return as many leading batches as `lacks_deletions` can inspect without stalling the node, but at least one."""
     work = 0
     for at, header in scan(batches):
         if work > RESPONSE_WORK_MAX:
@@ -51,8 +52,10 @@ def _may_be_purged(header: Header) -> bool:
 
 
 def lacks_deletions(batches: memoryview) -> bool:
-    """Whether a tombstone or a marker has expired in these batches.  A log that took them might keep a deleted record,
-    or an open transaction, for ever."""
+    """Whether compaction has removed an expired tombstone or transaction marker from these batches.
+
+    A follower that appended them might keep a deleted record, or an open transaction, for ever.
+    """
     return any(
         _may_be_purged(header)
         and check_crc(batches, at)

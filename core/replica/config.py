@@ -27,8 +27,8 @@ class ReplicaConfig:
     response_bytes: int = 10 * MIB
     """`replica.fetch.response.max.bytes`, for all partitions together."""
     backoff_ms: int = 1_000
-    """`replica.fetch.backoff.ms`: the longest pause of a partition after an error, and of a fetcher after a lost
-    response."""
+    """`replica.fetch.backoff.ms`: the maximum backoff of a partition after an error, and of a fetcher after a fetch
+    that got no response."""
     timeout_ms: int = 30_000
     """`replica.socket.timeout.ms`: a response that takes longer counts as lost."""
     batches_per_step: int = Limits().replica_batches_per_step

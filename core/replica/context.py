@@ -63,7 +63,8 @@ class ReplicaContext:
         self.isr_shrinks = 0
         self.isr_expands = 0
         self.promised: dict[Leader, Offset] = {}
-        """The leaders whose clients expect to read up to an offset that is not committed yet (`Leader.promise`)."""
+        """Maps a leader to an offset that is not committed yet, but up to which its clients already expect to be able
+        to read (see `Leader.promise`)."""
 
     def count_change(self, old: tuple[NodeId, ...], new: tuple[NodeId, ...]) -> None:
         """Count a committed change of the ISR of a partition that this node leads."""
@@ -81,11 +82,11 @@ class ReplicaContext:
         )
 
     def is_live(self, node: NodeId) -> bool:
-        """Whether clients may use this broker."""
+        """Whether this broker is registered and not fenced, so that clients may use it."""
         registration = self.brokers.get(node)
         return registration is not None and not registration.fenced
 
     def replaced(self, node: NodeId, epoch: int) -> bool:
-        """Whether the broker has registered again after the process with this epoch (KIP-903)."""
+        """Whether the broker has registered again with a broker epoch newer than `epoch` (KIP-903)."""
         registration = self.brokers.get(node)
         return registration is not None and registration.epoch > epoch

@@ -27,7 +27,7 @@ SESSION_LOST = (
 
 
 class ReplicaRequester(Protocol):
-    """The sender of a request to another node."""
+    """The sender of a request to another node, which is called back with the response or with the failure."""
 
     def on_response(self, body: Any, now: Now, out: Out) -> None: ...
     def on_no_response(self, why: object, now: Now, out: Out) -> None: ...
@@ -76,8 +76,10 @@ class Fetcher:
         self._changed: dict[TopicPartition, None] = {}
         """Partitions whose position may have changed since the last fetch."""
         self._awaiting_write: dict[TopicPartition, None] = {}
-        """Partitions whose new records are not safe yet.  The next fetch waits for them, for a short time: it could not
-        include their positions before."""
+        """The partitions whose newly fetched records are not yet written or synced as their durability requires.
+
+        The next fetch waits a short time for them, because it cannot include their new fetch offsets until then.
+        """
         self._held_until: Instant = 0
         """The time at which the next fetch stops waiting for the partitions in `_awaiting_write`."""
         self._backoff_until: Instant = 0
@@ -88,18 +90,19 @@ class Fetcher:
         self._pause_ends: Instant | None = None
         """The earliest time at which the backoff of a partition ends."""
         self._wakes_at: Instant | None = None
-        """When the next fetch no longer waits."""
+        """The time at which the delay of the next fetch ends."""
         self.deadline: Instant | None = None
         """When `wake` must be called next; None for never."""
         self._unprocessed: deque[tuple[TopicPartition, PartitionData]] = deque()
-        """The partitions of the last response that wait for the next step."""
+        """The partitions of the last response that have not been processed yet, and are left for the next step."""
         self._fetches_completed = 0
         """The number of fetches that have ended, with or without a response. They end in the order of their sending."""
 
     # What is followed --------------------------------------------------------------------------------------------
 
     def follow(self, follower: Follower) -> None:
-        """Include this partition from the next fetch on.  It replaces the follower of an older epoch."""
+        """Include the follower's partition in all fetches from the next one on. This replaces any follower of the same
+        partition from an older leader epoch."""
         self.leave(follower.partition)
         self.followers[follower.partition] = follower
 
@@ -112,7 +115,10 @@ class Fetcher:
         self._changed[partition] = None
 
     def moved(self, follower: Follower, now: Now, out: Out) -> None:
-        """More of a partition's log is written or durable, the log was cut, or it can be appended to again."""
+        """Update a partition's fetch position after its log has changed, and send the next fetch if it is due.
+
+        Called when more of the log is written or durable, when it was truncated, or when it accepts appends again.
+        """
         if follower.position(now.mono) is not None:
             self._awaiting_write.pop(follower.partition, None)
             self._changed[follower.partition] = None
@@ -196,7 +202,10 @@ class Fetcher:
             self._process_partition(*unprocessed.popleft(), now, out)
 
     def _continue(self, now: Now, out: Out) -> None:
-        """A response of very many small batches takes several steps, and the next fetch waits for the last."""
+        """Process the next part of the last response, and send the next fetch once all of it is processed.
+
+        A response with very many small batches takes several steps.
+        """
         self._process_some(self._context.config.batches_per_step, now, out)
         if self._unprocessed:
             self._wake_at(now.mono)
@@ -225,7 +234,8 @@ class Fetcher:
             self._awaiting_write[partition] = None
 
     def _refused(self, code: ErrorCode, now: Now, out: Out) -> None:
-        """The leader rejected the whole fetch.  If it no longer has the session, a new one begins at once."""
+        """Handle a top-level error in a fetch response. If the leader has lost the fetch session, begin a new one at
+        once; otherwise back off."""
         out.note("replica fetch refused", code=code.name)
         was_incremental = self._subscription.epoch != BEGIN
         self._subscription.lost()
@@ -259,7 +269,8 @@ class Fetcher:
         self._wake_at(self._wakes_at)
 
     def wake(self, now: Now, out: Out) -> None:
-        """The pause of a partition or of the fetcher has ended."""
+        """Resume the partitions whose backoff has ended. Then continue to process the last response, or send the next
+        fetch if it is due."""
         while isinstance(due := self._pauses.pop_due(now.mono), TopicPartition):
             self._changed[due] = None
         if self._wakes_at is not None and self._wakes_at <= now.mono:

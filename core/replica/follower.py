@@ -34,7 +34,7 @@ class Reads(Protocol):
     """This protocol routes the result of a `Read` to its reader."""
 
     def expect_read(self, reader: FileReader) -> Any:
-        """The token for a `Read` whose result is for `reader`."""
+        """Return the token for a `Read` effect whose result is to be delivered to `reader`."""
 
 
 class Follower:
@@ -88,7 +88,7 @@ class Follower:
         """The replication throttle, if the topic's settings name this replica. It applies while the replica is not in
         sync."""
         self.fenced = False
-        """The leader has a newer epoch: nothing more is fetched in this one."""
+        """Whether the leader has reported a newer leader epoch. If so, nothing more is fetched in this epoch."""
         self.electable = True
         """Whether the metadata has this replica in the ISR or the ELR."""
         self.emptying_announced = not context.announces_emptying
@@ -101,22 +101,26 @@ class Follower:
         ISR with this replica, or may never serve: a broker that has lost its disk stays eligible until it registers."""
         self.backoff_until: Instant = 0
         self._leader_start: Offset = log.start
-        """Where a damaged log would begin when it is replicated again."""
+        """The leader's log start offset, from which a damaged log would be replicated again."""
         self._start_to_follow: Offset = 0
         """The log start in the leader's last response while the logs agreed."""
         self.listeners: dict[ReadListener, None] = {}
         self._reads = reads
         self._errors = 0
         self._copying = False
-        """The log was empty in this epoch, and has not caught up with the leader since.  Meanwhile the leader lets no
-        tombstone or marker expire that this log still needs (`Progress.copying`)."""
+        """Whether the log was empty at some time in this leader epoch, and has not caught up with the leader since.
+
+        While this is true, the leader keeps every tombstone and transaction marker that this log still needs
+        (`Progress.copying`).
+        """
         self._append_refused = False
-        """The log refused records of the leader, and a note has reported it."""
+        """Whether the log has refused to append records from the leader, and this has already been logged."""
         self.copied_before = NO_EPOCH
         """Batches with a leader epoch below this one came from a mirror, so they may lack records before they are
         committed."""
         self.cut_to: Offset | None = None
-        """The offset at which the log is to be cut, while its position in the file is being looked up."""
+        """The offset to which the log will be truncated. It is set while the file position of that offset is being
+        looked up."""
         self._probe: Probe | None = None
         self.unclean_epoch = NO_EPOCH
         """The leader epoch of the last unclean election. Records of earlier epochs may be committed although the leader
@@ -133,9 +137,10 @@ class Follower:
     # Fetch requests ----------------------------------------------------------------------------------------------
 
     def position(self, now: Instant) -> FetchPartition | None:
-        """What to fetch next; None while this partition has to wait.
+        """Return this partition's entry for the next Fetch request, or None while the partition must not be fetched.
 
-        A fetch from an offset is a promise: everything below it is as safe here as the topic's durability requires.
+        The fetch offset acknowledges all records below it: they must be as safe on this node as the topic's durability
+        requires.
         """
         log = self.log
         if self.fenced or self.backoff_until > now:
@@ -223,7 +228,10 @@ class Follower:
             self.log.raise_start(start, now, out)
 
     def moved(self, out: Out) -> None:
-        """More of the log is written, or a higher high watermark of the leader is known: readers may continue."""
+        """Advance the local high watermark if possible, and notify waiting readers.
+
+        Called when more of the log is written, or when the leader has reported a higher high watermark.
+        """
         if self.leader_high_watermark <= self.high_watermark and self.log.start <= self.high_watermark:
             return
         high_watermark = max(self.log.start, min(self.leader_high_watermark, self.log.written))
@@ -232,8 +240,8 @@ class Follower:
             self.poke(out)
 
     def _charge_throttle(self, throttle: Throttle, size: int, high_watermark: Offset, now: Now) -> None:
-        """Count records for the throttle.  A follower that still lacks committed records waits until the throttle is
-        free."""
+        """Count `size` fetched bytes against the throttle. If the follower still lacks committed records, it backs off
+        until the throttle allows more."""
         throttle.record(size, now.mono)
         if self.log.end < high_watermark:
             self.backoff_until = throttle.free_at
@@ -282,8 +290,11 @@ class Follower:
         self._begin_at(start, now, out)
 
     def undone(self, now: Now, out: Out) -> None:
-        """Records of the leader were not written, and are fetched again.  If the log was emptied for a batch in whose
-        middle it starts, it begins at that start again."""
+        """Handle the rollback of appends that could not be written. Their records will be fetched again.
+
+        If the log had been emptied to take a batch that straddles its start offset, it is reset to begin at that offset
+        again.
+        """
         if self.log.end < self.high_watermark:
             self._begin_at(self.high_watermark, now, out)
 
@@ -309,8 +320,8 @@ class Follower:
             self._back_off(now)
 
     def _is_elsewhere(self, start: Offset) -> bool:
-        """Whether the leader's log, which begins at `start`, does not continue this log; or this log is empty and
-        begins elsewhere."""
+        """Whether this log has to be reset to the leader's log start offset `start`: it ends before `start`, or it is
+        empty and begins at another offset."""
         log = self.log
         return log.end < start or log.start == log.end != start >= 0
 
@@ -331,7 +342,8 @@ class Follower:
 
     @property
     def may_recopy(self) -> bool:
-        """Whether the log is damaged, and neither the controller nor the leader counts on it."""
+        """Whether the log is damaged and may be deleted and replicated again, because neither the controller nor the
+        leader relies on its records."""
         return (
             self.emptying_announced
             and bool(self.log.quarantined)
@@ -355,7 +367,8 @@ class Follower:
         return self.may_recopy and may_restart_at(self.log, self._leader_start, now)
 
     def recopy(self, now: Now, out: Out) -> None:
-        """No other replica depends on the damaged log any more: delete it, and replicate from the leader's start."""
+        """Delete the damaged log, and replicate it again from the leader's log start offset. No other replica may
+        depend on the log any more."""
         self.damage_unconfirmed = True
         self.failure = None
         self.cut_to = None
@@ -416,7 +429,7 @@ class Follower:
         self.high_watermark = self.leader_high_watermark = max(log.start, min(self.high_watermark, log.end))
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
-        """A part of the log was read, to find where batches begin."""
+        """Continue a pending truncation with the bytes that were read from the log to find its batch boundaries."""
         if self._probe is not None and self.failure is None:
             self.log.learn(self._probe, data, now, out)
             self._cut(now, out)
@@ -440,7 +453,7 @@ class Follower:
             listener.poke(self.partition, out)
 
     def listen(self, listener: ReadListener) -> None:
-        """Notify this listener from now on."""
+        """Register a listener to be notified whenever the partition has more to read or stops serving."""
         self.listeners[listener] = None
 
     def unlisten(self, listener: ReadListener) -> None:

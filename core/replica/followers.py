@@ -60,7 +60,7 @@ class Followers:
         self.proposed_isr: tuple[NodeId, ...] = ()
         """The ISR that was requested from the controller; empty when no request is open."""
         self.awaited: tuple[Progress, ...] = ()
-        """The followers whose ends bound the high watermark."""
+        """The followers that the high watermark waits for: it cannot pass the log end offset of any of them."""
         self.listeners: dict[ReadListener, None] = {}
         """The waiting fetches of replicas. They listen here and not at the leader, because replicas also read records
         that are not committed yet."""
@@ -80,7 +80,7 @@ class Followers:
         self.weigh(now)
 
     def in_maximal_isr(self, node: NodeId) -> bool:
-        """Whether a replica is in the maximal ISR."""
+        """Whether a replica is in the maximal ISR, which is the union of the committed ISR and the proposed one."""
         return node in self.isr or node in self.proposed_isr
 
     def weigh(self, now: Instant) -> None:
@@ -126,14 +126,14 @@ class Followers:
         return low
 
     def grown(self, end: Offset, out: Out) -> None:
-        """The written part of the leader's log has grown to `end`."""
+        """Record that the leader's log is now written up to `end`, and notify the waiting fetches of followers."""
         for follower in self.by_node.values():
             follower.left_behind(self.end)
         self.end = end
         self.poke(out)
 
     def committed(self, high_watermark: Offset, out: Out) -> None:
-        """The high watermark moved: notify the listeners if a follower has readers that wait for it."""
+        """Notify the waiting fetches of followers, if any follower does not know the new high watermark yet."""
         for follower in self.by_node.values():
             if follower.high_watermark < high_watermark:
                 self.poke(out)
@@ -155,8 +155,12 @@ class Followers:
     # The ISR -----------------------------------------------------------------------------------------------------
 
     def target_isr(self, high_watermark: Offset, start: Offset, now: Instant) -> tuple[NodeId, ...]:
-        """The ISR as it should be: its members that keep up, and the followers that have caught up.  These must also
-        have deleted everything before `start`: otherwise their election would restore deleted records."""
+        """Return the ISR that the partition should have: the current members that keep up, and the other followers that
+        have caught up.
+
+        A follower may only join if it has also deleted all records before `start`. Otherwise its election would restore
+        deleted records.
+        """
         since = now - self.context.config.lag_ms * MS
         keeping_up = [
             follower
@@ -193,7 +197,7 @@ class Followers:
     # Listening ---------------------------------------------------------------------------------------------------
 
     def listen(self, listener: ReadListener) -> None:
-        """Notify this listener from now on."""
+        """Register a follower's fetch to be notified whenever the partition has more to read."""
         self.listeners[listener] = None
 
     def unlisten(self, listener: ReadListener) -> None:

@@ -48,7 +48,8 @@ class Following:
         self._fetchers[known[0]].leave(partition)
 
     def moved(self, follower: Follower, now: Now, out: Out) -> None:
-        """The log of a follower was written, synced or cut, or can be appended to again."""
+        """Notify a follower and its fetcher that the follower's log was written, synced or truncated, or accepts
+        appends again."""
         follower.moved(out)
         known = self.by_partition.get(follower.partition)
         if known is not None and known[1] is follower:
@@ -69,7 +70,7 @@ class Following:
         return due
 
     def wake(self, now: Now, out: Out) -> None:
-        """Let every fetcher do what is due."""
+        """Wake every fetcher whose deadline has passed."""
         for fetcher in self._fetchers.values():
             deadline = fetcher.deadline
             if deadline is not None and deadline <= now.mono:

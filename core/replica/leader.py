@@ -46,14 +46,16 @@ class Waiter(Protocol):
     """A waiter is notified when the records that it waits for are written or committed."""
 
     def reached(self, index: int, out: Out) -> None:
-        """The records of the wait with the number `index` are written or committed, as requested."""
+        """Called when the records that the wait numbered `index` waits for are written or committed, whichever it
+        requested."""
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
         """The wait with the number `index` has failed with `code`: it will not be satisfied, or not soon."""
 
 
 class Wait(NamedTuple):
-    """`waiter` waits for everything below `upto`; `number` is the waiter's own identifier of this wait."""
+    """A pending wait of `waiter` for all records below the offset `upto`. `number` is chosen by the waiter to identify
+    the wait."""
 
     upto: Offset
     waiter: Waiter
@@ -144,7 +146,7 @@ class Leader:
         self.sync_waits: list[Wait] = []
         """Waits for a sync of committed records, which the waiter has requested, in ascending order of offsets."""
         self.low_watermark_waits: list[Wait] = []
-        """Waits for a higher low watermark (DeleteRecords), in no order."""
+        """The waits of DeleteRecords requests for a higher low watermark. The list is not sorted."""
         self.listeners: dict[ReadListener, None] = {}
 
     # Metadata ----------------------------------------------------------------------------------------------------
@@ -164,7 +166,8 @@ class Leader:
 
     @property
     def is_committing(self) -> bool:
-        """Whether some records are not committed yet, and will be soon as far as is known here."""
+        """Whether the log has uncommitted records that are expected to be committed soon: the leader is serving, and
+        the ISR is not below `min.insync.replicas`."""
         return self.high_watermark < self.log.end and not self.under_min_isr and self.failure is None
 
     @property
@@ -214,8 +217,11 @@ class Leader:
         self.deleted(out)
 
     def _settled(self, now: Now, out: Out) -> None:
-        """The controller has answered, so another ISR may be requested.  This must be checked now: other followers may
-        have caught up meanwhile, and a follower with nothing to fetch does not report it again."""
+        """Apply the ISR that the controller has confirmed, and check at once whether another change must be proposed.
+
+        The check cannot wait: other followers may have caught up meanwhile, and a follower with nothing to fetch does
+        not report its position again.
+        """
         self._assigned(now, out)
         self.review(now, out)
 
@@ -236,8 +242,8 @@ class Leader:
     # Records -----------------------------------------------------------------------------------------------------
 
     def moved(self, out: Out) -> None:
-        """More of the log is written or durable, or a follower has progressed: move the high watermark and release the
-        waits."""
+        """Advance the high watermark, and complete the waits that are satisfied. Called when more of the log is written
+        or durable, or when a follower has progressed."""
         log = self.log
         high_watermark = log.acked_end
         while self.write_waits and self.write_waits[0].upto <= log.written:
@@ -275,7 +281,7 @@ class Leader:
             self.followers.poke(out)
 
     def listen(self, listener: ReadListener) -> None:
-        """Notify this listener from now on."""
+        """Register a listener to be notified whenever the partition has more to read or stops serving."""
         self.listeners[listener] = None
 
     def unlisten(self, listener: ReadListener) -> None:
@@ -283,10 +289,11 @@ class Leader:
         self.listeners.pop(listener, None)
 
     def wait(self, acks: int, wait: Wait, out: Out) -> None:
-        """Call `wait.waiter.reached` when its records are committed (acks=-1) or written here (acks=1).
+        """Call `wait.waiter.reached` when the records below `wait.upto` are committed (acks=-1) or written on this node
+        (acks=1).
 
-        Most waits are for the current end of the log.  A batch that a producer sends again waits for the offset that
-        its first attempt got, before those that came later.
+        Most waits are for the current end of the log. A batch that a producer retries waits for the offset that its
+        first attempt got, so its wait is queued ahead of those for later offsets.
         """
         log = self.log
         if acks == 1:
@@ -311,7 +318,8 @@ class Leader:
             promised[self] = upto
 
     def cut(self, base: Offset, out: Out) -> None:
-        """Records from `base` on were removed (the disk is full): the waits for them fail."""
+        """Handle the removal of the records from the offset `base` on, after the disk became full. Waits for those
+        records fail with KAFKA_STORAGE_ERROR."""
         self._begin_epoch()
         self.epoch_start_offset = min(self.epoch_start_offset, base)
         if self.followers is not None:
@@ -348,8 +356,8 @@ class Leader:
         return low if self.followers is None else self.followers.low_watermark(low, self.under_min_isr)
 
     def others_begin_at(self, start: Offset) -> bool:
-        """Whether no other live broker has records below `start`.  Then only this node's own disk may still lag
-        behind."""
+        """Whether no other live broker has records below the offset `start`. If so, only this node's own disk can still
+        hold back the low watermark."""
         return self.followers is None or self.followers.low_watermark(start, self.under_min_isr) >= start
 
     def wait_deleted(self, wait: Wait, out: Out) -> None:
@@ -395,8 +403,12 @@ class Leader:
     # Replicas ----------------------------------------------------------------------------------------------------
 
     def admit(self, node: NodeId, broker_epoch: int, leader_epoch: int) -> Progress:
-        """The follower that fetches, identified by its node, its broker epoch and the leader epoch that it follows.
-        Raises `Refused` for another leader epoch than this one (KIP-320), and like `Followers.admit`."""
+        """Validate a follower's fetch by its node id, broker epoch and leader epoch, and return the follower's
+        progress.
+
+        Raises `Refused` if the leader epoch is not the current one (KIP-320), and in the cases in which
+        `Followers.admit` does.
+        """
         check(self, leader_epoch)
         if leader_epoch == NO_EPOCH or self.followers is None:
             raise Refused(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"broker {node} does not follow in this epoch")
@@ -472,8 +484,8 @@ class Leader:
     def isr_settled(
         self, proposal: IsrProposed, isr: tuple[NodeId, ...], partition_epoch: int, now: Now, out: Out
     ) -> None:
-        """The controller committed the requested ISR, or found it in place: this is now the ISR, in this partition
-        epoch."""
+        """Adopt `isr` and `partition_epoch` after the controller has committed the proposed ISR, or found it already in
+        force. A response to a proposal that is no longer pending is ignored."""
         if self._awaits(proposal):
             self.partition_epoch = partition_epoch
             self.context.count_change(self.isr, isr)

@@ -72,10 +72,11 @@ class LeadershipCheck:
 
     @property
     def missing(self) -> list[NodeId]:
-        """The replicas that still have to answer; empty when the leader is confirmed.
+        """The replicas whose confirmation is still needed. The list is empty when the leader is confirmed.
 
-        The next leader is elected from the maximal ISR.  If the ISR is smaller than `min.insync.replicas`, another
-        replica may be elected too (KIP-966).  It needs none of the others to commit: a reassignment may add replicas.
+        The next leader is elected from the maximal ISR, so its members must confirm. If the ISR is smaller than
+        `min.insync.replicas`, all replicas must confirm, because one outside the ISR may be elected too (KIP-966). Such
+        a leader could commit without any of the others, since a reassignment may add replicas.
         """
         followers = self.leader.followers
         if followers is None:
@@ -85,9 +86,12 @@ class LeadershipCheck:
 
     @property
     def session_suffices(self) -> bool:
-        """Whether no replica that still has to answer can be elected while this broker is not fenced.  A controller may
-        have been replaced and not know it, so a request that changes something also needs so many answers that the
-        silent replicas are too few to commit."""
+        """Whether a valid session with the controller can stand in for the missing confirmations.
+
+        It can if none of the unconfirmed replicas can be elected while this broker is not fenced. However, a controller
+        may have been replaced without knowing it. So for a request that changes something, the unconfirmed replicas
+        must also be too few to commit records.
+        """
         followers, missing = self.leader.followers, self.missing
         if followers is not None and any(followers.in_maximal_isr(node) for node in missing):
             return False
@@ -142,9 +146,11 @@ class Witness:
 
 
 def _request(leaders: Iterable[Leader]) -> FetchRequest:
-    """A consumer's fetch that every replica rejects, because it begins before the first offset.  A replica in the
-    leader epoch that the fetch names rejects the offset; one in another epoch rejects the epoch first (KIP-320,
-    KIP-392)."""
+    """Build a consumer Fetch request that tests whether a replica is in the same leader epochs as `leaders`.
+
+    Every replica rejects the fetch, because its offset is before the first offset. A replica in the same leader epoch
+    rejects the offset, while one in another epoch rejects the epoch first (KIP-320, KIP-392).
+    """
     epochs = {leader.partition: leader.epoch for leader in leaders}
     topics: dict[bytes, list[FetchPartition]] = {}
     for partition, epoch in epochs.items():

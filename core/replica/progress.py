@@ -64,9 +64,12 @@ class Progress:
         """Whether the follower has disk space for records; if not, it requests no bytes."""
 
     def fetched(self, end: Offset, start: Offset, leader_end: Offset, now: Instant) -> None:
-        """The follower fetches from `end`.  If it now has everything that the leader had at the previous fetch, it was
-        caught up at that time.  Otherwise continuous small produce requests would keep a follower out of the ISR
-        (Kafka's `Replica.updateFetchState`)."""
+        """Record a fetch from the offset `end`, and update the time at which the follower was last caught up.
+
+        If the follower now has everything that the leader had at its previous fetch, it counts as caught up at the time
+        of that fetch. Without this rule, continuous small produce requests would keep a follower out of the ISR
+        (Kafka's `Replica.updateFetchState`).
+        """
         if end >= leader_end:
             self.caught_up_at = now
         elif end >= self.leader_end >= 0:
@@ -77,8 +80,11 @@ class Progress:
         self.last_fetch_at = now
 
     def left_behind(self, leader_end: Offset) -> None:
-        """The leader's log grows beyond `leader_end`.  A follower that was there has been caught up until the last
-        fetch of its session, even if that fetch did not name the partition."""
+        """Update the caught-up time when the leader's log grows beyond `leader_end`.
+
+        A follower that had reached `leader_end` was caught up until the last fetch of its session, even if that fetch
+        did not name the partition.
+        """
         if self.end >= leader_end and self.session is not None:
             self.caught_up_at = max(self.caught_up_at, self.session.used)
 

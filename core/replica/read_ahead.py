@@ -51,7 +51,7 @@ class ReadAhead:
         self._schedule(since)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Read the next bytes that need a check.  A fetch that is overdue is no longer expected."""
+        """Start reading the next bytes whose CRCs must be checked. An expected fetch that is overdue is dropped."""
         trusted = now.mono - self.broker.limits.fetch_trust_ms * MS
         for name, (offset, size, since) in tuple(self.expected.items()):
             log = self.broker.store.logs.get(name)

@@ -145,8 +145,12 @@ class Replicas:
             replica.throttle = self.follower_throttle if as_follower else None
 
     def _update_electable(self, follower: Follower, state: Assigned, now: Now, out: Out) -> None:
-        """Replicate a damaged log again as soon as the controller would elect only other replicas.  If an empty log
-        led, everything committed would be lost."""
+        """Update whether the controller could elect this follower, and replicate a damaged log again as soon as it
+        could not.
+
+        The log must not be emptied earlier: if a replica with an empty log became leader, all committed records would
+        be lost.
+        """
         follower.electable = self.context.id in (*state.isr, *state.elr)
         if follower.electable and self.context.announces_emptying:
             follower.emptying_announced = False  # The controller unmarks a replica that joins the ISR.
@@ -182,8 +186,11 @@ class Replicas:
         return replica
 
     def drop(self, partition: TopicPartition, code: ErrorCode, out: Out) -> None:
-        """This node no longer has a replica of the partition, or is about to get it in another role.  Its waits fail
-        with `code`.  A partition without a replica here is ignored."""
+        """Remove the replica of a partition, because this node no longer hosts it or is about to host it in another
+        role.
+
+        The replica's waits fail with `code`. A partition without a replica here is ignored.
+        """
         replica = self.by_partition.pop(partition, None)
         if replica is not None:
             del self.by_log[replica.log.name]
@@ -238,8 +245,11 @@ class Replicas:
             self._review_some(now, out)
 
     def review(self, now: Now, out: Out) -> None:
-        """Check whether an ISR must change: half of `replica.lag.time.max.ms` has passed, or a broker registered, was
-        fenced or unfenced, or began to shut down."""
+        """Check for every partition led here whether its ISR must change.
+
+        Called when half of `replica.lag.time.max.ms` has passed, and when a broker registered, was fenced or unfenced,
+        or began to shut down.
+        """
         self._review_at = None
         self._unreviewed.update(dict.fromkeys(self.by_partition))
         self._review_some(now, out)
@@ -256,6 +266,7 @@ class Replicas:
         self._continue_at = now.mono if unreviewed else None
 
     def _schedule_review(self, leader: Leader, now: Now) -> None:
-        """Schedule the next check: a follower that has stopped fetching does not report it."""
+        """Schedule the next ISR check, unless one is scheduled. A timer is needed because a follower that has stopped
+        fetching causes no event."""
         if self._review_at is None and leader.followers is not None:
             self._review_at = now.mono + self.context.config.lag_ms * MS // 2

@@ -20,7 +20,7 @@ from odradek.core.wire.schema import maker
 
 NO_SESSION = 0
 BEGIN = 0
-"""The session epoch of a fetch that names every partition."""
+"""The session epoch of a full fetch, which begins a session and names every partition."""
 EPOCH_MAX = 2**31 - 1
 
 _request = maker(FetchRequest)
@@ -68,13 +68,14 @@ class Subscription:
             self._dropped.pop(partition, None)
 
     def drop(self, partition: TopicPartition) -> None:
-        """Fetch nothing more of a partition."""
+        """Remove a partition from the fetch session."""
         if self.positions.pop(partition, None) is not None:
             self._changed.pop(partition, None)
             self._dropped[partition] = None
 
     def request(self, context: ReplicaContext) -> FetchRequest:
-        """The next fetch: every partition when a session begins, otherwise only changes."""
+        """Build the next Fetch request. It names every partition when a session begins, and otherwise only the
+        partitions that changed."""
         config: ReplicaConfig = context.config
         begins = self.epoch == BEGIN
         body = _request(
@@ -127,5 +128,6 @@ class Subscription:
         self.id = session
 
     def lost(self) -> None:
-        """It is unknown what the leader received: the next fetch names every partition.  This ends the old session."""
+        """Abandon the fetch session, because it is unknown what the leader has received. The next fetch is a full
+        fetch, which ends the old session."""
         self.epoch = BEGIN

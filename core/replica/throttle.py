@@ -11,7 +11,8 @@ from odradek.core.types import MS, Instant
 
 UNLIMITED: Final = 2**63 - 1
 CREDIT_NS: Final = 1000 * MS
-"""How much unused time is credited: one second.  A replica that fetches twice a second can still use its full rate."""
+"""The most idle time for which a throttle saves up unused rate: one second. So a replica that fetches only twice a
+second can still use its full rate."""
 DEBT_NS: Final = 11_000 * MS
 """The longest time by which one response delays the next, however low the rate is (Kafka's window of 11 seconds)."""
 
@@ -34,18 +35,19 @@ class Throttle:
             self.free_at = 0
 
     def is_over(self, now: Instant) -> bool:
-        """Whether nothing more may pass now."""
+        """Whether the rate is exceeded, so that no more bytes may be transferred now."""
         return self.free_at > now
 
     def record(self, size: int, now: Instant) -> None:
-        """Count bytes that pass."""
+        """Count `size` transferred bytes against the rate."""
         if self.rate != UNLIMITED:
             cost = size * 1000 * MS // max(1, self.rate)
             self.free_at = min(max(self.free_at, now - CREDIT_NS) + cost, now + DEBT_NS)
 
 
 def throttled(named: Iterable[str], node: int, count: int) -> frozenset[int]:
-    """Which of a topic's `count` partitions a setting names for this node: `*`, or a list of PARTITION:NODE."""
+    """Return which of a topic's `count` partitions are throttled on `node`. `named` holds the entries of a
+    throttled-replicas setting, each `*` or PARTITION:NODE."""
     partitions = []
     for entry in named:
         if entry == "*":

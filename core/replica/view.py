@@ -17,11 +17,11 @@ class ReadListener(Protocol):
     """Is notified whenever this partition has more to read, and when it stops serving."""
 
     def poke(self, partition: TopicPartition, out: Out) -> None:
-        """There is more to read, the log start moved, or the partition stops serving."""
+        """Called when the partition has more to read, when its log start offset moves, or when it stops serving."""
 
 
 class Readable(Protocol):
-    """What a `Leader` and a `Follower` have in common."""
+    """The interface through which readers use a replica, whether it is a `Leader` or a `Follower`."""
 
     @property
     def partition(self) -> TopicPartition: ...
@@ -48,8 +48,8 @@ class Readable(Protocol):
 
 
 def check(replica: Readable, reader_epoch: int) -> None:
-    """Raise `Refused` for a reader that has other metadata than this node (KIP-320), and for every reader when nothing
-    is served."""
+    """Raise `Refused` if the replica has stopped serving, or if the reader's leader epoch is set and differs from the
+    replica's (KIP-320)."""
     if replica.failure is not None:
         raise Refused(replica.failure)
     if reader_epoch in (NO_EPOCH, replica.epoch):

@@ -55,7 +55,8 @@ class DeleteRecordsCall:
         """The last key used in `awaited`."""
 
     def delete(self, name: str, requested: DeleteRecordsPartition, now: Now, out: Out) -> DeleteRecordsPartitionResult:
-        """Delete from one partition.  Returns its result, which may change while the partition is awaited."""
+        """Delete records from one partition, and return its result. The result may still be updated while the call
+        waits for the partition's low watermark."""
         result = DeleteRecordsPartitionResult(partition_index=requested.partition_index, low_watermark=NO_OFFSET)
         try:
             leader = self._leader(name, requested.partition_index)

@@ -27,7 +27,7 @@ FETCH: Final = int(ApiKey.FETCH)
 
 
 def receive(broker: Broker, session: Session, frame: memoryview, now: Now, out: Out) -> None:
-    """Serve one frame, or close its connection."""
+    """Decode one request frame and pass it to its handler, or close the connection if the frame cannot be served."""
     expected = session.expected
     if type(expected) is ExpectedProduce and expected.serve(session, frame, now, out):
         return

@@ -56,7 +56,8 @@ Replica = Leader | Follower
 ByTopic = dict[tuple[str, bytes], list[PartitionData]]
 
 NO_RECORDS = b""
-"""Never null: librdkafka takes a null for a broken message set."""
+"""The records field of a partition with nothing to return. It is empty and not null, because librdkafka treats null as
+a broken message set."""
 
 READ_COMMITTED = 1
 NEW_LEADERS_SINCE = 16
@@ -64,8 +65,11 @@ DEBUGGING_CONSUMER = -2
 """The replica id of a debugging consumer, which is served like any other consumer."""
 
 PROBES_MAX = 64
-"""Most rounds of index reads for one fetch.  Each round gives a log one exact position, so a fetch needs no more rounds
-than it has partitions.  After this many it answers with what it has."""
+"""The maximum number of rounds of index reads for one fetch, after which the fetch responds with the records that it
+has.
+
+Each round finds one exact file position in a log, so a fetch needs no more rounds than it has partitions.
+"""
 
 FULL_PART = 64
 """A response above 1 MiB counts as full when its remaining budget is less than its size divided by this number. Filling
@@ -166,7 +170,7 @@ class ClientView:
 
 
 FOLLOWERS_SINCE = 11
-"""The first version in which clients can read from followers."""
+"""The first version of Fetch in which clients can read from followers."""
 
 AT_LEADERS, ANYWHERE = ClientView(False), ClientView(True)
 
@@ -225,11 +229,11 @@ class FetchCall:
         self.overdue = False
         """Whether the fetch must respond as soon as its reads are complete, without waiting for more records."""
         self.since: Instant = 0
-        """Bytes that were written or checked before this time are checked again."""
+        """Bytes whose last write or CRC check was before this time are checked again before they are sent."""
         self.unchecked: deque[FileToken] = deque()
-        """Probes of bytes to check that are not being read yet."""
+        """The tokens of the reads for CRC checks that have not been started yet."""
         self.reading = 0
-        """Number of probes of bytes to check that are being read."""
+        """The number of reads for CRC checks that are in flight."""
         self.to_confirm: list[Leader] = []
         """The leaders whose logs end before the client's offset, and which may therefore have been replaced."""
         self.confirmed: dict[Leader, None] = {}
@@ -238,7 +242,8 @@ class FetchCall:
         """The number of leadership confirmations that the fetch still waits for."""
 
     def serve(self, now: Now, out: Out) -> None:
-        """Begin a client's fetch, after the commit of what was acknowledged in its partitions (see `committing`)."""
+        """Begin a client's fetch, first waiting until the records that were already acknowledged in its partitions are
+        committed (see `committing`)."""
         promised = self.broker.replicas.context.promised
         ends = promised and {leader: promised[leader] for leader in self.among(promised) if leader.is_committing}
         if ends:
@@ -259,7 +264,7 @@ class FetchCall:
         return [leader for leader in leaders if (leader.name, NO_TOPIC_ID, leader.partition.partition) in wanted]
 
     def begin(self, now: Now, out: Out) -> None:
-        """Answer at once if that is possible; otherwise wait up to `max_wait_ms` for more records in any partition."""
+        """Respond at once if possible. Otherwise wait up to `max_wait_ms` for more records in any partition."""
         self.since = now.mono - self.broker.limits.fetch_trust_ms * MS
         results = self.collect(out)
         if self.to_confirm and self.broker.park(self.call, self, now.mono + CONFIRM_MS * MS):
@@ -298,14 +303,20 @@ class FetchCall:
                 self._next_round(out)
 
     def _reject_if_unconfirmed(self, leader: Leader) -> None:
-        """Refuse a client that is ahead of a leader which may have been replaced."""
+        """Reject a client whose position is ahead of this leader with NOT_LEADER_OR_FOLLOWER, unless the leadership has
+        been confirmed.
+
+        The leader may have been replaced without knowing it, so it is added to `to_confirm`.
+        """
         if isinstance(self.view, ClientView) and leader.followers is not None and leader not in self.confirmed:
             self.to_confirm.append(leader)
             raise Refused(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     def collect(self, out: Out) -> list[tuple[Key, CachedPartition, PartitionData]]:
-        """Read every partition within the budgets.  If a log must read its files first, `probes` is not empty
-        afterwards."""
+        """Return the response data of every partition, within the byte limits of the fetch.
+
+        If a log must first read from its files, the reads that it needs are in `probes` afterwards.
+        """
         self.replicas.clear()
         self.available.clear()
         self.further.clear()
@@ -415,7 +426,8 @@ class FetchCall:
             out.do(Read(probe.file, probe.at, probe.size, ticket))
 
     def read_some(self, out: Out) -> None:
-        """Read the next bytes to check, but not so many at once that other requests have to wait long."""
+        """Start the next reads for CRC checks. Their total size is limited, so that other requests do not have to wait
+        long."""
         size = 0
         while self.unchecked:
             _, probe = self.probes[self.unchecked[0].ticket]
@@ -524,7 +536,8 @@ class FetchCall:
             self.view.watched(replica).unlisten(self)
 
     def poke(self, partition: TopicPartition, out: Out) -> None:
-        """One partition has more to read, or is no longer here.  Answer if all partitions together have enough."""
+        """Handle the notification that a partition has more to read or is no longer served here. Respond if all
+        partitions together now have enough bytes."""
         replica = self.broker.replicas.by_partition.get(partition)
         wanted = self.wanted_at(partition)
         if self.probes:
@@ -537,7 +550,8 @@ class FetchCall:
             self.respond(results, out)
 
     def _waits_on(self, replica: Replica, wanted: CachedPartition) -> bool:
-        """Count what a partition has to read now.  Returns whether the fetch still has too little."""
+        """Update the count of bytes available in one partition, and return whether the fetch must keep waiting for
+        more."""
         log, requested = replica.log, wanted.partition
         if requested.fetch_offset < log.start and log.remote is not None:
             return isinstance(self.view, ClientView) and log.remote.is_awaited(log, requested.fetch_offset)
@@ -559,7 +573,7 @@ class FetchCall:
         return sum(self.available.values()) < self.body.min_bytes and not has_new_offsets
 
     def expire(self, now: Now, out: Out) -> None:
-        """`max_wait_ms` has passed: answer with what there is, as soon as no read is in progress."""
+        """Handle the end of `max_wait_ms`: respond with the available records as soon as no read is in progress."""
         self.overdue = True
         self.confirmations = 0
         self.unlisten()
@@ -622,7 +636,8 @@ class FetchCall:
         return topics
 
     def _quieten(self, key: Key, wanted: CachedPartition) -> None:
-        """The client reads this partition at its end: ignore it until there is more to read."""
+        """Mark a partition that the client has read to its end as up to date, so that the session skips it until it has
+        more to read."""
         replica = self.view.find(self.broker, key, wanted.partition)
         if self.view.is_quiet(replica, self.session, wanted.partition.fetch_offset):
             self.session.mark_up_to_date(key, self.view.watched(replica))
@@ -676,7 +691,7 @@ def view_of(broker: Broker, call: Call) -> ClientView:
 
 
 def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a client's Fetch request (key 1)."""
+    """Handle a client's Fetch request (API key 1)."""
     try:
         session, incremental = broker.fetch_sessions.open(call.body, call.version >= 13, now.mono)
     except Refused as refused:

@@ -91,7 +91,7 @@ class ForwardedCall:
         self.again = again
         """The handler that restarts the forwarding once an active controller is known."""
         self.pause_ms = 0
-        """The pause before the last attempt."""
+        """The backoff that preceded the most recent attempt; 0 before the first failure."""
 
     def send(self, now: Now, out: Out) -> None:
         """Pass the call to the active controller, which may be this node."""
@@ -133,7 +133,7 @@ class ForwardedCall:
             self.finish((len(data).to_bytes(4, "big"), data), out)
 
     def finish(self, encoded: Chunks, out: Out) -> None:
-        """Send the controller's response, with what this node has to add."""
+        """Send the controller's response to the client, after the call's response hooks, if any, have amended it."""
         call = self.call
         if call.session.closing:
             return
@@ -147,7 +147,8 @@ class ForwardedCall:
         self.lost(why.value, now.mono, out)
 
     def lost(self, why: str, at: Instant, out: Out) -> None:
-        """Try again after a pause that grows with each attempt, as a client would.  Only the first failure is noted."""
+        """Schedule a retry after a failed attempt, with a backoff that grows with each attempt, as a client would. Only
+        the first failure is logged."""
         if not self.pause_ms:
             out.note("request to the controller lost", key=self.call.api_key, why=why)
         self.pause_ms = min(2 * self.pause_ms or RETRY_MS_FIRST, RETRY_MS_MAX)
@@ -196,7 +197,8 @@ def _envelope(call: Call) -> EnvelopeRequest:
 
 
 def _packed(host: str) -> bytes:
-    """The bytes of an address; for a name that is no address (in the simulator), those of 0.0.0.0."""
+    """Return an IP address in its binary form. A host that is not an IP address, as in the simulator, gives the bytes
+    of 0.0.0.0."""
     from ipaddress import ip_address  # noqa: PLC0415 - a node that stands alone starts without it
 
     try:
@@ -209,9 +211,10 @@ def _packed(host: str) -> bytes:
 
 
 class EnvelopeSession(Session):
-    """The session of one request that came in an envelope: its response is sent back in one.
+    """The session of one request that arrived in an Envelope request. Its response is sent back in an Envelope
+    response.
 
-    `peer` is the client's address, as the envelope gives it, and `principal` its identity.
+    `peer` and `principal` are the address and the identity of the original client, as the envelope gives them.
     """
 
     __slots__ = ("broker", "envelope")

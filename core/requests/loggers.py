@@ -27,7 +27,7 @@ LEVEL_OF: Final = {
     "TRACE": "debug",
     "WARN": "warning",
 }
-"""The level of notes for each of Kafka's levels."""
+"""Maps each of Kafka's log levels to the corresponding level of this node's log."""
 
 
 def describe(broker: Broker, resource: DescribeConfigsResource) -> DescribeConfigsResult:

@@ -121,7 +121,8 @@ def _visible(broker: Broker, call: Call) -> list[str]:
 
 
 def _on_cluster(broker: Broker, call: Call) -> int:
-    """The client's operations on the cluster; none if it may not describe it."""
+    """Return the bit set of the operations that the client may perform on the cluster, or 0 if it may not describe the
+    cluster."""
     operations = broker.authorizer.operations(call.session, CLUSTER, CLUSTER_NAME)
     return operations if operations >> Operation.DESCRIBE & 1 else 0
 

@@ -176,7 +176,7 @@ class ListOffsetsCall:
         return True
 
     def _search(self, leader: Leader, lookup: RecordSearch, candidate: CandidateBatch, out: Out) -> None:
-        """Search the records of a batch while the turn lasts."""
+        """Search the records of a candidate batch until the search ends or the work budget of this turn is used up."""
         turns = self.broker.scheduler
         before = turns.spent
         self.partial = self.partial or candidate.search()
@@ -327,14 +327,16 @@ def _tiered(result: ListOffsetsPartitionResponse, log: Log, timestamp: int, vers
 
 
 def not_available(version: int) -> ErrorCode:
-    """The error of a new leader that does not know yet how far the last one had committed.  Clients retry it."""
+    """Return the error code with which a new leader responds while it does not know how far its predecessor had
+    committed. Clients retry on this error."""
     return ErrorCode.OFFSET_NOT_AVAILABLE if version >= NOT_AVAILABLE_SINCE else ErrorCode.LEADER_NOT_AVAILABLE
 
 
 def _end(
     result: ListOffsetsPartitionResponse, offset: int, leader: Leader, requested: ListOffsetsPartition, version: int
 ) -> None:
-    """Put the start or the end of the log into the result.  It has no timestamp."""
+    """Set `offset`, which is the start or the end of the log, as the result of a partition. Such a result has no
+    timestamp."""
     if version == 0:
         result.old_style_offsets = _old_style(leader, requested)
         return

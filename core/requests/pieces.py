@@ -189,7 +189,7 @@ class PiecewiseCall:
         raise AssertionError("a request in pieces is not timed")
 
     def abandon(self, out: Out) -> None:
-        """The connection closed: the other pieces are not served."""
+        """Cancel the current piece and skip the remaining ones, because the client's connection has closed."""
         broker, piece = self.broker, self.piece
         broker.scheduler.cancel(self.call.session.conn, self)
         if piece is not None:
@@ -201,7 +201,8 @@ class PiecewiseCall:
 
 
 class PieceSession(Session):
-    """The session of one piece: it has the client's identity, and its response goes to the whole call."""
+    """The session in which one piece of a split request is served. It has the client's identity, and passes the piece's
+    response to the `PiecewiseCall`."""
 
     __slots__ = ("whole",)
 

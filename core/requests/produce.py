@@ -61,7 +61,8 @@ PARTITION_WORK: Final = 25
 WRITTEN_BYTES_PER_WORK: Final = 1000
 
 RECORD_ERRORS_PER_CALL: Final = 1000
-"""After this many errors of single records, the other partitions of a response have only their messages."""
+"""Once a response holds this many per-record errors, its remaining partitions get only an error message, without
+per-record errors."""
 
 CLOSED: Final = ConnId(-1)
 """The scheduler lane for requests with acks=0 whose connections closed before they were appended. Such a client may
@@ -112,7 +113,8 @@ class ProduceCall:
         """Whether another node leads some of the partitions."""
 
     def await_partition(self, result: PartitionProduceResponse) -> int:
-        """Await one more partition, and return its number."""
+        """Add a partition's result to those that the call waits for, and return the number that identifies this
+        wait."""
         index = self.count
         self.count += 1
         self.outstanding[index] = result
@@ -228,8 +230,11 @@ class ProduceTask:
         return True
 
     def _append(self, topic: Topic | None, data: PartitionProduceData, now: Now, out: Out) -> PartitionProduceResponse:
-        """Append the batch of one partition, and note what its result waits for.  Raises Refused or Interrupted, and
-        changes nothing then.  Under load, the Java client sends every batch this way."""
+        """Append the batch of one partition, and register the wait that its `acks` requires.
+
+        Raises `Refused` or `Interrupted` before anything has changed. Under load, every batch of the Java client takes
+        this path.
+        """
         pending, broker = self.pending, self.broker
         acks = pending.acks
         if topic is None or self.crowded or acks not in ACKS:
@@ -376,8 +381,10 @@ def _count_refusal(topic: Topic | None, data: PartitionProduceData, code: ErrorC
 
 
 def _finish_without_response(pending: ProduceCall, call: Call, out: Out) -> None:
-    """acks=0 gets no response.  After an error the connection is closed, because nothing else can inform such a client
-    (as in Kafka)."""
+    """Finish a call with acks=0, which gets no response.
+
+    After an error the connection is closed, as in Kafka, because nothing else can inform such a client.
+    """
     failed = [result for topic in pending.topics for result in topic.partition_responses if result.error_code]
     call.session.finish(call, NO_RESPONSE, out)
     if failed:

@@ -48,7 +48,8 @@ class ProduceRun:
         self.abandoned = 0
         """The number of calls whose connections have closed."""
         self.staged: list[memoryview] | None
-        """The log's list of staged batches, while more calls may join."""
+        """The log's list of staged batches that holds this run's batches. More calls may join the run only while the
+        log still uses this list."""
         if isinstance(got, int):
             first, self.upto, self.staged = got, log.end, log.staged
         else:
@@ -58,7 +59,8 @@ class ProduceRun:
         broker.parked[call] = self
 
     def try_add(self, call: Call, form: ProduceForm, got: Offset | Duplicate) -> bool:
-        """Add the call whose batch was staged last.  Returns False if it needs another run."""
+        """Add the call whose batch the log staged last to this run. Returns False if the call cannot join and needs a
+        run of its own."""
         log, body, size = self.leader.log, call.body, self.size + call.size
         if log.staged is not self.staged or size > RUN_BYTES_MAX or not isinstance(got, int):
             return False
@@ -113,7 +115,7 @@ class ProduceRun:
             self._end()
 
     def _end(self) -> list[tuple[Call, ProduceForm, Offset]]:
-        """Stop waiting.  Returns the calls that need an answer."""
+        """End the run, and return the calls that still need a response."""
         calls, self.calls = self.calls, []
         self.broker.timers.cancel(self)
         return [entry for entry in calls if entry[0] in self.broker.parked] if self.abandoned else calls

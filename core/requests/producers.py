@@ -37,11 +37,11 @@ class InitProducerIdCall:
         self.broker.reply(self.call, InitProducerIdResponse(producer_id=producer_id, producer_epoch=0), out)
 
     def denied(self, out: Out) -> None:
-        """No id can be reserved now, for any reason: the client must retry.
+        """Respond with COORDINATOR_LOAD_IN_PROGRESS when no producer id can be reserved now, whatever the reason.
 
-        This is Kafka's error, and the only one that all clients retry.  After COORDINATOR_NOT_AVAILABLE some search
-        without end for the coordinator of a transactional id that they do not have.  The controller's own error would
-        be final for them.
+        Kafka uses this error too, and it is the only one that all clients retry. After COORDINATOR_NOT_AVAILABLE, some
+        clients search without end for the coordinator of a transactional id that they do not have. They would treat the
+        controller's own error as fatal.
         """
         self.broker.reply(self.call, _refused(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS), out)
 

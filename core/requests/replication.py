@@ -31,7 +31,7 @@ from odradek.core.wire.fetch import (
 
 BY_CLIENTS: Final = "FetchConsumer"
 BY_REPLICAS: Final = "FetchFollower"
-"""The names of the two kinds of fetches in metrics."""
+"""The name under which metrics report the fetches of followers, as distinct from those of consumers."""
 
 
 class ReplicaView:
@@ -100,7 +100,8 @@ class ReplicaView:
     def count_sent(
         self, broker: Broker, partitions: Iterable[TopicPartition], sizes: Mapping[TopicPartition, int]
     ) -> None:
-        """Count the bytes.  The throttle of a partition counts them too, even if the replica is in sync."""
+        """Count the fetches and bytes sent to a follower. The bytes also count against a partition's throttle, even if
+        the follower is in sync."""
         for partition in partitions:
             broker.replicas.by_partition[partition].log.traffic.fetches += 1
         for partition, size in sizes.items():
@@ -186,7 +187,7 @@ def _report_fetch_offsets(broker: Broker, session: FetchSession, view: ReplicaVi
 
 
 def _refuse(broker: Broker, call: Call, out: Out) -> None:
-    """Refuse a client that claims to be a replica."""
+    """Respond with CLUSTER_AUTHORIZATION_FAILED to a client that fetches as a replica without being authorized to."""
     out.note("fetch as a replica refused", conn=call.session.conn)
     code = ErrorCode.CLUSTER_AUTHORIZATION_FAILED
     body: FetchRequest = call.body

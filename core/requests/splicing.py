@@ -43,7 +43,8 @@ class SplicedResponse:
         self._count = self._tail = self.size = 0
 
     def add(self, response: Any, encoded: bytes | None = None) -> None:
-        """Move the entries out of a response, whose frame may be `encoded` already."""
+        """Move the list entries of a partial response into this spliced response. `encoded` is the partial response's
+        frame, if the caller has already encoded it."""
         (holder,) = entries(response, self._path)
         count = len(getattr(holder, self._field))
         if not count:
@@ -136,7 +137,7 @@ class ListingCall:
         self.partial: Sliced[Any] | None = None
 
     def advance(self, now: Now, out: Out) -> bool:
-        """Describe items while the turn lasts."""
+        """Describe the next items of the list, until the work budget of this turn is used up."""
         turns, listed, described = self.broker.scheduler, self.listed, []
         if self.items is None:
             self.items = deque(listed.items())

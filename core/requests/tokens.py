@@ -116,6 +116,7 @@ def _parts(principal: str, prefix: str = "") -> dict[str, str]:
 
 
 def _identity(token: DelegationTokenRecord, rules: TokenRules, version: int) -> dict[str, Any]:
-    """The fields that both responses with a token have."""
+    """Return the fields that identify a token in both the CreateDelegationToken and the DescribeDelegationToken
+    response."""
     requester = _parts(token.requester, "token_requester_") if version >= 3 else {}
     return {"token_id": token.token_id, "hmac": rules.hmac_of(token.token_id), **_parts(token.owner), **requester}

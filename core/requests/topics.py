@@ -105,7 +105,8 @@ def _grown(
 
 
 Resume = Callable[[Broker, Call, dict[str, ErrorCode], Out], None]
-"""A module-level function: continues a call after topics were created, with the errors of those that were not."""
+"""The type of a module-level function that continues a call after automatic topic creation. It receives the error code
+of each topic that was not created."""
 
 
 class AutoCreateCall:

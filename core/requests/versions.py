@@ -107,8 +107,8 @@ def _error_of(broker: Broker, call: Call, at_controllers: bool) -> ErrorCode:
 
 
 def fall_back(call: Call, out: Out) -> None:
-    """Answer an unknown version of ApiVersions: error 35 in the body of version 0, with the range of key 18
-    (KIP-511)."""
+    """Respond to an unsupported version of ApiVersions with UNSUPPORTED_VERSION, in a version 0 response that lists the
+    supported versions of ApiVersions (KIP-511)."""
     low, high = served_range(API_VERSIONS)
     body = ApiVersionsResponse(
         error_code=ErrorCode.UNSUPPORTED_VERSION,

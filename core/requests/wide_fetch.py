@@ -28,7 +28,7 @@ PARTITIONS_MIN: Final = 8
 """The fewest partitions for the fast path. With fewer it saves nothing."""
 
 TopicKey = tuple[str, TopicId]
-"""The first two parts of a `Key`."""
+"""Identifies a topic in a fetch by its name and id, which are the first two parts of a `Key`."""
 
 _READ: Final = int(Operation.READ)
 _TOPIC: Final = int(ResourceType.TOPIC)
@@ -73,7 +73,7 @@ class WideFetch(FetchCall):
         """The partitions that had nothing to read in the last `collect`, each with its entry in the request."""
 
     def collect(self, out: Out) -> list[tuple[Key, CachedPartition, PartitionData]]:
-        """Set the quiet partitions aside, and read the others."""
+        """Read the partitions that have something to return. The others are set aside in `quiet`."""
         broker = self.broker
         quiet = self.quiet = {}
         loud = self.session.dirty = {}
@@ -107,7 +107,7 @@ class WideFetch(FetchCall):
         return False
 
     def listen(self) -> None:
-        """Wait for the quiet partitions too."""
+        """Register for notifications from all partitions of the fetch, including those set aside in `quiet`."""
         super().listen()
         for leader in self.quiet:
             leader.listeners[self] = None

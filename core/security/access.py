@@ -27,7 +27,7 @@ class AccessRules:
         self._by_id: dict[bytes, Acl] = {}
         self._by_pattern: dict[tuple[int, str, int], dict[Acl, None]] = {}
         self._prefixes: dict[int, int] = {}
-        """The number of prefixed entries, by the length of the prefix."""
+        """Maps each prefix length to the number of prefixed ACLs with a prefix of that length."""
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, AccessRules) and (self.acls, self.quotas) == (other.acls, other.quotas)
@@ -53,13 +53,15 @@ class AccessRules:
         return acl_id in self._by_id
 
     def covering(self, resource_type: int, name: str) -> list[Acl]:
-        """The entries of all principals for one resource.  Every length of a prefix is tried (KAFKA-14265)."""
+        """Return the ACLs of all principals whose resource patterns match this resource. Every prefix length in use is
+        tried (KAFKA-14265)."""
         patterns = [(name, PatternType.LITERAL), (WILDCARD, PatternType.LITERAL)]
         patterns += [(name[:length], PatternType.PREFIXED) for length in self._prefixes if length <= len(name)]
         return [acl for pattern in patterns for acl in self._by_pattern.get((resource_type, *pattern), ())]
 
     def candidates(self, acl_filter: AclFilter) -> Collection[Acl]:
-        """The entries that a filter may find: all, unless it names one pattern."""
+        """Return the ACLs that a filter could match: those of one resource pattern if the filter names exactly one, and
+        otherwise all ACLs."""
         if (
             acl_filter.name is None
             or acl_filter.resource_type == ResourceType.ANY
@@ -69,7 +71,8 @@ class AccessRules:
         return self._by_pattern.get((acl_filter.resource_type, acl_filter.name, acl_filter.pattern_type), ())
 
     def patterns(self, acl_filter: AclFilter) -> list[tuple[int, str, int]]:
-        """The patterns of the `candidates`, in order."""
+        """Return the sorted resource patterns of the ACLs that `candidates` returns, each as (resource type, name,
+        pattern type)."""
         candidates = self.candidates(acl_filter)
         return sorted(self._by_pattern if candidates is self.acls else {acl[:3]: None for acl in candidates})
 
@@ -89,7 +92,7 @@ class AccessRules:
             self.quotas.setdefault(entity_of(record.entity), {})[record.key] = record.value
 
     def records(self) -> Iterator[r.AccessRecord]:
-        """Everything as records, in an order that depends on the content only."""
+        """Yield all ACLs and quotas as metadata records, in an order that depends only on their content."""
         for acl in sorted(self.acls):
             yield acl_record(acl, self.acls[acl])
         for entity in sorted(self.quotas, key=repr):

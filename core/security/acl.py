@@ -23,7 +23,7 @@ TEXT_BYTES_MAX: Final = 4096
 
 
 class ResourceType(IntEnum):
-    """What a right is about.  ANY is for filters."""
+    """The type of resource that an ACL applies to. ANY is valid only in filters."""
 
     ANY = 1
     TOPIC = 2
@@ -92,7 +92,7 @@ APPLICABLE: Final[dict[int, int]] = {
     ResourceType.DELEGATION_TOKEN: _named("DESCRIBE"),
     ResourceType.USER: _named("CREATE_TOKENS DESCRIBE_TOKENS"),
 }
-"""The operations that mean something for each type of resource."""
+"""Maps each resource type to the bit set of the operations that apply to it."""
 
 _IMPLIED: Final[dict[int, int]] = {
     **dict.fromkeys((Operation.READ, Operation.WRITE, Operation.DELETE, Operation.ALTER), bits(Operation.DESCRIBE)),
@@ -113,7 +113,8 @@ class Acl(NamedTuple):
 
     @property
     def operations(self) -> int:
-        """The operations that it covers, as `bits`.  Only an entry that allows implies others."""
+        """The bit set (see `bits`) of the operations that this ACL covers. An operation implies other operations only
+        in an ALLOW entry."""
         if self.operation == Operation.ALL:
             return EVERYTHING
         implied = _IMPLIED.get(self.operation, 0) if self.permission == Permission.ALLOW else 0
@@ -133,8 +134,11 @@ class Acl(NamedTuple):
         return own is not None and other is not None and own.contains(other)
 
     def check(self) -> None:
-        """Refuse an invalid entry with INVALID_REQUEST.  Kafka also stores a host that is no address; a DENY with it
-        would never apply."""
+        """Raise INVALID_REQUEST if this ACL is invalid.
+
+        Unlike Kafka, this rejects a host that is not an address, because a DENY entry with such a host would never
+        apply.
+        """
         _check_codes(self, ResourceType.TOPIC, PatternType.LITERAL, Operation.ALL, Permission.DENY)
         kind, _, user = self.principal.partition(":")
         if max(len(text.encode(errors="replace")) for text in (self.name, self.principal, self.host)) > TEXT_BYTES_MAX:
@@ -153,7 +157,8 @@ class Acl(NamedTuple):
 
 
 class AclFilter(NamedTuple):
-    """Selects entries.  None and ANY select all; the pattern type MATCH selects all entries that cover the name."""
+    """A filter that selects ACLs. A field that is None or ANY matches every value. The pattern type MATCH selects all
+    ACLs whose pattern covers `name`."""
 
     resource_type: int = ResourceType.ANY
     name: str | None = None
@@ -168,7 +173,7 @@ class AclFilter(NamedTuple):
         _check_codes(self, ResourceType.ANY, PatternType.ANY, Operation.ANY, Permission.ANY)
 
     def finds(self, acl: Acl) -> bool:
-        """Whether it selects this entry."""
+        """Whether this filter matches the ACL."""
         if self.pattern_type == PatternType.MATCH:
             named = self.name is None or acl.covers(self.name)
         else:
@@ -210,7 +215,7 @@ def of_fields(message: Any, names: Sequence[str]) -> list[Any]:
 
 
 def as_fields(values: Sequence[Any], names: Sequence[str]) -> dict[str, Any]:
-    """The keywords that make a message of these values."""
+    """Pair `values` with the field names `names`, as keyword arguments for a message or a record."""
     return dict(zip(names, values, strict=True))
 
 
@@ -248,8 +253,11 @@ class Network(NamedTuple):
 
 @lru_cache(4096)
 def network(text: str) -> Network | None:
-    """One address, or a network in CIDR notation (KIP-1276); None for other text.  As in Kafka, the bits after the
-    prefix are ignored.  A network inside `::ffff:0:0/96` is one of IPv4, as its clients are."""
+    """Parse a single IP address, or a network in CIDR notation (KIP-1276). Returns None for any other text.
+
+    As in Kafka, the bits after the prefix are ignored. A network inside `::ffff:0:0/96` is treated as IPv4, as are the
+    addresses of its clients.
+    """
     from ipaddress import ip_network  # noqa: PLC0415 - a node without ACLs starts without it
 
     host, slash, bits = text.partition("/")

@@ -85,13 +85,15 @@ class Authorizer:
         """Returns whether this node has the ACLs that were committed before this process started."""
         self._loaded = False
         self._cache: dict[tuple[str, str, int, str | None], int] = {}
-        """Operations by principal, host and resource, as of the change `_seen` of the rules."""
+        """Maps (principal, host, resource type, resource name) to the bit set of allowed operations. It is valid while
+        the change count of the rules equals `_seen`."""
         self._cache_max = limits.access_decisions
         self._seen = 0
         self._repeats = Repeats()
 
     def allows(self, session: AclSubject, operation: int, resource_type: int, name: str | None) -> bool:
-        """Whether the session may do this.  The name None asks for at least one resource of the type (KIP-679)."""
+        """Whether the session may perform the operation on the resource. If `name` is None, it is enough that the
+        operation is allowed on at least one resource of the type (KIP-679)."""
         if not self.enabled:
             return True
         key = (session.principal, session.peer[0], resource_type, name)
@@ -101,14 +103,16 @@ class Authorizer:
         return operations >> operation & 1 == 1
 
     def operations(self, session: AclSubject, resource_type: int, name: str) -> int:
-        """All that the session may do with a resource, for the fields of KIP-430."""
+        """Return the bit set of all operations that the session may perform on a resource, for the
+        authorized-operations fields of KIP-430."""
         if not self.enabled:
             return APPLICABLE[resource_type]
         allowed = sum(1 << operation for operation in Operation if self.allows(session, operation, resource_type, name))
         return allowed & APPLICABLE[resource_type]
 
     def admits(self, call: AuthorizedRequest, operation: int, resource_type: int, name: str | None, out: Out) -> bool:
-        """As `allows`, for a resource that a request names: a denial is counted and logged."""
+        """Whether the call may perform the operation on a resource that its request names. Unlike `allows`, this counts
+        and logs a denial."""
         if self.allows(call.session, operation, resource_type, name):
             return True
         self.denials += 1
@@ -162,5 +166,5 @@ def _is_for(acl: Acl, principal: str, host: str) -> bool:
 
 
 def right(operation: int, resource_type: int) -> str:
-    """A right in words, as `WRITE on TOPIC`."""
+    """Format an operation and a resource type for a message, such as `WRITE on TOPIC`."""
     return f"{Operation(operation).name} on {ResourceType(resource_type).name}"

@@ -26,13 +26,15 @@ VALUE_MIN: Final = 1e-9
 VALUE_MAX: Final = float(2**63)
 
 Entity = tuple[tuple[str, str | None], ...]
-"""Types with their names, in the order of the types; the name None is the default of its type."""
+"""A quota entity, as (entity type, name) pairs sorted by type. A name of None stands for the default entity of that
+type."""
 
 Quotas = Mapping[Entity, Mapping[str, float]]
 
 
 def entity_of(parts: Iterable[Any]) -> Entity:
-    """The entity of a request, a response or a record, with an IP address in its one spelling."""
+    """Build an `Entity` from the entity parts of a request, a response or a record. An IP address is normalized to its
+    canonical form."""
     pairs = [
         (part.entity_type, part.entity_name) for part in sorted(parts, key=lambda entity_part: entity_part.entity_type)
     ]
@@ -40,14 +42,14 @@ def entity_of(parts: Iterable[Any]) -> Entity:
 
 
 def check_types(kinds: list[str]) -> None:
-    """Refuse types that no entity has together with INVALID_REQUEST."""
+    """Raise INVALID_REQUEST unless the entity types are a valid combination: user, client-id, both of these, or ip."""
     if sorted(kinds) not in ([USER], [CLIENT_ID], [CLIENT_ID, USER], [IP]):
         named = ", ".join(kinds)[:80]
         raise _invalid(f"An entity is a user, a client-id, both, or an ip; not {named!r}.")
 
 
 def check(entity: Entity, key: str, value: float | None) -> None:
-    """Refuse an invalid quota with INVALID_REQUEST.  None is the value of one that is removed."""
+    """Raise INVALID_REQUEST if a quota is invalid. A `value` of None means that the quota is being removed."""
     for kind, name in entity:
         if name is not None and not 0 < len(name.encode()) <= TEXT_BYTES_MAX:
             raise _invalid(f"The name of a {kind} has 1 to {TEXT_BYTES_MAX} bytes.")
@@ -79,7 +81,8 @@ def of_client(quotas: Quotas, key: str, user: str, client_id: str) -> tuple[Enti
 
 
 def of_host(quotas: Quotas, host: str) -> tuple[Entity, float] | None:
-    """The rate at which an address may open connections."""
+    """Return the quota entity of a client address and its connection creation rate, or None if no quota applies to the
+    address."""
     entity = ((IP, address(host) or host),)
     values = quotas.get(entity) or quotas.get(((IP, None),))
     return None if values is None else (entity, values[CONNECTION_RATE])

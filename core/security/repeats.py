@@ -23,8 +23,11 @@ class Repeats:
         self._hidden = 0
 
     def fields(self, now: Instant, **fields: Hashable) -> dict[str, Any]:
-        """The fields of a note about a failure, with its level: a repetition is for debugging only.  A warning has in
-        `not_shown` how many failures there were since the last one."""
+        """Return the fields with which to log a failure, including the log level. A repeated failure gets the level
+        debug.
+
+        In a warning, `not_shown` is the number of failures that were suppressed since the previous warning.
+        """
         if now >= self._until:
             self._seen.clear()
             self._until = now + WINDOW_MS * MS

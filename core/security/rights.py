@@ -24,7 +24,8 @@ _ERRORS: Final = {
 
 
 class Without(Enum):
-    """What happens without a right.  The values are the words of the manual."""
+    """The way in which a request is treated when the client lacks a required permission. The values are the wording
+    used in the manual."""
 
     REQUEST = "the request is refused"
     ENTRY = "that entry is refused"
@@ -33,7 +34,8 @@ class Without(Enum):
     NO_SETTINGS = "the response has no settings"
     NO_OFFSETS = "that topic is refused, or left out if none was named"
     BY_HANDLER = "that entry is refused, or left out if none was named"
-    """The resources are in the state of the node, not in the request: the handler asks the authorizer."""
+    """The handler calls the authorizer itself, because the resources come from the node's state and not from the
+    request."""
 
 
 class When(NamedTuple):

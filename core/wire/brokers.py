@@ -41,7 +41,7 @@ class BrokerRegistrationRequest:
 
 @message(key=62, versions=(0, 4), flexible=0)
 class BrokerRegistrationResponse:
-    """The epoch that the broker got."""
+    """The broker epoch that the controller assigned to the registration."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()

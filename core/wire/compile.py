@@ -16,8 +16,8 @@ from odradek.core.wire.primitives import Budget, EncodeError, WireError
 from odradek.core.wire.schema import shape
 
 Decode = Callable[[memoryview, int, int, Budget], tuple[Any, int]]
-"""`decode(buf, pos, end, budget) -> (object, position after it)`; raises `WireError`, and nothing else, on any
-bytes."""
+"""The type of a generated decode function: `decode(buf, pos, end, budget) -> (object, position after it)`. Whatever the
+input bytes, the only exception that it raises is `WireError`."""
 
 Encode = Callable[[Any], tuple[list[Chunk], int]]
 """`encode(object) -> (chunks, their size in bytes)`; raises `EncodeError` for a value that the version cannot carry."""
@@ -43,7 +43,7 @@ def encoder(cls: type, version: int) -> Encode:
 
 
 def compiled() -> tuple[list[tuple[type, int]], list[tuple[type, int]]]:
-    """The arguments with which `decoder` and `encoder` were called."""
+    """Return the (class, version) pairs for which decoders have been compiled, and those for which encoders have."""
     return list(_decoders), list(_encoders)
 
 
@@ -71,7 +71,8 @@ def _flexible(cls: type, version: int) -> bool:
 
 
 def _run(text: str, filename: str, scope: dict[str, Any]) -> dict[str, Any]:
-    """Execute generated text in `scope`, and keep it where tracebacks look for lines."""
+    """Execute generated source code in `scope`, and register the source with `linecache`, so that tracebacks can show
+    its lines."""
     exec(compile(text, filename, "exec"), scope)
     linecache.cache[filename] = (len(text), None, text.splitlines(keepends=True), filename)
     return scope

@@ -17,7 +17,8 @@ class ConsumerGroupHeartbeatRequestTopicPartitions:
 
 @message(key=68, versions=(0, 1), flexible=0)
 class ConsumerGroupHeartbeatRequest:
-    """A member's heartbeat: join, acknowledge, leave."""
+    """The heartbeat of a consumer group member, with which it also joins the group, acknowledges its assignment, or
+    leaves."""
 
     group_id: str = string()
     member_id: str = string()

@@ -7,7 +7,8 @@ from odradek.core.wire.schema import boolean, bytes_, int16, message, record, st
 
 @record(versions=(0, 0), flexible=0)
 class DefaultPrincipalData:
-    """The identity of a client.  `request_principal` contains it after its version."""
+    """The identity of a client. `EnvelopeRequest.request_principal` holds this struct, preceded by its version
+    number."""
 
     type: str = string()
     name: str = string()

@@ -22,11 +22,13 @@ from odradek.core.wire.registry import APIS, ApiSchema
 
 API_VERSIONS: Final = 18
 FRAME_BYTES_MAX: Final = 0x7FFFFF00
-"""Largest frame that is written: the largest size that its four bytes can hold, less room for a header."""
+"""The maximum size of a frame's body when encoding: the largest value of the four-byte size prefix, less a margin for
+the header."""
 
 DEFAULT_LIMITS: Final = Limits()
 RESPONSE_LIMITS: Final = Limits(decoded_bytes_factor=64)
-"""Responses come from nodes of the same cluster, which are trusted; they are still bounded."""
+"""The limits for decoding responses. Responses come from trusted nodes of the same cluster, but their decoded size is
+still bounded."""
 
 _peek = Struct(">hhi").unpack_from
 _head = Struct(">hhih").unpack_from
@@ -95,7 +97,8 @@ def _response_encoder(key: int, version: int) -> tuple[Encode, bool]:
 
 
 def peek(frame: Buffer) -> tuple[int, int, int]:
-    """(API key, version, correlation id) of a request frame without its size.  Raises `WireError` below 8 bytes."""
+    """Return (API key, version, correlation id) from a request frame without its size prefix. Raises `WireError` if the
+    frame has fewer than 8 bytes."""
     if len(frame) < 8:
         raise WireError(f"frame of {len(frame)} bytes is too short for a request header")
     key, version, correlation_id = _peek(frame)
@@ -103,10 +106,11 @@ def peek(frame: Buffer) -> tuple[int, int, int]:
 
 
 def decode_request(frame: memoryview, limits: Limits = DEFAULT_LIMITS, decoded_bytes_max: int | None = None) -> Request:
-    """Decode a request frame, without its size prefix.  `decoded_bytes_max` caps its budget, and with it the time.
+    """Decode a request frame without its size prefix. `decoded_bytes_max` limits the memory of the decoded objects, and
+    with it the decoding time.
 
-    Raises `WireError` for invalid bytes (close the connection), and `UnsupportedApi` for a key or version that is not
-    declared.  The body's records are slices of `frame`; everything else is copied.
+    Raises `WireError` for invalid bytes, after which the connection must be closed, and `UnsupportedApi` for a key or
+    version that is not declared. The body's records are slices of `frame`; everything else is copied.
     """
     end = len(frame)
     if end < 10:
@@ -186,7 +190,8 @@ def _too_large(size: int) -> EncodeError:
 
 
 def _framed(head: bytes, chunks: list[Any]) -> Chunks:
-    """The header joined to the first chunk, if that consists of `bytes`; the other chunks are left as they are."""
+    """Prepend the frame header to the body's chunks. The header is merged with the first chunk if that is a `bytes`
+    object."""
     if chunks and type(chunks[0]) is bytes:
         chunks[0] = head + chunks[0]
         return tuple(chunks)

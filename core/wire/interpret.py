@@ -23,7 +23,7 @@ _NUMBERS = {
 
 
 class Reader:
-    """A buffer with a position, and the version of the message that is read there."""
+    """Decodes one version of a message from a buffer, and keeps the current read position."""
 
     def __init__(self, buf: bytes, version: int, flexible: bool) -> None:
         self.buf = buf
@@ -59,7 +59,7 @@ class Reader:
         return instance
 
     def tags(self, instance: Any) -> None:
-        """The tag section.  Tags that are not declared are skipped."""
+        """Read a section of tagged fields into `instance`. Tags that are not declared are skipped."""
         known = {f.tag: f for f in shape(instance).fields if f.carried(self.version) and f.is_tagged(self.version)}
         last = -1
         for _ in range(self.uvarint()):
@@ -98,14 +98,14 @@ class Reader:
         return self.text(content) if kind == "string" else content
 
     def text(self, content: bytes) -> str:
-        """A string of these bytes."""
+        """Decode the bytes of a string as UTF-8. Raises `WireError` if they are invalid."""
         try:
             return content.decode("utf-8")
         except UnicodeDecodeError:
             raise WireError("string is not UTF-8") from None
 
     def length(self, field: Field) -> int | None:
-        """The length or count before a value; None for null."""
+        """Read the length or element count that precedes a value. Returns None for a null value."""
         if self.flexible and field.flexible:
             size = self.uvarint() - 1
         elif field.kind == "string":
@@ -119,7 +119,7 @@ class Reader:
         return size
 
     def array(self, field: Field, size: int) -> tuple[Any, ...]:
-        """The elements of an array."""
+        """Read the `size` elements of an array."""
         if isinstance(field.of, type):
             return tuple(self.struct(field.of) for _ in range(size))
         element = field.of()
@@ -127,14 +127,14 @@ class Reader:
 
 
 class Writer:
-    """One version of a message that is being written."""
+    """Encodes the values of a message in one version."""
 
     def __init__(self, version: int, flexible: bool) -> None:
         self.version = version
         self.flexible = flexible
 
     def struct(self, value: Any) -> bytes:
-        """A struct, with its tag section when the version has one."""
+        """Encode a struct, including its tagged fields if the version is flexible."""
         out = b""
         tagged = {}
         for field in shape(value).fields:
@@ -153,7 +153,7 @@ class Writer:
         return out
 
     def value(self, field: Field, held: Any) -> bytes:
-        """One value of a field."""
+        """Encode `held` as a value of `field`."""
         kind = field.kind
         nullable = field.is_nullable(self.version)
         if held is None and not nullable:
@@ -176,14 +176,14 @@ class Writer:
         return self.length(field, len(content)) + content
 
     def elements(self, field: Field, held: Any) -> list[bytes]:
-        """The elements of an array."""
+        """Encode each element of the array `held`."""
         if isinstance(field.of, type):
             return [self.struct(item) for item in held]
         element = field.of()
         return [self.value(element, item) for item in held]
 
     def length(self, field: Field, size: int) -> bytes:
-        """A length or count, -1 for null."""
+        """Encode the length or element count that precedes a value. A `size` of -1 encodes null."""
         if field.kind == "string" and size > STRING_BYTES_MAX:
             raise EncodeError(f"{field.name} has length {size}")
         if self.flexible and field.flexible:
@@ -192,8 +192,8 @@ class Writer:
 
 
 def _is_default(field: Field, held: Any) -> bool:
-    """Whether a value is the default, which is not written if tagged.  For a struct, a new instance counts as default
-    too."""
+    """Whether `held` is the field's default value, in which case a tagged field is not written. For a struct, a newly
+    constructed instance also counts as the default."""
     if held is None or field.default is None:
         absent = held is None and (fresh_default(field) is None or field.kind == "nested")
         fresh = field.kind == "nested" and not field.nullable and held is not None and held == field.of()
@@ -204,11 +204,11 @@ def _is_default(field: Field, held: Any) -> bool:
 
 
 def read(cls: type, version: int, buf: bytes) -> tuple[Any, int]:
-    """(instance, bytes read) of a declared message or record.  Raises `WireError`."""
+    """Decode a declared message or record, and return the instance and the number of bytes read. Raises `WireError`."""
     reader = Reader(buf, version, shape(cls).is_flexible(version))
     return reader.struct(cls), reader.pos
 
 
 def write(value: Any, version: int) -> bytes:
-    """The bytes of a declared instance whose records are plain bytes.  Raises `EncodeError`."""
+    """Encode an instance of a declared class. Its records fields must hold plain bytes. Raises `EncodeError`."""
     return Writer(version, shape(value).is_flexible(version)).struct(value)

@@ -19,7 +19,7 @@ FIXED: Final = {
     "boolean": ("?", 1),
     "uuid": ("16s", 16),
 }
-"""`struct` format and size in bytes of the kinds with a fixed size."""
+"""Maps each field kind of a fixed size to its `struct` format and its size in bytes."""
 
 VALUE_COST: Final = {
     "int8": 0,
@@ -36,15 +36,21 @@ VALUE_COST: Final = {
     "records": 0,
     "array": 56,
 }
-"""Bytes of the Python object for a value on CPython 3.11, without a string's text.  It is an upper bound, because small
-ints are shared.  A records view is charged when it is made (`VIEW_COST`), because a null one costs nothing."""
+"""Maps each field kind to the memory, in bytes, of one decoded value on CPython 3.11, not counting the text of a
+string.
+
+The sizes are upper bounds, because small ints are shared. The memoryview of a records field is charged when it is
+created (`VIEW_COST`), because a null field costs nothing.
+"""
 
 VIEW_COST: Final = 200
 REFERENCE_COST: Final = 16
-"""A slot in an array's tuple, and one in the list from which the tuple is made."""
+"""The bytes charged for the two references to an array element: one in the tuple, and one in the list from which the
+tuple is built."""
 
 OBJECT_COST: Final = 32
-"""An instance with no slots, with its garbage collection header; each slot takes eight more."""
+"""The size in bytes of an instance without slots, including its garbage collection header. Each slot adds eight
+bytes."""
 
 
 def carried(cls: Any, version: int) -> list[Field]:
@@ -93,7 +99,8 @@ def element_bytes_min(field: Field, version: int, flexible: bool) -> int:
 
 
 def struct_cost(cls: Any, version: int) -> int:
-    """Bytes charged for one decoded struct and its values, without the contents of its arrays."""
+    """Return the bytes of memory charged to the decoding budget for one struct and its values, not counting the
+    elements of its arrays."""
     cost = OBJECT_COST + 8 * len(shape(cls).fields)
     for field in carried(cls, version):
         cost += struct_cost(field.of, version) if field.kind == "nested" else VALUE_COST[field.kind]
@@ -101,7 +108,7 @@ def struct_cost(cls: Any, version: int) -> int:
 
 
 def element_cost(field: Field, version: int) -> int:
-    """Bytes charged for one element of an array."""
+    """Return the bytes of memory charged to the decoding budget for one element of an array."""
     of = element(field)
     if of is None:
         return REFERENCE_COST + struct_cost(field.of, version)

@@ -45,10 +45,11 @@ CLIENT_IDS: Final = ("odradek-mirror", "odradek-cli", "odradek")
 """Only these clients may add partitions to a topic that is MIRRORING, or change settings that remove its records."""
 
 PARTITIONS_MAX: Final = 1000
-"""Partitions in one AppendMirrors request, and topics plus partitions in one DescribeMirrors response."""
+"""The maximum number of partitions in one AppendMirrors request, and of topics plus partitions in one DescribeMirrors
+response."""
 
 OFFSET_MAX: Final = 2**62
-"""The highest offset of a copy.  The rest is left to producers."""
+"""The highest offset that mirrored records may have. The offsets above it are left for producers."""
 
 TEXT_MAX: Final = 255
 """The maximum number of characters in a source's cluster id. A longer `problem` is cut to this length."""
@@ -107,7 +108,8 @@ class MirrorChange:
 
 @message(key=20000, versions=(0, 0), flexible=0)
 class AlterMirrorsRequest:
-    """Attach to, reset or promote mirrored topics.  Any broker forwards it to the controller.  A name occurs once."""
+    """Attach to, reset or promote mirrored topics. Any broker forwards the request to the controller. Each topic name
+    may occur only once."""
 
     topics: tuple[MirrorChange, ...] = array(MirrorChange)
 
@@ -173,8 +175,11 @@ class MirrorAppendTopic:
 
 @message(key=20001, versions=(0, 0), flexible=0)
 class AppendMirrorsRequest:
-    """Append to mirrored partitions, at their leader.  The response waits up to `timeout_ms` until the logs are
-    committed.  The next request of the connection is served after it."""
+    """Append batches to mirrored partitions. The request is sent to their leader.
+
+    The response waits up to `timeout_ms` for the logs to be committed. The next request on the same connection is
+    served only after the response.
+    """
 
     timeout_ms: int = int32(default=30_000)
     topics: tuple[MirrorAppendTopic, ...] = array(MirrorAppendTopic)
@@ -331,7 +336,8 @@ class MirrorCheckpoint:
 
 @message(key=20003, versions=(0, 0), flexible=0)
 class CheckpointMirrorsRequest:
-    """A leader stores checkpoints in the metadata.  It learns the outcome from the metadata log."""
+    """A partition leader requests that mirror checkpoints be stored in the cluster metadata. It learns the outcome from
+    the metadata log."""
 
     partitions: tuple[MirrorCheckpoint, ...] = array(MirrorCheckpoint)
 

@@ -13,7 +13,8 @@ T = TypeVar("T")
 
 
 def narrowed(response: T, version: int) -> T:
-    """The same object, with the default of its class in every field that `version` does not carry."""
+    """Reset every field of `response` that `version` does not have to its default value, in place, and return the
+    response."""
     if version < shape(type(response)).versions[1]:
         _narrow(response, version)
     return response

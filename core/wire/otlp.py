@@ -71,7 +71,7 @@ class MetricsReader:
         return found
 
     def _message(self, data: Buffer) -> dict[tuple[int, int], list[Any]]:
-        """The values of each field, by its number and type."""
+        """Parse one Protobuf message, and return the values of its fields by (field number, wire type)."""
         found: dict[tuple[int, int], list[Any]] = {}
         at, end = 0, len(data)
         while at < end:

@@ -12,11 +12,12 @@ STRING_BYTES_MAX: Final = 0x7FFF
 
 
 class WireError(ValueError):
-    """Bytes that are not a valid message: the connection that they came on is closed."""
+    """Raised for bytes that are not a valid message. The connection on which they arrived is then closed."""
 
 
 class EncodeError(ValueError):
-    """A value that the requested version cannot carry: the caller has a bug, or the peer chose a wrong version."""
+    """Raised for a value that the requested version cannot represent. Either the caller has a bug, or the peer chose a
+    wrong version."""
 
 
 class Budget:
@@ -34,7 +35,7 @@ class Budget:
 
 
 def budget_of(limits: Limits, frame_bytes: int) -> Budget:
-    """The budget of a frame of this size."""
+    """Return the decoding budget, that is, the limits on decoded memory and tagged fields, for a frame of this size."""
     left = limits.decoded_bytes_factor * frame_bytes + limits.decoded_bytes_floor
     return Budget(left, limits.tags_per_field_set, limits.tag_bytes_max)
 
@@ -46,7 +47,7 @@ def _short_varints() -> tuple[bytes, ...]:
 
 
 UVARINTS: Final = _short_varints()
-"""The encodings of the small numbers, made in advance."""
+"""The precomputed unsigned varint encodings of small numbers, indexed by the number."""
 
 
 def uvarint(value: int) -> bytes:
@@ -87,7 +88,8 @@ def read_uvarint(buf: memoryview | bytes, pos: int) -> tuple[int, int]:
 
 
 def read_uvarlong(buf: memoryview | bytes, pos: int) -> tuple[int, int]:
-    """(value, next position) of an unsigned varint of at most ten bytes and 64 bits; otherwise as `read_uvarint`."""
+    """Read an unsigned varint of at most ten bytes and 64 bits, and return its value and the position after it. In all
+    other respects it behaves like `read_uvarint`."""
     value = shift = 0
     while True:
         byte = buf[pos]

@@ -26,7 +26,8 @@ FORM_SINCE: Final = 7
 the response."""
 
 _NO_TAGS: Final = bytes(3)
-"""The end of a flexible request: partition, topic and request have no tagged fields."""
+"""The last three bytes of a flexible Produce request in which the partition, the topic and the request have no tagged
+fields."""
 
 _RESULT: Final = Struct(">ihqqq")
 """The layout of a partition's result in the response: partition, error, base offset, append time, log start."""

@@ -68,7 +68,7 @@ class TopicResponse:
 
 @message(key=61, versions=(0, 0), flexible=0)
 class DescribeProducersResponse:
-    """The producers remembered in each partition."""
+    """The producers for which each partition holds state."""
 
     throttle_time_ms: int = int32()
     topics: tuple[TopicResponse, ...] = array(TopicResponse)

@@ -56,7 +56,8 @@ def skip_tags(buf: memoryview, pos: int, end: int, budget: Budget) -> int:
 
 
 def begin_tags(buf: memoryview, pos: int, end: int, budget: Budget) -> tuple[int, int]:
-    """(count, position of the first tag) of a tag section."""
+    """Read and check the count at the start of a section of tagged fields. Returns the count and the position of the
+    first tag."""
     count, pos = read_uvarint(buf, pos)
     if count > budget.tags or count * 2 > end - pos:
         raise WireError(f"{count} tagged fields, {budget.tags} are allowed and {end - pos} bytes are left")
@@ -84,7 +85,7 @@ def skip_tag(pos: int, stop: int, budget: Budget) -> int:
 
 
 FEW_INTS = tuple(Struct(f">{count}i").unpack_from for count in range(9))
-"""Readers of short arrays of int32, such as replica lists, by their length."""
+"""Functions that unpack short int32 arrays, such as replica lists, indexed by the length of the array."""
 
 HELPERS: dict[str, Any] = {
     "FEW_INTS": FEW_INTS,
@@ -99,7 +100,8 @@ HELPERS: dict[str, Any] = {
 
 
 class Reading:
-    """Writes the text of one decode function, and collects the names it needs in `scope`."""
+    """Generates the source code of one decode function, and collects the global names that the code needs in
+    `scope`."""
 
     def __init__(self, version: int, flexible: bool, scope: dict[str, Any]) -> None:
         self.version = version
@@ -111,7 +113,7 @@ class Reading:
         self.names = 0
 
     def text(self, cls: Any) -> str:
-        """The whole module: helpers for tag sections first, then `decode`."""
+        """Return the source of the generated module: the helper functions for tagged fields, followed by `decode`."""
         self._struct(cls, "o0", 2, 0)
         self._flush(2)
         body = [
@@ -139,7 +141,7 @@ class Reading:
         self.lines.append(" " * indent + text)
 
     def _flush(self, indent: int) -> None:
-        """Read the pending run of fixed-size values."""
+        """Emit code that reads the pending run of consecutive fixed-size values all at once."""
         if not self.run:
             return
         if len(self.run) == 1 and self.run[0][0] == "B":
@@ -155,7 +157,7 @@ class Reading:
         self.run = []
 
     def _struct(self, cls: Any, target: str, indent: int, depth: int) -> None:
-        """Make an instance in the variable `target` and read its fields."""
+        """Emit code that creates an instance of `cls` in the variable `target` and reads its fields."""
         made = f"class_{cls.__name__}"
         self.scope[made] = cls
         self.scope["new"] = object.__new__
@@ -193,7 +195,8 @@ class Reading:
             self._line(indent, f"if {count}: pos = skip_tags(buf, pos - 1, end, budget)")
 
     def _tag_function(self, cls: Any, known: list[Field]) -> str:
-        """A function that reads the tag section of one struct: rare enough to be worth a call."""
+        """Generate a function that reads the tagged fields of one struct, and return its name. Tagged fields are rare,
+        so the cost of a call is acceptable."""
         name = self._name("tags")
         outer, self.lines = self.lines, []
         self._line(0, f"def {name}(buf, pos, limit, budget, o):")
@@ -219,7 +222,8 @@ class Reading:
         return name
 
     def _value(self, field: Field, target: str, indent: int, depth: int) -> None:
-        """Read one value into `target`; its fixed part may be left to the pending run."""
+        """Emit code that reads one value into `target`. Its fixed-size part may instead be added to the pending run,
+        which `_flush` emits."""
         kind = field.kind
         if kind in FIXED:
             form, size = FIXED[kind]
@@ -232,7 +236,10 @@ class Reading:
             self._text(field, target, indent)
 
     def _length(self, field: Field, indent: int) -> tuple[str, bool]:
-        """Read a length or count: (its variable, whether it is compact: one more than the length, and 0 for null)."""
+        """Emit code that reads a length or element count. Returns the name of its variable, and whether it is compact.
+
+        A compact length is one more than the real length, and 0 stands for null.
+        """
         size = self._name("n")
         compact = self.flexible and field.flexible
         if compact:

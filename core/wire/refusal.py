@@ -109,18 +109,18 @@ _UNKNOWN: Final[dict[str, Any]] = {
 
 
 def refusal(request: Any, version: int, code: int, message: str | None = None) -> Any:
-    """The response that refuses all of a request."""
+    """Build the response that rejects a whole request, and each of its entries, with the error `code`."""
     kind = APIS[request.__wire__.key].response
     response = kind(**_blank_values(kind, version, code, message))
-    for answered in lists_of(request, version):
-        add_refused(response, answered, entries(request, answered.asked), version, code, message)
+    for list_pair in lists_of(request, version):
+        add_refused(response, list_pair, entries(request, list_pair.asked), version, code, message)
     return response
 
 
 def lists_of(request: Any, version: int) -> list[Answered]:
-    """The lists of a request, in this version, that are answered entry by entry."""
+    """Return the lists in this version of a request for which the response has one result per entry."""
     lists = LISTS.get(request.__wire__.key, ())
-    return [answered for answered in lists if _field(request, answered.asked.partition(".")[0]).carried(version)]
+    return [list_pair for list_pair in lists if _field(request, list_pair.asked.partition(".")[0]).carried(version)]
 
 
 def entries(message: Any, path: str) -> list[Any]:
@@ -132,11 +132,11 @@ def entries(message: Any, path: str) -> list[Any]:
 
 
 def add_refused(
-    response: Any, answered: Answered, asked: Iterable[Any], version: int, code: int, message: str | None
+    response: Any, list_pair: Answered, request_entries: Iterable[Any], version: int, code: int, message: str | None
 ) -> None:
-    """Add the refusals of some entries of a request to a response."""
-    refusals = map(_refuser(response, answered, version, code, message), asked)
-    setattr(response, answered.told, (*getattr(response, answered.told), *refusals))
+    """Append to a response an error result for each of the given entries of the request."""
+    refusals = map(_refuser(response, list_pair, version, code, message), request_entries)
+    setattr(response, list_pair.told, (*getattr(response, list_pair.told), *refusals))
 
 
 def _refuser(holder: Any, answered: Answered, version: int, code: int, message: str | None) -> Callable[[Any], Any]:

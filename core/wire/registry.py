@@ -56,7 +56,7 @@ class ApiSchema(NamedTuple):
 
     @property
     def settled(self) -> int:
-        """The highest version that is final."""
+        """The highest stable version of the API."""
         return self.highest - 1 if self.unstable else self.highest
 
     def agreed(self, low: int, high: int) -> int | None:
@@ -66,8 +66,8 @@ class ApiSchema(NamedTuple):
         return best if best >= max(low, self.lowest) else None
 
     def is_flexible(self, version: int) -> bool:
-        """Whether the version has compact lengths and tag sections, in the body and the headers (`frames` has the
-        exceptions)."""
+        """Whether this version uses compact lengths and tagged fields, in the body and in the headers. The module
+        `frames` handles the exceptions to this rule."""
         return self.flexible is not None and version >= self.flexible
 
 
@@ -181,6 +181,6 @@ NAMES: Final[dict[str, ApiSchema]] = {api.name: api for api in _TABLE}
 
 
 def shapes(key: int) -> tuple[Shape, Shape]:
-    """The shapes of the request and the response of a declared key."""
+    """Return the `Shape` (the declared fields and versions) of the request and of the response of an API key."""
     api = APIS[key]
     return shape(api.request), shape(api.response)

@@ -16,7 +16,8 @@ from odradek.core.wire.structs import encode_struct
 
 _NO_TAGS: Final = b"\0"
 _END: Final = uvarint(1) + _NO_TAGS
-"""The end of a response whose list is empty."""
+"""The last bytes of a flexible response whose final array is empty: the array's length, and an empty section of tagged
+fields."""
 
 
 def encode_rows(response: type, rows: Sequence[Any], version: int) -> bytes:

@@ -14,7 +14,7 @@ class SaslHandshakeRequest:
 
 @message(key=17, versions=(0, 1))
 class SaslHandshakeResponse:
-    """The mechanisms enabled here; also listed after success."""
+    """The SASL mechanisms that are enabled. They are listed even if the handshake succeeded."""
 
     error_code: int = int16()
     mechanisms: tuple[str, ...] = array(string)

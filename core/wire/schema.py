@@ -187,10 +187,10 @@ def nested(
 
 
 class Shape:
-    """What a decorator recorded about a class, stored in `cls.__wire__`.
+    """The wire description of a declared class, which its decorator stores in `cls.__wire__`.
 
-    `key` is None for everything but requests and responses; `flexible` is the first flexible version, or None.  A
-    struct has the versions of the message that contains it, so its own range is empty.
+    `key` is the API key of a request or response, and None for other classes. `flexible` is the first flexible version,
+    or None. A struct has the versions of the message that contains it, so its own version range is empty.
     """
 
     __slots__ = ("fields", "flexible", "key", "name", "versions")
@@ -212,7 +212,7 @@ class Shape:
 def _declare(
     cls: type[T], key: int | None = None, versions: tuple[int, int] = (0, -1), flexible: int | None = None
 ) -> type[T]:
-    """The slotted class that replaces the declared one."""
+    """Build and return the class with `__slots__` that replaces the declared class `cls`."""
     body: dict[str, Any] = {}
     fields = []
     for name, value in cls.__dict__.items():
@@ -280,8 +280,11 @@ def _init(self: Any, **values: Any) -> None:
 
 
 def maker(cls: Callable[Fields, T]) -> Callable[Fields, T]:
-    """A function that takes the arguments of the class and makes the same instance in a third of the time: calling a
-    class with keywords costs a dict and two calls through C.  It is for the most frequent messages."""
+    """Return a function that takes the same arguments as the class, and builds the same instance in a third of the
+    time.
+
+    Calling a class with keywords costs a dict and two calls through C. Use this for the most frequent messages.
+    """
     return _maker(cls)
 
 
@@ -296,7 +299,7 @@ def make_init(cls: Any) -> Callable[..., None]:
 
 
 def _compiled(cls: Any, head: str, before: str, after: str) -> Callable[..., Any]:
-    """A function with a keyword for each field, which sets them all on `self`."""
+    """Generate a function that takes a keyword argument for each field of `cls`, and sets all fields on `self`."""
     scope: dict[str, Any] = {"new": object.__new__, "cls": cls}
     heads = []
     lines = []
@@ -332,15 +335,16 @@ def _eq(self: Any, other: Any) -> Any:
 
 
 def _same(left: Any, right: Any) -> bool:
-    """Equality that treats a list as a tuple: both are encoded alike."""
+    """Compare two values, treating a list as equal to a tuple with the same elements, because both are encoded
+    alike."""
     if isinstance(left, list | tuple) and isinstance(right, list | tuple):
         return len(left) == len(right) and all(map(_same, left, right))
     return bool(left == right)
 
 
 def _repr(self: Any) -> str:
-    """The fields that differ from their defaults.  Bytes are counted, not shown: they may be secrets
-    (CVE-2026-33558)."""
+    """Return a repr that shows the fields that differ from their defaults. A bytes value shows only its length, because
+    it may be a secret (CVE-2026-33558)."""
     parts = []
     for field in self.__wire__.fields:
         value = getattr(self, field.name)

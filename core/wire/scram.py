@@ -12,7 +12,7 @@ class UserName:
 
 @message(key=50, versions=(0, 0), flexible=0)
 class DescribeUserScramCredentialsRequest:
-    """Ask which SCRAM credentials users have; never their secrets."""
+    """Request a description of the SCRAM credentials of users. The secrets are never returned."""
 
     users: tuple[UserName, ...] | None = array(UserName, nullable=True)
 

@@ -26,7 +26,7 @@ class InitializeStateData:
 
 @message(key=83, versions=(0, 0), flexible=0)
 class InitializeShareGroupStateRequest:
-    """Begin the state of share partitions."""
+    """Create the initial state of share partitions."""
 
     group_id: str = string()
     topics: tuple[InitializeStateData, ...] = array(InitializeStateData)

@@ -92,7 +92,7 @@ class NodeEndpoint:
 
 @message(key=59, versions=(0, 1), flexible=0)
 class FetchSnapshotResponse:
-    """Bytes of the snapshot, and its size."""
+    """A range of bytes of the snapshot, and the snapshot's total size."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()

@@ -21,8 +21,8 @@ _pack_version = Struct(">h").pack
 
 
 def encode_struct(value: Any, version: int) -> bytes:
-    """The bytes of a declared instance.  Raises `EncodeError` for a version that is not declared, or cannot carry a
-    field."""
+    """Encode an instance of a declared class in `version`. Raises `EncodeError` if the version is not declared, or
+    cannot represent one of the fields."""
     cls = type(value)
     if not declares(cls, version):
         raise EncodeError(f"{cls.__name__} has no version {version}")
@@ -31,12 +31,13 @@ def encode_struct(value: Any, version: int) -> bytes:
 
 
 def decode_struct(cls: type[T], version: int, buf: Buffer, limits: Limits | None = None) -> T:
-    """An instance of the declared class.  Raises `WireError`, also for a version that is not declared."""
+    """Decode an instance of the declared class `cls`. Raises `WireError` for invalid bytes, and for a version that is
+    not declared."""
     return _decode(cls, version, memoryview(buf), 0, limits)
 
 
 def encode_versioned(value: Any, version: int) -> bytes:
-    """As `encode_struct`, with the version as an int16 in front."""
+    """Encode an instance of a declared class, preceded by its version as an int16."""
     return _pack_version(version) + encode_struct(value, version)
 
 

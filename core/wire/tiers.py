@@ -31,8 +31,11 @@ class TierProposal:
 
 @message(key=20010, versions=(0, 0), flexible=0)
 class AlterTiersRequest:
-    """The leaders on one broker propose changes of their tiers.  It may be repeated or delayed without harm.  The first
-    one, also an empty one, gives the cluster its incarnation."""
+    """Carries the changes of tiered storage state that the partition leaders on one broker propose.
+
+    The request may be repeated or delayed without harm. The first such request, even an empty one, makes the controller
+    choose the random id under which the cluster stores its objects (`IncarnationRecord`).
+    """
 
     broker_id: int = int32()
     broker_epoch: int = int64(default=-1)
@@ -49,7 +52,7 @@ class AlterTiersResponse:
 
 @message(key=20011, versions=(0, 0), flexible=0)
 class DescribeTiersRequest:
-    """Ask any broker what all tiered partitions have in the store."""
+    """Request a description of what each tiered partition has in the object store. Any broker serves this request."""
 
 
 @struct
@@ -72,7 +75,7 @@ class DescribedTieredTopic:
 
 @message(key=20011, versions=(0, 0), flexible=0)
 class DescribeTiersResponse:
-    """The tiers as the quorum has decided them."""
+    """The tiered storage state of each partition, as committed by the metadata quorum."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()

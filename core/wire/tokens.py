@@ -23,7 +23,7 @@ class CreateDelegationTokenRequest:
 
 @message(key=38, versions=(1, 3), flexible=2)
 class CreateDelegationTokenResponse:
-    """The token and its key."""
+    """The new delegation token and its HMAC."""
 
     error_code: int = int16()
     principal_type: str = string()

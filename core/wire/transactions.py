@@ -25,7 +25,8 @@ class AddPartitionsToTxnTransaction:
 
 @message(key=24, versions=(0, 5), flexible=3)
 class AddPartitionsToTxnRequest:
-    """Add partitions to a transaction; many transactions at once between brokers from version 4."""
+    """Add partitions to a transaction. From version 4 on, which brokers use among themselves, one request can cover
+    many transactions."""
 
     transactions: tuple[AddPartitionsToTxnTransaction, ...] = array(AddPartitionsToTxnTransaction, since=4)
     v3_and_below_transactional_id: str = string(until=3)

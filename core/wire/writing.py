@@ -23,7 +23,8 @@ def reject(what: str) -> None:
 
 
 def long_string(size: int) -> bytes:
-    """The compact length of a string of `size - 1` bytes."""
+    """Encode the compact length prefix `size` of a string, which has `size - 1` bytes. Raises `EncodeError` if the
+    string is too long."""
     if size > STRING_BYTES_MAX + 1:
         raise EncodeError(f"string of {size - 1} bytes, at most {STRING_BYTES_MAX} are allowed")
     return uvarint(size)
@@ -44,7 +45,7 @@ def records_bytes(records: Any) -> int:
 
 
 def add_records(chunks: list[Chunk], records: Any) -> None:
-    """Add records that are not plain bytes after what was written so far."""
+    """Append the value of a records field that is not a plain `bytes` object to `chunks`."""
     if type(records) is tuple or type(records) is list:
         chunks.extend(filter(chunk_bytes, records))
     else:
@@ -60,7 +61,7 @@ OLD_INTS = _packers("i", "i", 0)
 
 
 def compact_ints(values: Sequence[int]) -> bytes:
-    """A compact array of int32.  These are mostly replica lists, so short ones are made fast."""
+    """Encode a compact array of int32. Most of these are replica lists, so short arrays have a fast path."""
     n = len(values)
     if n < 9:
         packed: bytes = COMPACT_INTS[n](n + 1, *values)
@@ -69,7 +70,7 @@ def compact_ints(values: Sequence[int]) -> bytes:
 
 
 def old_ints(values: Sequence[int]) -> bytes:
-    """An array of int32 in versions that are not flexible."""
+    """Encode an array of int32 for a version that is not flexible."""
     n = len(values)
     if n < 9:
         packed: bytes = OLD_INTS[n](n, *values)
@@ -101,7 +102,8 @@ LAST_CHUNK = [" if last: chunks.append(last)", " return chunks, total + len(last
 
 
 class Writing:
-    """Writes the text of one encode function, and collects the names it needs in `scope`."""
+    """Generates the source code of one encode function, and collects the global names that the code needs in
+    `scope`."""
 
     def __init__(self, version: int, flexible: bool, scope: dict[str, Any]) -> None:
         self.version = version
@@ -113,7 +115,7 @@ class Writing:
         self.names = 0
 
     def text(self, cls: Any) -> str:
-        """The whole module: helpers for tagged fields first, then `encode`."""
+        """Return the source of the generated module: the helper functions for tagged fields, followed by `encode`."""
         in_chunks = holds_records(cls)
         self._struct(cls, "o0", 2, 0)
         self._flush(2)
@@ -138,7 +140,8 @@ class Writing:
         self.lines.append(" " * indent + text)
 
     def _pack(self, run: list[tuple[str, str]]) -> str:
-        """An expression for the bytes of a run; `x` is a zero byte without a value."""
+        """Return a Python expression that packs a run of fixed-size values, given as (struct format, expression) pairs.
+        The format `x` is a zero byte, and has no expression."""
         form = ">" + "".join(form for form, _ in run)
         values = [value for _, value in run if value]
         if not values:
@@ -155,7 +158,8 @@ class Writing:
             self.run = []
 
     def _flush_with_varint(self, size: str, long: str, indent: int) -> None:
-        """Write the run, followed by the varint in the variable `size`."""
+        """Emit code that writes the pending run of fixed-size values, followed by the variable `size` as a varint.
+        `long` names the function that encodes values of 128 or more."""
         self._line(indent, f"if {size} < 128: out.append({self._pack([*self.run, ('B', size)])})")
         self._line(indent, "else:")
         self._flush(indent + 1)
@@ -163,7 +167,7 @@ class Writing:
         self.run = []
 
     def _struct(self, cls: Any, source: str, indent: int, depth: int) -> None:
-        """Write the fields of the instance in the variable `source`."""
+        """Emit code that writes the fields of the instance in the variable `source`."""
         for field in shape(cls).fields:
             if not field.carried(self.version) and not field.ignorable:
                 self._absent(field, f"{source}.{field.name}", indent)
@@ -208,7 +212,8 @@ class Writing:
         self._line(indent, f"if {parts}: out += {parts}")
 
     def _tag(self, field: Field, value: str) -> str:
-        """An expression for the bytes of a tagged field, with its tag and size.  One of a fixed size is one run."""
+        """Return a Python expression that encodes a tagged field, including its tag and size. A field of a fixed size
+        is packed in a single call."""
         run = []
         if field.kind in FIXED:
             run = [(FIXED[field.kind][0], value)]
@@ -234,7 +239,8 @@ class Writing:
         return wanted
 
     def _tag_function(self, field: Field) -> str:
-        """A function that encodes one tagged field, with its tag and size."""
+        """Generate a function that encodes one tagged field, including its tag and size, and return the function's
+        name."""
         name = self._name("tag")
         outer, self.lines = self.lines, []
         pending, self.run = self.run, []
@@ -260,7 +266,8 @@ class Writing:
             self._text(field, value, indent)
 
     def _length(self, field: Field, size: str, indent: int) -> None:
-        """Write the length in the variable `size`; a compact one is the length plus one, and 0 for null."""
+        """Emit code that writes the length in the variable `size`. A compact length is the real length plus one, and 0
+        stands for null."""
         if self.flexible and field.flexible:
             self._flush_with_varint(size, "long_string" if field.kind == "string" else "uvarint", indent)
             return
@@ -306,7 +313,8 @@ class Writing:
         return ("h" if field.kind == "string" else "i", "-1")
 
     def _records(self, held: str, size: str, more: str, indent: int) -> None:
-        """End the current chunk after the bytes written so far, and add the records after it."""
+        """Emit code that closes the current chunk of bytes, and appends the records in the variable `held` as chunks of
+        their own."""
         self._line(indent, f"if {size} > {1 if more else 0}:")
         self._line(indent + 1, "last = b''.join(out)")
         self._line(indent + 1, f"total += len(last) + {size}{' - 1' if more else ''}")

@@ -9,5 +9,6 @@ from odradek.core.types import Now
 
 
 def now() -> Now:
-    """The time of one batch of events: monotonic nanoseconds and wall milliseconds."""
+    """Read the monotonic clock in nanoseconds and the wall clock in milliseconds. One reading serves a whole batch of
+    events."""
     return Now(time.monotonic_ns(), time.time_ns() // 1_000_000)

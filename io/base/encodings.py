@@ -10,8 +10,12 @@ MARKS: Final = ((codecs.BOM_UTF8, "utf-8"), (codecs.BOM_UTF16_LE, "utf-16-le"), 
 
 
 def text_of(data: bytes) -> str:
-    """The content of a file as text.  Without a mark it is UTF-8 or, if that is invalid, Latin-1: then every byte is a
-    character, as in java.util.Properties.  Raises UnicodeError if the mark is wrong."""
+    """Decode the contents of a file as text.
+
+    A byte-order mark selects the encoding. Without one, UTF-16 may be recognized from the data; otherwise it is read as
+    UTF-8 or, if that is invalid, as Latin-1, as in java.util.Properties. Raises UnicodeError if the data does not match
+    its byte-order mark.
+    """
     mark, encoding = _byte_order_mark(data) or (b"", _guess_encoding(data))
     try:
         return data[len(mark) :].decode(encoding)
@@ -34,9 +38,11 @@ def _guess_encoding(head: bytes) -> str:
 
 
 class Utf8:
-    """Converts a stream to UTF-8, piece by piece; b"" is its end.  Raises UnicodeError.
+    """Converts a stream of bytes to UTF-8, chunk by chunk. An empty chunk marks the end of the stream. Raises
+    UnicodeError.
 
-    After a mark, the mark is removed and line ends CR LF become LF.  `guess`: recognize UTF-16 without a mark too.
+    If the stream begins with a byte-order mark, the mark is removed and CR LF line ends become LF. With `guess`, UTF-16
+    is also recognized without a mark.
     """
 
     def __init__(self, *, guess: bool = False) -> None:

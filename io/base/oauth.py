@@ -36,7 +36,7 @@ _TOKEN = re.compile(r"[\w=-]+\.[\w=-]+\.[\w=-]*", re.ASCII)
 
 
 def is_file(url: str) -> bool:
-    """Whether an address names a file of this machine."""
+    """Whether `url` is a `file:` URL."""
     return url.lower().startswith("file:")
 
 

@@ -7,7 +7,8 @@ from functools import cache
 
 @cache
 def user_agent() -> str:
-    """The User-Agent of every HTTP request.  Firewalls such as Cloudflare's refuse Python's, and requests without."""
+    """Return the User-Agent header for every HTTP request. Firewalls such as Cloudflare's reject Python's default
+    value, and requests that have none."""
     from importlib.metadata import PackageNotFoundError, version  # noqa: PLC0415 - 20 ms
 
     try:

@@ -61,12 +61,18 @@ class System(Protocol):
         """Return when the entries of the directory survive a power failure. Raises OSError."""
 
     def write_back(self, fd: int, at: int, size: int, /) -> None:
-        """Give these bytes of a file to the disk, and wait for it, so that a later sync has less to do.  It makes
-        nothing durable, and may do nothing.  Raises OSError for a lost write, which no sync reports again."""
+        """Write this range of a file to the disk and wait for it, so that a later sync has less to do.
+
+        This makes nothing durable, and may do nothing at all. Raises OSError if a write was lost; a later sync does not
+        report that error again.
+        """
 
     def send_file(self, to: int, fd: int, at: int, size: int, /) -> int:
-        """Send at most `size` bytes of a file, from byte `at`, to a non-blocking socket; returns how many, 0 at the end
-        of the file.  Raises OSError; if the file is at fault, its byte `at` cannot be read either."""
+        """Send at most `size` bytes of the file `fd`, from position `at`, to the non-blocking socket `to`. Returns the
+        number of bytes sent, or 0 at the end of the file.
+
+        Raises OSError. If the error comes from the file and not from the socket, reading the file at `at` fails too.
+        """
 
     def boot_id(self) -> str:
         """Identifies the current boot of the operating system; empty if unknown.  Containers on one machine have the
@@ -79,8 +85,11 @@ class System(Protocol):
         """Raise the limit of open files for this process to the maximum; returns it."""
 
     def held_port(self) -> socket.socket:
-        """A free port of 127.0.0.1 that the system gives to no other process while the socket is open; a server that
-        asks for this port number can listen there."""
+        """Reserve a free port on 127.0.0.1, and return the socket that holds it.
+
+        While the socket is open, the system assigns the port to no other process, but a server that binds this port
+        number explicitly can listen on it.
+        """
 
 
 system: System

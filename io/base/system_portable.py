@@ -22,7 +22,8 @@ NO_FULL_SYNC = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL)
 """The errors of F_FULLFSYNC on a file system that does not support it, such as a network file system."""
 
 FILES_MAX = 10_240
-"""macOS's OPEN_MAX.  It accepts no higher limit if the hard limit is infinite (setrlimit(2))."""
+"""The value of OPEN_MAX on macOS, which accepts no higher limit of open files if the hard limit is infinite
+(setrlimit(2))."""
 
 BOOT_ID = ("/usr/sbin/sysctl", "-n", "kern.bootsessionuuid")
 

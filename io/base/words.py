@@ -17,7 +17,8 @@ def command_first(argv: list[str]) -> list[str]:
 
 
 def suggestion(word: str, known: Iterable[str]) -> str:
-    """The end of an error message that names the closest known word; empty if none is close."""
+    """Return the suffix "; did you mean X?" for an error message, where X is the known word closest to `word`. It is
+    empty if no word is close."""
     from difflib import get_close_matches  # noqa: PLC0415 - start-up time
 
     names = {name.lstrip("-"): name for name in known}

@@ -10,7 +10,8 @@ from odradek.core.raft.voters import Endpoint, Endpoints
 
 
 def reachable(listener: Listener) -> str:
-    """The host under which others reach a listener: the name of this machine if it listens on every address."""
+    """Return the host name under which clients can reach a listener: its configured host, or this machine's name if it
+    listens on a wildcard address."""
     return socket.gethostname() if listener.host in WILDCARD_HOSTS else listener.host
 
 
@@ -51,7 +52,8 @@ def _is_name(host: str) -> bool:
 
 
 def _completed(advertised: Sequence[Listener], opened: Sequence[Listener]) -> tuple[Listener, ...]:
-    """Advertised listeners with the name of this machine for an empty host, and the listener's port for 0."""
+    """Return the advertised listeners with their blanks filled in. An empty host becomes this machine's name, and port
+    0 becomes the port that the listener was bound to."""
     ports = {listener.name: listener.port for listener in opened}
     return tuple(
         Listener(listener.name, reachable(listener), listener.port or ports[listener.name]) for listener in advertised

@@ -20,13 +20,15 @@ from odradek.io.broker.files import temporary
 WORKER = (sys.executable, "-P", "-m", "odradek.io.broker.cleaning_worker")
 
 LINGER_S = 2.0
-"""How long an idle worker waits for the next job: one process serves a series of small logs."""
+"""How long an idle worker process waits for another job before it exits, so that one process can serve a series of
+small logs."""
 
 CLOSE_S = 5.0
 
 
 def unfinished(revision: int) -> str:
-    """The name of the file that a job is writing, in the root.  A start of the node removes such files."""
+    """Return the name of the temporary file that a compaction job writes in the root of the data directory. The node
+    removes such files when it starts."""
     return temporary(f"cleaning-{revision}")
 
 
@@ -50,14 +52,14 @@ class Cleaning:
         self._jobs.put(effect)
 
     def stop(self) -> None:
-        """End the job in flight."""
+        """Abort the running compaction job by killing the worker process."""
         with self._lock:
             self._stopped = True
             if self.process is not None:
                 self.process.kill()
 
     def close(self) -> None:
-        """End the worker.  `wake` is not called any more."""
+        """Stop the worker process and its thread. The callback `wake` is not called after this."""
         with self._lock:
             self._wake = lambda: None
         self.stop()

@@ -28,7 +28,8 @@ from odradek.io.broker.files import FILE_FLAGS, Files, OpenFile, check
 NICENESS = 10
 
 SYNC_BYTES = 8 * MIB
-"""An output is synced in steps of this size, so that no sync of the broker waits behind a large one."""
+"""The output file is synced each time this many bytes have been written, so that the broker's own syncs never wait
+behind a large one."""
 
 SPARE_BYTES = 64 * MIB
 SPARE_PART = 20
@@ -102,7 +103,7 @@ class WorkerFiles:
 
 
 def perform(root: str, job: CleaningJob) -> CleaningResult | str:
-    """The result of a job, or the name of the error that ended it."""
+    """Run a compaction job, and return its result, or the errno name of the error that ended it."""
     try:
         with contextlib.closing(WorkerFiles(root, job)) as files:
             return clean(job, files)

@@ -48,8 +48,11 @@ class DataDir:
         os.close(self.lock)
 
     def format(self, identity: Identity, snapshot: tuple[str, bytes] | None = None) -> None:
-        """Format the directory for this node of a cluster.  `snapshot`: name and content of a file that the metadata
-        begins with.  The marker is written last, so that an interrupted formatting can be repeated."""
+        """Format the directory for this node of a cluster.
+
+        `snapshot` is the name and content of the initial metadata snapshot, if there is one. `meta.properties` is
+        written last, so that an interrupted formatting can be repeated.
+        """
         assert self.identity is None, self.identity
         for name in _snapshots(self.path):
             os.unlink(os.path.join(self.path, name))
@@ -71,7 +74,8 @@ class DataDir:
 
 
 def read_identity(path: str, node_id: int) -> Identity | None:
-    """The identity of a directory, also while a node runs on it; None when it is not formatted."""
+    """Read the identity from the `meta.properties` of a data directory, or return None if the directory is not
+    formatted. This also works while a node runs on the directory."""
     marker = _marker(path)
     if marker is None:
         return None

@@ -19,7 +19,7 @@ from odradek.core.types import MS, ConnId, Instant
 from odradek.io.base.system import Poller, system
 
 Places = list[tuple[int, Any]]
-"""Address families, each with an address to connect to."""
+"""The addresses to try for one connection, as (address family, socket address) pairs."""
 
 
 class Attempt:
@@ -64,7 +64,8 @@ class Dialler:
         """Finished name lookups that wait for `collect`."""
 
     def begin(self, dial: Dial, now: Instant) -> None:
-        """Begin to connect.  With an address this happens at once; a name is first looked up in a thread."""
+        """Start a connection attempt. An IP address is connected to at once; a host name is first resolved in a
+        thread."""
         attempt = self.attempts[dial.conn] = Attempt(dial, now + self.ms_max * MS)
         attempt.addresses.extend(_addresses(dial.host, dial.port, socket.AI_NUMERICHOST))
         if attempt.addresses:
@@ -83,7 +84,7 @@ class Dialler:
             self.ring()
 
     def collect(self, now: Instant) -> None:
-        """Continue with the names that were looked up."""
+        """Continue the connection attempts whose host names have been resolved."""
         while self.found:
             attempt, addresses = self.found.popleft()
             if self.attempts.get(attempt.dial.conn) is attempt:
@@ -137,7 +138,7 @@ class Dialler:
         return sock
 
     def give_up(self, conn: ConnId) -> bool:
-        """Cancel this attempt.  False when there is none."""
+        """Cancel the attempt to open the connection `conn`. Returns False if there is no such attempt."""
         attempt = self.attempts.pop(conn, None)
         if attempt is None:
             return False
@@ -180,8 +181,8 @@ def _addresses(host: str, port: int, flags: int) -> Places:
 
 
 def _peer(sock: socket.socket) -> tuple[str, int]:
-    """The address of the peer.  Raises OSError with the reason if the connection failed, ENOTCONN while it is being
-    opened."""
+    """Return the peer address of a connecting socket. Raises OSError with the reason if the connection failed, or with
+    ENOTCONN while it is still being opened."""
     code = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
     if code:
         raise OSError(code, os.strerror(code))

@@ -77,9 +77,10 @@ class Disk:
         """The syncs that `flush` will submit: first those for `commit`, then those for `behind`."""
         self.replaces: list[Job] = []
         self.owed = False
-        """Whether `flush` has to do something besides appends."""
+        """Whether `flush` has pending work other than writing appends."""
         self.held: dict[FileName, deque[Named]] = {}
-        """Effects on files that are being replaced, are being closed, or wait for a descriptor."""
+        """The postponed effects of each file that is being replaced, is being closed, or is waiting for a file
+        descriptor."""
         self.replacing: dict[FileName, None] = {}
         self.waiting: dict[FileName, None] = {}
         """Files that wait for a descriptor, in the order in which they get one."""
@@ -88,7 +89,8 @@ class Disk:
         self.closing: dict[OpenFile, None] = {}
         """Files that are being synced in order to be closed."""
         self.lists: list[List] = []
-        """`List` effects that wait, because they must see the effects before them."""
+        """The `List` effects that are postponed until all earlier effects are performed, because the listing must
+        reflect those."""
         self.lent = 0
         """The number of pins that are held for file slices in unsent responses."""
         self.acts: dict[type, Callable[[Any], None]] = {
@@ -256,8 +258,8 @@ class Disk:
         self.files.unpin(file)
 
     def scarce(self, file: OpenFile) -> bool:
-        """Whether a file that was just pinned should be read and unpinned at once, so that slow readers do not use up
-        the descriptors."""
+        """Whether a file that was just pinned for a response should be read into memory and unpinned at once, so that
+        slow readers do not use up the file descriptors."""
         return self.lent > self.files.limit // 2 or self.files.table.get(file.name) is not file
 
     def make_way(self, connections: int) -> bool:
@@ -347,7 +349,8 @@ class Disk:
         return True
 
     def _release(self, name: FileName) -> None:
-        """Perform the held effects, until one of them makes the others wait again."""
+        """Perform the postponed effects of a file in order. If one of them blocks the file again, the rest are
+        postponed again."""
         held = self.held.pop(name)
         while held:
             effect = held.popleft()
@@ -357,7 +360,8 @@ class Disk:
                 self.acts[type(effect)](effect)
 
     def _admit(self) -> None:
-        """Open files for the effects that have waited longest, as far as there are descriptors."""
+        """Open the files that have waited longest for a descriptor, and perform their effects, for as long as
+        descriptors are available."""
         for _ in range(len(self.waiting)):
             if not self.health.dead and not self.files.room():
                 return
@@ -514,7 +518,8 @@ def read_at(fd: int, at: int, size: int) -> bytes:
 
 
 def write_all(file: OpenFile, chunks: list[Buffer]) -> None:
-    """Append the chunks.  `file.size` shows how much was written, also when this raises."""
+    """Append all chunks to the file. `file.size` is kept up to date, so it shows how much was written even if this
+    raises."""
     if len(chunks) == 1:
         wrote = os.writev(file.fd, chunks)
         file.size += wrote

@@ -46,7 +46,7 @@ TURN_MS = 5
 """How long the hub may run or linger before it yields to the other trio tasks, which cannot run meanwhile."""
 
 GATHERED_MAX = 64
-"""When this many frames are read, the node gets them before another connection is read."""
+"""Once this many frames have been read, they are delivered to the node before another connection is read."""
 
 LARGE_APPEND_BYTES = 256 << 10
 """The value of `Limits.large_append_bytes` for a node that runs in a hub, which checks timers as soon as it has nothing
@@ -122,7 +122,8 @@ class Hub:
         self.transfers: Transfers | None = None
         """The transfers to and from the object store. The caller sets this for a node with a bucket."""
         self.gathered: dict[ConnId, list[memoryview]] = {}
-        """Frames that were read in this round, and that the node has not seen yet."""
+        """The frames of each connection that were read in this round of the event loop, and are not yet delivered to
+        the node."""
         self.gathered_count = 0
         self.taken: list[int] = []
         """For each connection of the last `Offered` event, how many frames the node took."""
@@ -138,8 +139,11 @@ class Hub:
         """The function that performs each type of effect."""
 
     def listen(self, sock: socket.socket, quorum: bool = False) -> None:
-        """Accept connections on a bound socket: from clients when the node is ready, from other nodes of the quorum
-        when it joins the quorum.  The hub closes the socket."""
+        """Take ownership of a bound socket, which the hub will close.
+
+        A client listener accepts connections once the node is ready. With `quorum`, the listener is for other nodes of
+        the quorum, and accepts connections once the node joins the quorum.
+        """
         self.net.listeners.add(sock, quorum)
 
     async def run(self) -> str:
@@ -202,7 +206,8 @@ class Hub:
                     linger_until = self._turn_end(time.monotonic_ns())
 
     async def _sleep(self, due: Instant | None, idle_since: Instant) -> Instant:
-        """Let other tasks run until there is work.  Returns until when the hub may then wait without them."""
+        """Yield to other trio tasks until the hub has work. Returns the time until which the hub may then wait for
+        events without yielding again."""
         self._arm(due)
         await trio.lowlevel.wait_readable(self.net.poller.fileno())
         mono = time.monotonic_ns()
@@ -275,7 +280,8 @@ class Hub:
             self.net.touched[conn] = None
 
     def _deliver(self) -> None:
-        """Offer the gathered frames to the node, and feed those that it does not take one by one."""
+        """Deliver the gathered frames to the node. Several frames are first offered together, and those that the node
+        does not accept that way are then fed to it one by one."""
         gathered, self.gathered = self.gathered, {}
         count, self.gathered_count = self.gathered_count, 0
         if count > 1:

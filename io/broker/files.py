@@ -24,7 +24,7 @@ NO_DESCRIPTOR = (errno.EMFILE, errno.ENFILE)
 """The errors for a lack of descriptors, which closing another file resolves."""
 
 IDLE_LOOK = 32
-"""How many files, the least recently used first, are checked for one that can be closed at once."""
+"""How many of the least recently used files are examined when looking for one that can be closed at once."""
 
 Pending = list[tuple[list[Buffer], object, bool]]
 """The appends that wait to be written, each as its chunks, its token and whether it is cumulative. Consecutive
@@ -97,7 +97,7 @@ class Files:
         """For each directory, the count in `changed` up to which its entries are durable."""
 
     def existing(self, name: FileName) -> OpenFile | None:
-        """The file, which is opened if necessary; None if it does not exist."""
+        """Return the open file with this name, opening it if necessary, or None if the file does not exist."""
         file = self.table.pop(name, None)
         if file is None:
             self._require_descriptor()
@@ -121,7 +121,8 @@ class Files:
         return file
 
     def created(self, name: FileName) -> OpenFile:
-        """The file; if it does not exist, it is created together with its directories."""
+        """Return the open file with this name. If the file does not exist, it is created together with its
+        directories."""
         file = self.existing(name)
         if file is not None:
             return file
@@ -141,7 +142,7 @@ class Files:
             self.unpin(file)
 
     def unpin(self, file: OpenFile) -> None:
-        """Remove one pin; the descriptor is closed with the last one."""
+        """Release one reference to an open file. Its descriptor is closed when the last reference is released."""
         assert file.pins > 0
         file.pins -= 1
         if file.pins == 0:
@@ -192,10 +193,11 @@ class Files:
             self.synced[directory] = max(count, self.synced.get(directory, 0))
 
     def remove(self, name: FileName, keep: bool) -> OpenFile | None:
-        """Unlink the file, and its directory if that is then empty and no file is about to be written there (`keep`).
+        """Unlink a file, and also its directory if that is then empty. `keep` preserves the directory because another
+        file is about to be written there.
 
-        Returns the file, pinned for the caller, if it existed: closing the last descriptor frees the blocks, which
-        takes time.
+        Returns the file, still open and pinned for the caller, or None if it did not exist. The caller closes it,
+        because closing the last descriptor frees the blocks, which takes time.
         """
         file = self.existing(name)
         if file is None:
@@ -261,7 +263,8 @@ class Files:
         os.close(self.root)
 
     def room(self) -> bool:
-        """Whether one more file may be opened, if necessary after closing one that can be closed at once."""
+        """Whether one more file can be opened within the descriptor limit. If necessary, this closes files that can be
+        closed at once."""
         while self.open >= self.limit:
             if not self._close_one():
                 return False
@@ -311,8 +314,8 @@ LOST_AND_FOUND = "lost+found"
 """The root of a new ext4 file system has this directory, which only root may read."""
 
 DRIVERS_OWN = frozenset({"meta.properties", NODES, LOST_AND_FOUND})
-"""Files in the root that belong to the driver: the node neither sees nor uses them.  The same holds for all hidden
-names."""
+"""The names in the root of the data directory that belong to the driver, and that the node neither sees nor uses.
+Hidden names belong to the driver too."""
 
 
 def temporary(base_name: str) -> str:

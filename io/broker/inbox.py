@@ -19,12 +19,15 @@ ANSWER_BYTES_MIN = 4
 """The minimum size of a response: its header has a correlation id."""
 
 SPARE_BYTES_MAX = 2 << 20
-"""One buffer up to this size is kept for the next large frame: a new one must be cleared, and copied as it grows."""
+"""One buffer of up to this size is kept for reuse by the next large frame, because a new buffer has to be zeroed, and
+copied as it grows."""
 
 READS_MAX = 7
 FEW_FRAMES = 8
-"""While a read fills the shared buffer with fewer frames than this, more reads follow at once.  Then the requests that
-a producer has in flight share one round, and one write for each file."""
+"""If a read fills the shared buffer but yields fewer frames than this, the socket is read again at once.
+
+In this way the requests that a producer has in flight are handled in one round, with one write for each file.
+"""
 
 GROWTH = 4
 LENGTH_BYTES = 4

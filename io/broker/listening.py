@@ -36,7 +36,8 @@ class Listeners:
         self._quorum: list[socket.socket] = []
 
     def add(self, sock: socket.socket, quorum: bool = False) -> None:
-        """Take over a bound socket."""
+        """Take ownership of a bound socket. `quorum` marks a listener for other nodes of the quorum rather than for
+        clients."""
         (self._quorum if quorum else self._clients).append(sock)
 
     def join(self) -> None:

@@ -42,11 +42,12 @@ Address = tuple[str, int]
 
 
 def bind(host: str, port: int, queues: bool = True) -> socket.socket:
-    """A socket to listen on.  An empty host means every address; port 0 is any free port.  Raises OSError.
+    """Create a non-blocking server socket, and bind it. An empty host means every address, and port 0 means any free
+    port. Raises OSError.
 
-    `queues`: the kernel queues clients that connect before the node can serve.  Otherwise they are refused.  This is
-    right if another node can serve them: some clients wait for a connection to a starting node as long as for a
-    response.
+    If `queues` is true, the kernel queues clients that connect before the node can serve; otherwise it refuses them.
+    Refusing is better if another node can serve them, because some clients wait as long for a connection to a starting
+    node as for a response.
     """
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     sock = socket.socket(family, socket.SOCK_STREAM)
@@ -137,7 +138,7 @@ class Network:
         """The listeners with TLS or SASL, by port."""
         self.handshakes: Handshakes | None = None
         self.unread: dict[Connection, None] = {}
-        """Connections with received bytes inside OpenSSL."""
+        """The TLS connections for which OpenSSL holds received bytes that have not been read yet."""
         self.by_fd: dict[int, Connection] = {}
         self.by_id: dict[ConnId, Connection] = {}
         self.clients = 0
@@ -340,8 +341,8 @@ class Network:
     # The end of a round ------------------------------------------------------------------------------------------
 
     def flush(self, now: Instant) -> None:
-        """Send what waits, all responses of a connection together; then register each connection for what it can
-        use."""
+        """Send the queued responses, those of each connection together. Then update the events for which each
+        connection is registered with the poller."""
         touched, self.touched = self.touched, {}
         for conn in touched:
             if conn.id not in self.by_id:
@@ -481,7 +482,7 @@ class Network:
         return due
 
     def close(self) -> None:
-        """Close everything, without events."""
+        """Close all listeners and connections, without reporting events to the node."""
         self.listeners.close()
         self.dialler.close()
         if self.handshakes is not None:

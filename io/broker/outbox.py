@@ -32,12 +32,12 @@ IOV_MAX = 1024
 
 
 class Lost(Exception):
-    """The bytes of a slice no longer exist; the connection must be closed."""
+    """Raised when the bytes of a queued file slice no longer exist. The connection must then be closed."""
 
 
 class NotRead(Lost):
-    """The disk cannot read the bytes of a slice: `file`, from byte `at`, because of `why`, the name of an errno or
-    "EOF"."""
+    """Raised when the disk cannot read a queued file slice. The read of `file` failed at position `at`, and `why` is
+    the name of an errno or "EOF"."""
 
     def __init__(self, file: FileName, at: int, why: str) -> None:
         super().__init__(file, at, why)
@@ -56,7 +56,7 @@ class Shelf(Protocol):
 
 
 class Held(NamedTuple):
-    """A slice of a file that stays open until it is sent."""
+    """A queued slice of a file. The file is kept open until the slice has been sent."""
 
     file: OpenFile
     at: int
@@ -102,9 +102,10 @@ class Outbox:
         self.memory += size
 
     def flush(self, sock: Stream, disk: Shelf, budget: int) -> bool:
-        """Send until the socket is full (False), or nothing is left or `budget` bytes were sent (True).
+        """Send queued data. Returns False if the socket became full, and True if the queue is empty or `budget` bytes
+        were sent.
 
-        Raises `Lost` (`NotRead` with the reason if the disk is at fault), or the socket's OSError.
+        Raises `Lost`, which is a `NotRead` with the reason if the disk is at fault, or the socket's OSError.
         """
         queue = self.queue
         try:

@@ -12,7 +12,7 @@ the nodes that a supervisor or a test starts."""
 
 
 def escaped(text: str) -> str:
-    """The text as a key or value of a properties file."""
+    """Escape text for use as a key or a value in a properties file."""
     for char in "\\=: #!":
         text = text.replace(char, "\\" + char)
     return text.replace("\n", "\\n").replace("\r", "\\r")

@@ -21,8 +21,12 @@ _REFERENCE = re.compile(r"\$\{([^{}:]*+):(?:([^{}:]*+):)?([^{}]*+)\}")
 
 
 def resolved(properties: Mapping[str, str], environment: Mapping[str, str]) -> dict[str, str]:
-    """The properties with every reference replaced, and without those of the providers.  Raises `ConfigError`: Kafka
-    keeps a reference that it cannot resolve, which would make its text a password."""
+    """Return the properties with every reference replaced by its value, and without the settings of the config
+    providers themselves.
+
+    Raises `ConfigError` for a reference that cannot be resolved. Kafka leaves such a reference in place, which could
+    turn its text into a password.
+    """
     providers = [alias.strip() for alias in properties.get(PROVIDERS, "").split(",")]
 
     def value(name: str, found: re.Match[str]) -> str:

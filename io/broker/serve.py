@@ -47,20 +47,20 @@ FILES_RESERVED = 64
 """The number of descriptors that are reserved for everything but logs, clients and other nodes."""
 
 FILES_FOR_BUCKET = 64
-"""Descriptors for the threads that move objects: their files and connections."""
+"""The number of file descriptors reserved for the files and connections of the threads that access the object store."""
 
 FILES_MIN = 64
-"""Minimum of descriptors for logs and clients; with fewer, a node does not start."""
+"""The minimum number of file descriptors for logs and client connections. With fewer, a node does not start."""
 
 LINKS_MIN = 32
-"""Minimum of descriptors for other nodes, in a cluster."""
+"""The minimum number of file descriptors reserved for connections to other nodes of a cluster."""
 
 LOCALHOST = "localhost"
 LOOPBACKS = ("127.0.0.1", "::1")
 """The addresses of `localhost`."""
 
 CLIENTS = "PLAINTEXT"
-"""The listener that the options configure."""
+"""The name of the client listener that the command-line options configure."""
 
 PARENT_LOOK_S = 0.5
 """Time between two checks of the parent process, if the system does not report its end."""
@@ -126,7 +126,8 @@ def main(argv: list[str], declarations: Declarations | None = None) -> int:
 
 
 def options(argv: list[str]) -> argparse.Namespace:
-    """The options from the command line, else from the environment, else None."""
+    """Parse the command line. An option that is not given takes the value of its ODRADEK_* environment variable, or
+    else None."""
     parser = OneLine(prog="odradek serve", description="Run a broker until SIGINT or SIGTERM.", allow_abbrev=False)
     warn_of_repeats(parser)
 
@@ -185,7 +186,7 @@ def options(argv: list[str]) -> argparse.Namespace:
 
 
 def serve(args: argparse.Namespace, create: Callable[[str, bool], None] | None = None) -> int:
-    """Claim the addresses and the directory, run the node, and release both."""
+    """Bind the listeners and lock the data directory, run the node, and then release both. Returns the exit code."""
     if args.exit_with_parent:
         end_with_parent()
     busy_poll_us = _number(args.busy_poll_us, "--busy-poll-us", 10_000)
@@ -470,7 +471,8 @@ def _attach_bucket(hub: Hub, config: BrokerConfig) -> None:
 
 
 def _directory_to_remove(owned: str, path: str) -> str:
-    """What to remove when the owner has ended: its directory if the data is in it, otherwise the data."""
+    """Return the directory to remove once the process that owns the node has ended: `owned` if the data directory
+    `path` is inside it, and otherwise `path`."""
     inside = os.path.commonpath((os.path.realpath(owned), os.path.realpath(path))) == os.path.realpath(owned)
     return owned if inside else path
 
@@ -483,7 +485,8 @@ def _configuration(args: argparse.Namespace) -> BrokerConfig:
 
 
 def properties_of(args: argparse.Namespace) -> dict[str, str]:
-    """The file's properties, overridden by the variables of `--env`, and these by the options."""
+    """Return the properties of the config file, overridden by the environment variables if `--env` is given, and then
+    by the command-line options."""
     properties: dict[str, str] = {}
     if args.config is not None:
         try:

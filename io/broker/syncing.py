@@ -27,8 +27,11 @@ SYNCS_AT_ONCE = 8
 """The number of parallel syncs. The file system then commits its own journal once for several files."""
 
 PIECE_BYTES = 1 << 20
-"""Before a background sync, large files go to the disk in such pieces, one at a time.  If all their bytes were in the
-disk's queue at once, commits would wait behind them, and the hub's appends for the locks of these files."""
+"""Before a background sync, a large file is written back to the disk in pieces of this size, one at a time.
+
+If all of its bytes were in the disk's queue at once, commits would wait behind them, and the hub's appends would wait
+for the lock of the file.
+"""
 
 PASSES = 3
 """How often the files are written back in pieces, since they grow meanwhile. The sync writes what is left."""
@@ -105,7 +108,7 @@ class Syncer:
         self._counting = Lock()
 
     def submit(self, jobs: list[Job]) -> None:
-        """Queue jobs.  The thread starts with the first."""
+        """Queue jobs for the thread, which is started at the first call."""
         assert jobs
         if self.thread is None:
             self.thread = Thread(target=self._run, name=self.name, daemon=True)
@@ -168,7 +171,8 @@ class Syncer:
                 self.finished.append((job, ""))
 
     def _sync(self, jobs: list[SyncJob]) -> str:
-        """Sync each file and each directory of a group once.  If one fails, the whole group fails."""
+        """Sync each file and directory that these jobs name, once each. Returns '' or the errno name of a failure,
+        which fails all of the jobs."""
         files = {job.file: None for job in jobs if job.file is not None}
         for _ in range(PASSES if self.paced else 0):
             for file in files:
@@ -198,7 +202,8 @@ class Syncer:
         return self._sync_fd(file.fd, file.lock, system.sync_file)
 
     def _sync_fd(self, fd: int, lock: Lock, sync: Callable[[int], None]) -> str:
-        """Sync once, and never again after a failure: the kernel reports a lost write only once.
+        """Sync a descriptor, and return '' on success or "EIO" on failure. After a failure nothing is synced again,
+        because the kernel reports a lost write only once.
 
         The lock prevents the other thread from seeing the success of a later sync before it sees the failure.
         """

@@ -81,7 +81,7 @@ def status_text(description: Described) -> str:
 
 
 def _status(quorum: Quorum) -> list[tuple[str, str]]:
-    """The lines of `kafka-metadata-quorum describe --status`."""
+    """Return the (label, value) pairs that `kafka-metadata-quorum describe --status` prints."""
     ends = [max(0, voter.end) for voter in quorum.voters]
     leader = _leader(quorum)
     last = min(quorum.voters, key=lambda voter: voter.end, default=None)

@@ -58,8 +58,10 @@ NEED_UNIX = (
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Run one subcommand; returns its exit code (2: the command line was invalid).  Without `argv`, the command is all
-    that this process does."""
+    """Run one subcommand, and return its exit code, which is 2 for an invalid command line.
+
+    If `argv` is None, the arguments come from `sys.argv`, and the command assumes that it has the process to itself.
+    """
     own_process = argv is None
     argv = sys.argv[1:] if argv is None else argv
     argv = command_first(argv) or argv
@@ -99,7 +101,8 @@ def main(argv: list[str] | None = None) -> int:
 
 
 def _use_build(directory: str | None) -> bool:
-    """Use the modules of `odradek compile`, if a directory is given.  Returns False after an error message."""
+    """Switch to the modules that `odradek compile` built in `directory`, if one is given. If they are unusable, print
+    an error and return False."""
     if directory:
         from odradek.io.broker import compiled  # noqa: PLC0415 - start-up time
 

@@ -89,7 +89,8 @@ class Output:
         """A hook that is called when a group member begins to read at these positions."""
 
     def write(self, chunks: Sequence[Chunk]) -> None:
-        """Print records; `done` has the offsets after those that were passed to the operating system."""
+        """Print the records of `chunks`. For each partition, `done` is set to the offset after the last record that was
+        passed to the operating system."""
         for partition, records, next_offset in chunks:
             taken = records[: self.left]
             self.left -= len(taken)
@@ -175,13 +176,14 @@ def read_alone(connected: Client, order: Order, output: Output) -> None:
 
 
 def complain(fetcher: Fetcher) -> None:
-    """Report records that had been deleted before they were read."""
+    """Print a warning for the records that were skipped because they had been deleted before they could be read."""
     while fetcher.skipped:
         print(f"odradek: {fetcher.skipped.pop(0)}", file=sys.stderr)
 
 
 def places_of(connected: Client, order: Order) -> list[TopicPartition]:
-    """The requested partitions."""
+    """Return the partitions to read: those that the command line names, or else all partitions of its topics. Raises
+    `Usage` for a partition that does not exist."""
     requested = []
     for name, topic in connected.topics(order.topics).items():
         existing = [partition.number for partition in topic.partitions]
@@ -193,7 +195,7 @@ def places_of(connected: Client, order: Order) -> list[TopicPartition]:
 
 
 def positions_of(connected: Client, order: Order, places: Sequence[TopicPartition]) -> dict[TopicPartition, int]:
-    """Where to begin in each partition."""
+    """Return the offset at which to begin reading in each partition."""
     begin = order.begin
     if begin.kind == AT:
         return dict.fromkeys(places, begin.number)

@@ -22,7 +22,8 @@ from odradek.io.tools.moments import START, Moment
 
 RESET = "share.auto.offset.reset"
 WRITE_BYTES = 64 * 1024
-"""Records are written, and then count as accepted, in portions of about this size."""
+"""Records are printed in portions of about this many bytes. The records of a portion count as accepted once it has been
+written."""
 
 
 def set_beginning(connected: Client, group: str, topics: tuple[str, ...], begin: Moment | None) -> None:

@@ -50,7 +50,7 @@ def format_directory(argv: list[str]) -> int:
 
 
 def format_as(args: argparse.Namespace) -> int:
-    """Format a directory as the options of `add_options` say."""
+    """Format a data directory according to the parsed options that `add_options` defines. Returns the exit code."""
     config = configuration(args.config)
     drawn = new_identity(Random(os.urandom(32)))
     identity = drawn._replace(cluster_id=args.cluster_id or drawn.cluster_id, users=_users(args))
@@ -130,7 +130,8 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def _check_levels(args: argparse.Namespace, config: BrokerConfig, voters: VoterSet | None) -> None:
-    """Refuse the levels that Kafka refuses, and warn of each that the cluster will not have."""
+    """Reject the requested feature levels that Kafka would reject, and print a warning for each requested level that
+    the cluster will not have."""
     wanted = dict(map(kafka_releases.feature_level, args.feature))
     if args.release_version is not None:
         if kafka_releases.METADATA in wanted:
@@ -185,7 +186,7 @@ def _format(claim: DataDir, identity: Identity, voters: VoterSet | None, args: a
 
 
 def _voters(args: argparse.Namespace, config: BrokerConfig, identity: Identity) -> VoterSet | None:
-    """The voters to write into the directory; None if it contains none."""
+    """Return the initial voter set to write into the data directory, or None if none is to be written."""
     controls = CONTROLLER_ROLE in config.process_roles
     if config.controller_quorum_voters and (args.standalone or args.initial_controllers):
         raise Usage("controller.quorum.voters names the voters already: remove it, or --standalone, …")

@@ -53,7 +53,8 @@ class BadFormat(ValueError):
 
 
 class Field(NamedTuple):
-    """A field of a format; `encoding` is "" for unchanged bytes."""
+    """One % field of a format. `letter` selects the part of the record, and `encoding` is "" if its bytes are printed
+    unchanged."""
 
     letter: str
     encoding: str
@@ -63,7 +64,8 @@ Part = bytes | Field
 
 
 def parse(text: str) -> tuple[Part, ...]:
-    """The parts of a format; adjacent text is one part.  Raises `BadFormat`."""
+    """Split a format into fields and literal text. Adjacent literal text is merged into one part. Raises
+    `BadFormat`."""
     parts: list[Part] = []
     literal = bytearray()
     at = 0
@@ -89,7 +91,8 @@ def parse(text: str) -> tuple[Part, ...]:
 
 
 def literal(text: str) -> bytes:
-    """Text with escapes but without fields, for a separator.  Raises `BadFormat`."""
+    """Return the bytes of a separator, in which escape sequences are expanded but % has no special meaning. Raises
+    `BadFormat`."""
     parts = parse(text.replace("%", "%%"))
     assert all(isinstance(part, bytes) for part in parts)
     return b"".join([part for part in parts if isinstance(part, bytes)])
@@ -130,7 +133,8 @@ Printer = Callable[[TopicPartition, Record], bytes]
 
 
 def printer(text: str, null: bytes = b"") -> Printer:
-    """A function that prints one record; `null` is printed for a key or value that is null.  Raises `BadFormat`."""
+    """Compile a format into a function that returns the output for one record. `null` is the output for a null key or
+    value. Raises `BadFormat`."""
     parts = parse(text)
     if parts == (Field("v", ""), b"\n"):
         return ValueLines(null)
@@ -149,7 +153,7 @@ class ValueLines:
 
 
 def printed(show: Printer, place: TopicPartition, records: Sequence[Record]) -> bytes:
-    """What `show` prints for all the records."""
+    """Return the output of the printer `show` for all of the records, concatenated."""
     if isinstance(show, ValueLines) and isinstance(records, RecordColumns):
         null = show.null
         return b"\n".join([null if value is None else value for value in records.values] + [b""])

@@ -33,7 +33,8 @@ FEATURES = {
     "share.version": (28, 31),
     "streams.version": (29,),
 }
-"""For each level of a feature, from 1 on: the `metadata.version` from which a new cluster of Kafka has it."""
+"""Maps each feature to one `metadata.version` for each of its levels, starting at level 1. From that version on, a new
+Kafka cluster has the level."""
 
 NEEDS = {("eligible.leader.replicas.version", 1): 23}
 """The `metadata.version` that a level of a feature needs."""

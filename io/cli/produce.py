@@ -131,7 +131,11 @@ class _Targets:
         self._new: dict[str, bool] = {}
 
     def prepare(self, topic: str, source: str | None, partition: int) -> None:
-        """`source` is the topic that the input names; it may be one of another cluster."""
+        """Make sure that `topic` has the partition to be written to, adding partitions if the topic is new. Raises
+        `Failed` otherwise.
+
+        `source` is the topic that the input record names, which may belong to another cluster.
+        """
         if topic not in self._new:
             found = self._client.find_topics([topic, source or topic])
             error, model = found.errors.get(topic), found.succeeded.get(source or topic)
@@ -241,7 +245,8 @@ Decode = Callable[[bytes], bytes]
 
 
 def _reader(chosen: argparse.Namespace) -> tuple[Read, Callable[[], Decode]]:
-    """The function that reads records, and the decoder for the bytes of each file."""
+    """Return the function that parses records from the input, and a factory for the decoder of each input file's
+    bytes."""
     if chosen.json or chosen.format == "json":
         if chosen.separator is not None:
             raise Usage("-K works only with lines, not with JSON")
@@ -262,7 +267,10 @@ def _reader(chosen: argparse.Namespace) -> tuple[Read, Callable[[], Decode]]:
 
 
 def _delivery_printer(chosen: argparse.Namespace) -> Callable[[Delivery], None] | None:
-    """The function that prints each delivery; None unless it was requested, or a user types the lines."""
+    """Return the function that prints the result of each produced record, or None if nothing is to be printed.
+
+    Results are printed if an option requests them, or if a user types the input at a terminal.
+    """
     text = chosen.output
     if text is None:
         if not chosen.verbose and (chosen.files or sys.stdin is None or not sys.stdin.isatty()):
@@ -293,8 +301,8 @@ def _opened(stack: ExitStack, name: str) -> BinaryIO:
 
 
 def source_of(file: BinaryIO, producer: Producer, decode: Decode) -> Source:
-    """The file as a source.  When no input is available for a moment, the records so far are written: a pipe may be
-    slow."""
+    """Wrap an input file as a `Source`. Whenever no input is available for a moment, the producer is flushed, because a
+    pipe may be slow."""
     number = file.fileno()
 
     def idle() -> None:

@@ -43,7 +43,7 @@ class Progress:
         sys.stderr.flush()
 
     def end(self) -> None:
-        """Remove the progress line; if there was one, print a last line."""
+        """Replace the progress line with a final summary. Does nothing if no progress was ever shown."""
         if not self._shown:
             return
         self._shown = False

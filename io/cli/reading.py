@@ -81,7 +81,8 @@ class Source:
                 return None
 
     def line_runs(self) -> Iterator[list[bytes]]:
-        """The remaining lines without their newlines, as many at a time as have been read."""
+        """Yield the remaining lines without their newlines, in lists. Each list holds the complete lines that have been
+        read so far."""
         while not self.is_empty():
             first = self.until(b"\n")
             if first is None:
@@ -141,7 +142,8 @@ class LineFormat:
 
     @property
     def is_text(self) -> bool:
-        """Whether records are lines, not bytes of a known size or up to the end of the stream."""
+        """Whether each record of this format is a line of text, as opposed to bytes of a given size or bytes up to the
+        end of the stream."""
         end = self.parts[-1]
         sized = any(isinstance(part, Field) and part.letter in SIZED.values() for part in self.parts)
         return isinstance(end, bytes) and end.endswith(b"\n") and not sized

@@ -46,7 +46,7 @@ def main(argv: list[str]) -> int:
 
 
 def sql(argv: list[str]) -> int:
-    """`sql [STATEMENTS]`."""
+    """Parse the arguments of `odradek sql [STATEMENTS]`, and run the statements. Returns the exit code."""
     parser = Parser("odradek sql", "Query topics with SQL: a topic is a table.", EXAMPLES)
     parser.add_argument("text", nargs="?", metavar="STATEMENTS", help="DuckDB's SQL (standard input, or a prompt)")
     text = "from how many records of a topic the columns of JSON are taken (1000)"
@@ -111,7 +111,7 @@ def _decoders(args: argparse.Namespace) -> "dict[str, Decoders]":
 
 
 def chosen_decoder(chosen: argparse.Namespace) -> "RecordDecoder | None":
-    """None if no registry is named."""
+    """Return a record decoder that uses the schema registry named in the options, or None if they name none."""
     if not chosen.registry:
         return None
     require("registry", "--registry")
@@ -129,7 +129,8 @@ def _standard_input() -> str:
 
 
 def _show(session: "Session", text: str, output: str) -> None:
-    """A table is aligned page by page, so that a long result streams."""
+    """Run the SQL statements in `text`, and print their results in the format `output`. A table is aligned page by
+    page, so that a long result can be streamed."""
     for statement in session.statements(text):
         csv = CsvRows()
         for number, (columns, cells) in enumerate(session.run(statement, as_json=output == "json")):
@@ -149,7 +150,8 @@ def _show(session: "Session", text: str, output: str) -> None:
 
 
 def _distinct(columns: list[str]) -> list[str]:
-    """An object cannot have a name twice: the second `id` becomes `id_1`."""
+    """Return the column names made unique, because a JSON object cannot have a name twice. For example, a second `id`
+    becomes `id_1`."""
     names: list[str] = []
     for column in columns:
         name, number = column, 0

@@ -22,7 +22,7 @@ WORD = re.compile(r'"[^"\s]*|\w+')
 
 
 def converse(session: Session, show: Callable[[str], None]) -> None:
-    """Read statements and `show` their results, until the input ends."""
+    """Run the interactive prompt: read statements and pass each to `show`, until the input ends."""
     rows = session.database.execute("select keyword_name, keyword_category from duckdb_keywords()").fetchall()
     reserved = [word for word, category in rows if category == "reserved"]
     topics = session.topics()
@@ -55,7 +55,8 @@ def converse(session: Session, show: Callable[[str], None]) -> None:
 
 
 def _history() -> History:
-    """Only the user may read the file: statements hold values of records."""
+    """Return the history of the prompt, kept in a file or, if that cannot be created, in memory. Only the user may read
+    the file, because statements can contain values of records."""
     try:
         path = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state") / "odradek/sql-history"
         path.parent.mkdir(parents=True, exist_ok=True)

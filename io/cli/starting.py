@@ -16,7 +16,7 @@ from odradek.io.tools.populate import populate
 
 
 def start_options(parser: argparse.ArgumentParser, announces: bool = True) -> None:
-    """Add `--init`, `--exit-with-parent` and `--ready-json`."""
+    """Add the options `--init` and `--exit-with-parent`, and also `--ready-json` if `announces` is true."""
     add = parser.add_argument
     add("--init", metavar="FILE", help="create the topics, schemas and records of this file [KAFKA_CREATE_TOPICS]")
     add("--exit-with-parent", action="store_true", help="stop when the process that started this one ends")
@@ -73,6 +73,6 @@ def _encode(declared: Declared, url: str) -> None:
 
 
 def ready_json(brokers: Broker | Cluster, **urls: str) -> str:
-    """The line of `--ready-json`, with the fields that `serve` prints."""
+    """Return the JSON line that `--ready-json` prints. It has the same fields as that of `odradek serve`."""
     cluster_id = brokers.cluster_id if isinstance(brokers, Cluster) else brokers.ready_line.rpartition(" ")[2]
     return ready_line(brokers.bootstrap_servers, cluster_id, **urls)

@@ -41,7 +41,7 @@ WAIT_S_MIN = 2.0
 purpose."""
 
 _clients: deque[Client] = deque(maxlen=8)
-"""The last clients that the running command has made, in any thread."""
+"""The clients that the running command created most recently, in any thread."""
 
 _command_lines: deque[argparse.Namespace] = deque(maxlen=1)
 """The parsed command line from which the last of these clients was made."""
@@ -274,7 +274,8 @@ def pair(text: str) -> tuple[str, str]:
 
 
 def verbs(prog: str, summary: str, table: Mapping[str, tuple[Callable[[list[str]], int], str]], argv: list[str]) -> int:
-    """Run the verb that is the first of `argv`."""
+    """Run the verb (subcommand) that the first word of `argv` names, and return its exit code. `table` maps each verb
+    to its function and its help text."""
     argv = command_first(argv)
     name = argv[0] if argv else "--help"
     if name in ("-h", "--help", "help"):
@@ -317,7 +318,8 @@ def _terminated(number: int, frame: object) -> NoReturn:
 
 
 def _explained(command: Callable[[list[str]], int], argv: Sequence[str]) -> int:
-    """Run the command; if it fails because the cluster does, add the cause to its error."""
+    """Run the command and return its exit code. If it fails because of a problem in the cluster, add that cause to its
+    error message."""
     _clients.clear()
     _command_lines.clear()
     try:
@@ -354,7 +356,7 @@ def _run(command: Callable[[list[str]], int], argv: Sequence[str]) -> int:
 
 
 def _is_closed_pipe(error: OSError) -> bool:
-    """Windows reports a write to a closed pipe as EINVAL."""
+    """Whether the error comes from writing to a closed pipe. Windows reports that as EINVAL."""
     return isinstance(error, BrokenPipeError) or (not UNIX and error.errno == errno.EINVAL and not error.filename)
 
 

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 ENDPOINT_CONTROLLERS = 2
 PATIENCE_S = 30.0
-"""For how long an operation is retried."""
+"""How long a failing operation is retried, in seconds."""
 
 WHO_TIMEOUT_S = 10.0
 """The timeout of Metadata and FindCoordinator requests. It is short, because any other broker can respond too."""
@@ -33,7 +33,7 @@ K = TypeVar("K")
 
 
 class TopicPartition(NamedTuple):
-    """One partition, by the topic's name: as users name it, and as offsets are committed."""
+    """Identifies a partition by its topic's name rather than its id, as users do, and as committed offsets do."""
 
     topic: str
     partition: int
@@ -207,7 +207,8 @@ class Client(AdminMethods):
         return self.retry(lambda: self.cluster(names))
 
     def controller(self) -> Link:
-        """A connection to the controller, or to any broker if none is named: current brokers forward the request."""
+        """Return a connection to the controller, or to any broker if the metadata names no controller. Recent broker
+        versions forward requests to the controller."""
         if self._controller < 0:
             self.cluster(())
         if self._controller in self._nodes:
@@ -215,8 +216,11 @@ class Client(AdminMethods):
         return self.any()
 
     def coordinator(self, group: str, *, transactional: bool = False, separate: bool = False) -> Link:
-        """A connection to the broker that coordinates the group, or the transactional id.  `separate`: while a quota
-        throttles the connection that fetches, use a second one, so that the heartbeats of a member arrive in time."""
+        """Return a connection to the coordinator of a group or, with `transactional`, of the transactional id `group`.
+
+        With `separate`, a second connection is used while a quota throttles the one that fetches, so that a member's
+        heartbeats arrive in time.
+        """
         from odradek.core.wire.membership import FindCoordinatorRequest  # noqa: PLC0415 - start-up time
 
         kind, what = (1, f"transactional id {group}") if transactional else (0, f"group {group}")
@@ -382,8 +386,10 @@ class Client(AdminMethods):
     # -- metadata
 
     def cluster(self, topics: Iterable[str] | None, *, create: bool = False) -> Cluster:
-        """Request the brokers and the named topics (None: all).  `create`: let the broker create missing topics, if its
-        settings allow it."""
+        """Request the metadata of the brokers and of the named topics, or of all topics if `topics` is None.
+
+        With `create`, the broker creates missing topics if its settings allow that.
+        """
         link = self.any()
         if not link.has(MetadataRequest):
             return self._controllers(link)

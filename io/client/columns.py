@@ -27,7 +27,8 @@ NULL = 1
 
 
 class Omitted(Record):
-    """Stands for a record that is too large for the reader: it has the offset and the timestamp, and no content."""
+    """A placeholder for a record that is too large for the reader. It has the record's offset and timestamp, but no
+    content."""
 
     __slots__ = ()
 
@@ -222,7 +223,8 @@ def outline(data: Buffer, at: int, header: Header) -> Omitted:
 
 
 def headers_at(data: Buffer, count: int, at: int, stop: int) -> tuple[RecordHeader, ...]:
-    """The headers that fill a record from `at` up to `stop`.  Raises ValueError or IndexError."""
+    """Parse the `count` headers of a record, which must fill `data` exactly from `at` up to `stop`. Raises ValueError
+    or IndexError."""
     headers: list[RecordHeader] = []
     while len(headers) < count and at < stop:
         name, at = _blob(data, at)

@@ -54,7 +54,7 @@ class ClientError(Exception):
 
 
 class Unreachable(ClientError):
-    """There is no connection, it closed, or no response arrived in time."""
+    """Raised when a connection cannot be opened, when it closes, or when no response arrives in time."""
 
     def __init__(self, text: str, *, retriable: bool = True, uncertain: bool = False) -> None:
         super().__init__(text)
@@ -123,7 +123,8 @@ def code_of(number: int) -> ErrorCode:
 
 
 def check(code: int, what: str, message: str | None = None) -> None:
-    """Raise `ServerError` unless the code is NONE.  `what` is the subject of the request, as the user names it."""
+    """Raise `ServerError` unless the code is NONE. `what` names the subject of the request for the error message, such
+    as "topic orders"."""
     if code != ErrorCode.NONE:
         raise ServerError(code, what, message)
 

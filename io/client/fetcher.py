@@ -36,7 +36,8 @@ FETCH_BYTES_MAX = 16 * 1024 * 1024
 PARTITION_BYTES_MAX = 1024 * 1024
 GLIMPSE_BYTES = 16 * 1024
 POLL_BYTES_MAX = 16 * 1024 * 1024
-"""A poll ends when its records take this much memory; the next one continues with what was fetched."""
+"""A poll returns once its decoded records take this much memory. The next poll continues with the batches that were
+already fetched."""
 
 THROTTLE_CHECK_S = 0.1
 
@@ -210,7 +211,11 @@ class Fetcher:
     def _take_partition(
         self, partition: TopicPartition, response: PartitionData, errors: list[ServerError]
     ) -> list[Chunk]:
-        """Put the batches of a partition into the backlog; with `raw`, pass them on and return their chunk."""
+        """Handle one partition of a fetch response by adding its batches to the backlog that awaits decoding. Retriable
+        errors are added to `errors`.
+
+        With `raw`, the batches are passed on without decoding, and their chunk is returned.
+        """
         if response.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             if not self._moved_into_range(partition):
                 errors.append(ServerError(ErrorCode.OFFSET_NOT_AVAILABLE, f"fetch from {partition}"))

@@ -41,7 +41,7 @@ FRAME_BYTES_MAX = 256 * 1024 * 1024
 """The maximum size of a response; fetches request far less."""
 
 IN_PLACE = range(64 << 10, 8 << 20)
-"""Responses of these sizes are received straight into their buffer."""
+"""A response whose size in bytes is in this range is received directly into its own buffer."""
 
 THROTTLES_AFTERWARDS = 2
 """The version of ApiVersions from which a broker responds at once and throttles afterwards (KIP-219). Older brokers
@@ -159,8 +159,10 @@ class Link:
         return self._decoded(frame, ticket)
 
     def _broken(self, error: OSError, *, sent: bool = False) -> ClientError:
-        """Close the connection after an error of its socket; returns what to raise.  `sent`: a whole request was
-        sent."""
+        """Close the connection after a socket error, and return the exception that the caller should raise.
+
+        `sent` means that a whole request had been sent, so the broker may have executed it.
+        """
         self.close()
         refusal = self._security.refusal(error, self.address) if self._security else None
         if refusal is None and not self._admitted and self.has(NAMES["SaslHandshake"].key):
@@ -192,7 +194,8 @@ class Link:
 
     @property
     def certificate(self) -> tuple[int, int] | None:
-        """When the broker's certificate begins and expires, in seconds since 1970; None without TLS."""
+        """The start and the end of the validity period of the broker's certificate, in seconds since 1970, or None
+        without TLS."""
         return None if self._security is None else self._security.validity(self._socket)
 
     @property

@@ -71,7 +71,7 @@ class GroupMember:
         self._heartbeat_at = 0.0
 
     def join(self) -> tuple[TopicPartition, ...]:
-        """Join, or join again, and return the assigned partitions.  Blocks while other members have to join.
+        """Join or rejoin the group, and return the assigned partitions. Blocks until the other members have joined too.
 
         Errors are retried for as long as the client's timeout allows.
         """

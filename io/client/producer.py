@@ -82,7 +82,7 @@ class _PartitionQueue:
         """The producer id and epoch for this partition alone, after `restart`."""
 
     def restart(self, identity: tuple[int, int]) -> None:
-        """Number the waiting batches from 0, for a new producer id."""
+        """Adopt a new producer id and epoch, and renumber the sequences of the queued batches from 0."""
         self.identity, self.sequence, self.lost = identity, 0, False
         for _ in range(len(self.batches)):
             records = self.batches.popleft().records
@@ -132,7 +132,8 @@ class Producer:
         self._sticky: dict[str, int] = {}
 
     def put(self, topic: str, partition: int | None, record: Record) -> None:
-        """Add one record; with `partition` None, Kafka's partitioner chooses.  May write the collected records."""
+        """Add one record to the pending batches. If `partition` is None, Kafka's default partitioner chooses one. The
+        call may send the records collected so far."""
         size = encoded_size(record)
         queue = self._queue_for(topic, partition, record.key, size)
         queue.open.append(record)
@@ -358,7 +359,7 @@ class Producer:
 
 
 def encoded_size(record: Record) -> int:
-    """At most how many bytes a record takes in a batch without compression."""
+    """Return an upper bound on the bytes that a record takes in an uncompressed batch."""
     size = RECORD_OVERHEAD + len(record.key or b"") + len(record.value or b"")
     for name, value in record.headers:
         size += HEADER_OVERHEAD + len(name) + len(value or b"")

@@ -65,7 +65,8 @@ class Backoff:
         self._pause = PAUSE_S_FIRST
 
     def pause(self) -> bool:
-        """Pause before the next try.  False, at once, when the time is over."""
+        """Sleep before the next attempt, and return True. If the time for retries would run out, return False without
+        sleeping."""
         if self._by is None:
             self._by = monotonic() + self._seconds
         if monotonic() + self._pause > min(self._by, self._deadline.at):

@@ -66,7 +66,8 @@ class ClientSecurity:
         return sock if self._context is None else self._context.wrap_socket(sock, server_hostname=host)
 
     def validity(self, sock: socket.socket) -> tuple[int, int] | None:
-        """When the peer's verified certificate begins and expires, in seconds since 1970."""
+        """Return the start and the end of the validity period of the peer's verified certificate, in seconds since
+        1970, or None if there is no such certificate."""
         certificate = sock.getpeercert() if isinstance(sock, ssl.SSLSocket) else None
         if not certificate:
             return None
@@ -82,7 +83,8 @@ class ClientSecurity:
         return NotAuthenticated(f"TLS with {address} failed: {reason(error)}")
 
     def log_in(self, ask: Callable[[object], object], address: object) -> float:
-        """Log in, if SASL is used; returns after how many seconds to do it again.  Raises `ClientError`."""
+        """Authenticate with SASL, if it is configured, and return the number of seconds after which to re-authenticate.
+        Raises `ClientError`."""
         if self._credentials is None:
             return float("inf")
         try:

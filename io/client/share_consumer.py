@@ -67,8 +67,11 @@ class ShareConsumer:
         return tuple(self._member.assigned)
 
     def at_end(self) -> bool:
-        """Whether no record is available to this member now.  Other members may hold some, or have other partitions.
-        Raises `ClientError` if a partition stays without a member."""
+        """Whether no record is available to this member now. Other members may still hold acquired records, or be
+        assigned other partitions.
+
+        Raises `ClientError` if a partition remains assigned to no member.
+        """
         if not self._member.settled or self._empty_polls < EMPTY_ROUNDS * max(1, self._leader_count):
             return False
         if not self._member.group_has_all():
@@ -76,8 +79,11 @@ class ShareConsumer:
         return self._empty_polls > 0
 
     def poll(self, most: int = RECORDS_MAX) -> Iterator[tuple[TopicPartition, Delivery]]:
-        """Send the acknowledgements, and acquire records, after a wait of at most `wait_ms`.  The records are unpacked
-        as they are taken, until the next poll.  Raises `ClientError` when they cannot be fetched."""
+        """Send the pending acknowledgements, and acquire new records, waiting at most `wait_ms` for them.
+
+        The records are decoded as the caller iterates, which it may do until the next poll. Raises `ClientError` if
+        they cannot be fetched.
+        """
         self.commit()
         try:
             responses = self._fetch(min(most, RECORDS_MAX))

@@ -167,7 +167,7 @@ class _Stream:
 
 
 def _pieces(codec: int, data: memoryview) -> Iterator[Buffer]:
-    """The unpacked bytes.  The package of a codec is imported at its first use."""
+    """Yield the decompressed bytes of `data` in pieces. The package of a codec is imported at its first use."""
     if codec == batches.NONE:
         yield from (data[at : at + PIECE_BYTES] for at in range(0, len(data), PIECE_BYTES))
         return

@@ -35,8 +35,11 @@ def configure(root: Path) -> int:
 
 
 def launch(root: Path) -> int:
-    """Run a node.  A directory that is formatted keeps its cluster id: the module for Go formats it with a random
-    one."""
+    """Run a node with the settings that `configure` wrote.
+
+    A data directory that is already formatted keeps its cluster id, because the Testcontainers module for Go formats it
+    with a random one.
+    """
     config = parse_broker(read_properties(str(root / SETTINGS)))
     cluster_id = image.cluster_id_in(os.environ)
     for name in [name for name in os.environ if name.startswith("KAFKA_") or name == "CLUSTER_ID"]:

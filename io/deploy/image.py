@@ -17,7 +17,8 @@ from odradek.io.main import main
 
 DATA = "var/lib/kafka/data"
 KAFKAS_DATA = ("tmp/kraft-combined-logs", "tmp/kafka-logs")
-"""Where Kafka's image keeps data without `log.dirs`.  They exist here only if a volume is mounted there."""
+"""The directories in which Kafka's image keeps its data if `log.dirs` is not set. In this image they exist only if a
+volume is mounted there."""
 
 MOUNTED = "mnt/shared/config/server.properties"
 BUILT_IN = "opt/kafka/config/server.properties"
@@ -50,7 +51,8 @@ def install(root: Path) -> int:
 
 
 def _install_confluent(root: Path) -> None:
-    """Write the scripts that `confluent` describes.  `bash-config` is read by `sh` too."""
+    """Write the scripts of Confluent's image, which the module `confluent` implements. The script `bash-config` must
+    also work in plain `sh`."""
     home = root / CONFLUENT
     own = shlex.join((sys.executable, "-P", "-m", "odradek.io.deploy.confluent"))
     at, beside = shlex.quote(str(root)), shlex.quote(str(home))

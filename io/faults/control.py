@@ -35,11 +35,11 @@ class Faults:
         self._nodes = nodes
 
     def error(self, code: str | int, *, api: str, **where: Any) -> "Injected":
-        """Reject requests with an error code; they have no effect."""
+        """Add a fault that rejects requests of `api` with an error code. The rejected requests have no effect."""
         return self.add(Fault("error", api=api, error=str(code), **where))
 
     def full(self, **where: Any) -> "Injected":
-        """Reject writes as a node with a full disk does."""
+        """Add a fault that rejects writes, as a node with a full disk does."""
         return self.add(Fault("full", **where))
 
     def clog(self, ms: int, *, way: str = "out", **where: Any) -> "Injected":

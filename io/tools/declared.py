@@ -47,7 +47,8 @@ class Declared(NamedTuple):
 
 
 def read_declared(path: str | None, environment: Mapping[str, str], registry: bool = False) -> Declared:
-    """The file wins over the variable.  `registry`: schemas are allowed.  Raises `Failed`."""
+    """Parse the declarations in the file at `path` and in `KAFKA_CREATE_TOPICS`. The file takes precedence over the
+    variable. Schemas are allowed only if `registry` is true. Raises `Failed`."""
     declared = Declared(_listed(environment), [], [], [])
     for number, line in enumerate(_lines(path) if path else (), 1):
         origin = f"{path}, line {number}"

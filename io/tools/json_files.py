@@ -59,7 +59,8 @@ def _read(path: str) -> tuple[str, Any]:
 
 
 def _line_of(text: str, field: str, index: int) -> int:
-    """The line in which an object of the list begins.  The parser makes objects in the order in which they end."""
+    """Return the line number at which object `index` of the list `field` begins. This relies on the JSON parser
+    creating objects in the order of their closing braces."""
     begins, ended = [], []
     for token in TOKEN.finditer(text):
         if token[0] == "{":

@@ -44,7 +44,7 @@ KCAT_NOTES = ("tstype", "broker", "key_schema_id", "value_schema_id")
 HEADER_FIELDS = ("key", "key_base64", "value", "value_base64")
 
 SPELT_OUT = {code: f"\\u{code:04x}" for code in (*range(0x7F, 0xA0), 0x2028, 0x2029)}
-"""Characters that some readers treat as the end of a line, and terminals as commands."""
+"""The JSON escapes for characters that some programs treat as the end of a line, and terminals as commands."""
 
 _encode = json.JSONEncoder(ensure_ascii=False, separators=(", ", ": ")).encode
 
@@ -83,7 +83,7 @@ class Wanted(NamedTuple):
 
 
 def row_line(fields: Mapping[str, object]) -> str:
-    """One row of a list, with a newline."""
+    """Encode one row of a listing as a line of JSON, with its newline."""
     return _write(dict(fields)) + "\n"
 
 
@@ -93,8 +93,8 @@ def record_line(
     originals: Mapping[str, bytes | None] | None = None,
     nested: Mapping[str, object] | None = None,
 ) -> bytes:
-    """One record with its partition, as UTF-8 with a newline.  `originals` are for `…_original`; `nested` has the
-    JSON that stands in place of the text of "key" or "value"."""
+    """Encode one record and its partition as a line of JSON, in UTF-8 with a newline. `originals` has the bytes for the
+    fields whose names end in `_original`. `nested` has JSON values that replace the text of "key" or "value"."""
     fields: dict[str, object] = {
         "topic": place.topic,
         "partition": place.partition,
@@ -109,7 +109,7 @@ def record_line(
 
 
 def record_content(record: Record) -> dict[str, object]:
-    """The fields for key, value and headers."""
+    """Return the JSON fields for the key, the value and the headers of a record."""
     fields: dict[str, object] = {}
     _put(fields, "key", record.key)
     _put(fields, "value", record.value)
@@ -129,7 +129,8 @@ def record_from(text: bytes) -> Wanted:
 
 
 def parsed(data: bytes, digits: bool = False) -> Any:
-    """The value of UTF-8 encoded JSON; with `digits`, for `record_of`.  Raises `BadLine`."""
+    """Parse UTF-8 encoded JSON. Set `digits` if the result goes to `record_of`: it selects the decoding of numbers that
+    records need. Raises `BadLine`."""
     try:
         text = data.decode()
     except UnicodeDecodeError as error:
@@ -144,7 +145,8 @@ def parsed(data: bytes, digits: bool = False) -> Any:
 
 
 def _no_json(why: str, text: str, at: int) -> BadLine:
-    """What is wrong, with its line and column, and the text there."""
+    """Build the error for invalid JSON at position `at`, with the reason, the line, the column and an excerpt. The
+    error is `Unfinished` if no text follows."""
     column = at - text.rfind("\n", 0, at)
     there = text[at:].partition("\n")[0][:40].rstrip()
     kind = BadLine if text[at:].strip() else Unfinished
@@ -172,7 +174,8 @@ def record_of(fields: Any) -> Wanted:
 
 
 def _from_kcat(fields: dict[str, Any]) -> dict[str, Any]:
-    """kcat lists names and values of headers in turn; its early releases have an object."""
+    """Convert a record in kcat's JSON format to the fields of this module. kcat writes headers as a list of alternating
+    names and values; its early releases write an object."""
     for theirs, ours in KCAT_NAMES.items():
         if theirs in fields and ours in fields:
             raise BadLine(f'use "{ours}" or "{theirs}", not both')

@@ -22,7 +22,8 @@ NAMES = {
 }
 UNITS_MS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000, "w": 7 * 86_400_000}
 SECONDS_BELOW = 100_000_000_000
-"""A plain number below this is in seconds (until the year 5138), from it on in milliseconds (since 1973)."""
+"""A plain number below this is a time in seconds (which reaches the year 5138). Any other is in milliseconds (which
+begins in 1973)."""
 
 
 class BadMoment(ValueError):
@@ -30,7 +31,8 @@ class BadMoment(ValueError):
 
 
 class Moment(NamedTuple):
-    """A position: `kind` and its number, which is an offset, a distance, or milliseconds since the epoch."""
+    """A position in a log. Depending on `kind`, `number` is an offset, a distance from the start or the end, or
+    milliseconds since the epoch."""
 
     kind: str
     number: int = 0

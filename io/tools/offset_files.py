@@ -15,9 +15,12 @@ NUMBER = re.compile(r"[+-]?[0-9]{1,19}")
 
 
 def offsets_file(path: str) -> list[tuple[str, TopicPartition, int]]:
-    """(group, partition, offset) of each line; the group is "" if the line has none.  Empty lines, and a first line
-    with the names of the columns, are skipped.  Raises `Failed` or OSError, also for `t,1,1,234` among lines without a
-    group: its offset has a separator of thousands."""
+    """Parse the file into a (group, partition, offset) for each line; the group is "" if the line has none. Empty lines
+    and a first line with column names are skipped.
+
+    Raises `Failed` or OSError. A line such as `t,1,1,234` among lines without a group is rejected too, because its
+    offset has a thousands separator.
+    """
     try:
         lines = re.split(r"\r\n?|\n", text_of(Path(path).read_bytes()))
     except UnicodeError:

@@ -43,7 +43,9 @@ class IdleGroup(NamedTuple):
 
 
 def require_empty(connected: Client, name: str, share: bool | None = False) -> IdleGroup:
-    """Raises `Failed` if the group has members, or if `share` is wrong about its type; None allows any type."""
+    """Return the state of a group that has no members; a group that does not exist counts as empty. `share` says
+    whether it must be a share group (True), must not be one (False), or may have any type (None). Raises `Failed` if
+    the group has members or the wrong type."""
     try:
         group, kind, positions, _ = group_state(connected, name)
     except ServerError as error:

@@ -4,7 +4,8 @@ from typing import Protocol
 
 
 class Reporter(Protocol):
-    """Takes lines for the user.  `visible` is False if `show` has no effect, so that its text need not be computed."""
+    """The receiver of a tool's messages for the user. `visible` is False if `show` has no effect, so that the caller
+    need not compute its text."""
 
     visible: bool
 
@@ -25,4 +26,4 @@ class Tally(Protocol):
         """Count records and their bytes."""
 
     def end(self) -> None:
-        """No more records follow."""
+        """Report that no more records follow."""

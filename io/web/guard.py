@@ -21,7 +21,7 @@ from odradek.io.web.users import credentials
 
 BODY_WAIT_S = 30.0
 BODIES_MAX = 32
-"""Requests in progress may hold as many bytes as this number of the largest bodies."""
+"""The requests in progress may together hold this many times the maximum body size."""
 
 READING = ("GET", "HEAD", "OPTIONS")
 """The methods that change nothing. Their origin is not checked."""

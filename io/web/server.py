@@ -19,7 +19,7 @@ from odradek.io.web.site import Site
 
 BODY_BYTES_MAX = 1024 * 1024
 CONNECTIONS_MAX = 900
-"""Below the usual limit of 1,024 open files."""
+"""The maximum number of open connections. It is below the usual limit of 1,024 open files."""
 
 HEAD_WAIT_S = 30
 """A connection is closed when it has not sent the head of its next request after this time."""

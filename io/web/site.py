@@ -30,7 +30,7 @@ class Site(NamedTuple):
 
     @property
     def url(self) -> str:
-        """Its URL, with the name of this machine if it listens on every address."""
+        """The URL of the site. It has the host name of this machine if the server listens on every address."""
         host, port = self.sock.getsockname()[:2]
         name = socket.gethostname() if ip_address(host).is_unspecified else host
         return url_of("https" if self.tls else "http", name, port)

@@ -70,8 +70,11 @@ def _leader_again() -> list[Patch]:
 
 
 def _cut_below_the_high_watermark() -> list[Patch]:
-    """Only a leader that lost committed records asks for this cut, and a correct quorum elects none.  So this also
-    makes a leader report a wrong end offset sometimes.  A follower with the safeguard halts then."""
+    """Plant a bug: a follower truncates its log below its high watermark.
+
+    Only a leader that has lost committed records causes such a truncation, and a correct quorum never elects one. So
+    the patch also makes the leader sometimes report a wrong end offset. A follower that has the safeguard then halts.
+    """
     original = leading._where
 
     def where(raft: Any, part: Any) -> Any:
@@ -85,7 +88,8 @@ def _cut_below_the_high_watermark() -> list[Patch]:
 
 
 def _votes_counted_twice() -> list[Patch]:
-    """Votes are a list, not a set: each time a candidate counts them, it adds its own again."""
+    """Plant a bug: votes are kept as a list instead of a set, so a candidate adds its own vote again each time it
+    counts."""
 
     def count(self: Any, voter: Any, granted: bool) -> None:
         number = len(self.granted) + len(self.rejected)
@@ -126,7 +130,7 @@ def _cut_to_the_high_watermark() -> list[Patch]:
 
 
 def _requested_epoch_is_returned() -> list[Patch]:
-    """The leader answers with the requested epoch, even if it has no record of it."""
+    """Plant a bug: the leader responds with the requested leader epoch, even if its log has no record of that epoch."""
 
     def divergence(log: Any, offset: int, last_epoch: int) -> Any:
         if last_epoch == NO_EPOCH or offset < log.start:
@@ -161,7 +165,7 @@ def _high_watermark_before_the_cut() -> list[Patch]:
 
 
 def _empty_epochs_stay() -> list[Patch]:
-    """An epoch that begins where the log is cut is kept."""
+    """Plant a bug: truncation keeps a leader epoch that begins exactly at the new end of the log."""
     original = Epochs.cut_end
     return [Patch(Epochs, "cut_end", lambda self, end: original(self, end + 1))]
 
@@ -188,7 +192,8 @@ def _stale_responses_count() -> list[Patch]:
 
 
 def _fenced_replicas_join() -> list[Patch]:
-    """Also removes the leader's own check for fenced replicas."""
+    """Plant a bug: the controller lets fenced replicas join the ISR. The leader's own check for fenced replicas is
+    removed too."""
     return [Patch(in_sync, "_check_eligible", always(None)), Patch(ReplicaContext, "may_join", always(True))]
 
 
@@ -211,7 +216,8 @@ WRITERS = ("plain", "idempotent", "consumer")
 
 
 def _with_repeated_faults(plan: Plan, every_ms: int, **faults: Options) -> Plan:
-    """A few clients write and read.  These faults replace the drawn ones, and repeat on random nodes."""
+    """Return the plan with its faults replaced by these, which hit a random node about every `every_ms`. A few clients
+    write and read."""
     rng = stream(plan.seed, "restless")
     kept, at_ms = [], 3000
     while at_ms < plan.safety_ms - 2000:
@@ -231,12 +237,12 @@ def _crash(loss_mode: Any) -> Options:
 
 
 def _crashing(plan: Plan) -> Plan:
-    """Nodes die and come back."""
+    """Change the plan so that nodes repeatedly crash or lose power, and restart."""
     return _with_repeated_faults(plan, 2500, kill=_crash(0), power=_crash((2, 9)))
 
 
 def _partitioned(plan: Plan) -> Plan:
-    """Nodes are cut off, one at a time, and some die."""
+    """Change the plan so that one node at a time is isolated from the others, and some nodes are killed."""
     return _with_repeated_faults(plan, 5000, alone={"ms": (2500, 9000), "way": "both"}, kill=_crash(0))
 
 
@@ -253,7 +259,8 @@ def _settings(plan: Plan, **settings: str) -> Plan:
 
 
 def _all_killed(plan: Plan) -> Plan:
-    """All nodes die at once, and come back as soon as they can.  Consumers name the leader epochs that they know of."""
+    """Change the plan so that all nodes are killed at once, and restart immediately. Consumers send the leader epochs
+    that they know."""
     down: Options = {"down_ms": 10, "pending": False, "lag_us": 0, "mood": 0}
     plan = _with_repeated_faults(plan, 60_000, kill=_crash(0))
     return attrs.evolve(
@@ -275,7 +282,8 @@ def _slow_disks(plan: Plan) -> Plan:
 
 
 def _stale_tails(plan: Plan) -> Plan:
-    """Leaders are cut off from the others, not from their clients, and go on writing when another one leads."""
+    """Change the plan so that leaders are isolated from the other nodes but not from their clients, and keep appending
+    after another leader is elected."""
     plan = _with_repeated_faults(plan, 8000, alone={"ms": (4000, 5000), "way": "both"})
     plan = _settings(plan, broker_session_timeout_ms="1500", broker_heartbeat_interval_ms="375")
     return attrs.evolve(
@@ -294,7 +302,7 @@ def _stale_tails(plan: Plan) -> Plan:
 
 
 def _behind(plan: Plan) -> Plan:
-    """A node restarts, and the others die briefly before it has caught up."""
+    """Change the plan so that one node restarts, and the others are killed briefly before it has caught up."""
     first, *others = (node.name for node in plan.nodes)
     away: Options = {"down_ms": 2500, "pending": False, "lag_us": 0, "mood": 0}
     faults = []
@@ -325,7 +333,7 @@ def _coming_back(plan: Plan) -> Plan:
 
 
 def _leaving(plan: Plan) -> Plan:
-    """Nodes stop in order, while clients write."""
+    """Change the plan so that nodes shut down cleanly while clients write."""
     plan = _with_repeated_faults(plan, 2500, stop={})
     return attrs.evolve(
         plan, clients=tuple(attrs.evolve(client, gap_ms=30, ops=10 * client.ops) for client in plan.clients)
@@ -350,8 +358,12 @@ def _moving_leadership(plan: Plan) -> Plan:
 
 
 def _tail_lost(plan: Plan) -> Plan:
-    """In a cluster that is in sync one machine loses what it had not synced, and the others die with it.  All come back
-    soon, so that it leaves the ISR when that is too small already.  Topics have durability `replicated`."""
+    """Change the plan so that, while all replicas are in sync, one machine loses its unsynced data and the other nodes
+    are killed at the same time.
+
+    All restart soon, so that the first node leaves the ISR when the ISR is already too small. Topics have the
+    durability `replicated`.
+    """
     first, second, third = (node.name for node in plan.nodes)
     kept = []
     for at_ms in range(5000, plan.safety_ms - 7000, 7000):

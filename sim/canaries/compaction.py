@@ -55,7 +55,7 @@ def _no_horizon() -> list[Patch]:
 
 
 def _swap_not_replayed() -> list[Patch]:
-    """The old files are removed, and recovery still expects them."""
+    """Plant a bug: recovery ignores that compaction has replaced segments, so it expects files that were removed."""
     original = LogPicture.begin
 
     def begin(self: LogPicture, found: Any) -> None:

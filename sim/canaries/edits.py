@@ -56,7 +56,8 @@ def edited(name: str, source: str) -> Iterator[None]:
 
 
 def _codes(outer: CodeType) -> Iterator[CodeType]:
-    """The code of functions and methods.  What is nested in a function changes with it."""
+    """Yield the code objects of a module's functions and methods. Nested functions are not yielded, because they are
+    replaced with their enclosing function."""
     for code in outer.co_consts:
         if isinstance(code, CodeType) and not code.co_name.startswith("<"):
             if code.co_flags & inspect.CO_OPTIMIZED:

@@ -94,8 +94,9 @@ class CanaryResult(NamedTuple):
 
 
 def plan_of(canary: Canary, seed: str) -> Plan:
-    """The plan for a hunt.  It is within the fault budget, because many checks are off beyond it.  Unless its shape
-    says otherwise, it is not checked against the specifications, which would find the bug before the named checks."""
+    """Return the plan of one run of a hunt. The plan stays within the fault budget, because many checks are disabled
+    beyond it. Unless the canary's `shape` enables that, the run is not checked against the specifications, which would
+    find the bug before the canary's own checks."""
     plan = extended(draw_fixed(seed, within=True, nodes=canary.nodes), canary.workloads)
     return canary.shape(attrs.evolve(plan, tied=False))
 
@@ -126,7 +127,7 @@ def seeds_for(canary: Canary, name: str) -> Iterator[str]:
 
 
 def hunt_once(canary: Canary, name: str) -> HuntResult:
-    """One hunt: try seeds until one of the canary's checks finds it."""
+    """Run one hunt: try seeds until one of the canary's checks finds the bug, or `STEPS_MAX` is exceeded."""
     steps = 0
     remark = ""
     for seed in seeds_for(canary, name):

@@ -18,7 +18,7 @@ SWAPPED: Final[dict[type[ast.cmpop], type[ast.cmpop]]] = {
 }
 EXTREMES: Final = {"min": "max", "max": "min"}
 NOTES: Final = ("note", "label")
-"""Calls that only report."""
+"""The names of the functions whose calls only report something, and do not affect behaviour."""
 
 IF_TRUE, IF_FALSE, IF_EQUAL, ALWAYS = "if_true", "if_false", "if_equal", "always"
 """When a change can matter: by the value of its expression, or if the two sides of its comparison are equal."""

@@ -115,7 +115,8 @@ def _clean_mark_stays() -> list[Patch]:
 
 
 def _unsynced_state_trusted() -> list[Patch]:
-    """A snapshot of producers, epochs and end offsets is trusted although its records were never synced."""
+    """Plant a bug: recovery trusts a snapshot of producers, epochs and end offsets although its records were never
+    synced."""
 
     def _newest_usable_state(self: Any) -> Any:
         return self.picture.states[-1] if self.picture.states else None
@@ -134,7 +135,7 @@ def _epoch_zero_skipped() -> list[Patch]:
 
 
 def _failed_sync_ignored() -> list[Patch]:
-    """A failed sync counts as done, as when an fsync is retried and returns 0."""
+    """Plant a bug: a failed sync counts as successful, as when an fsync is retried and returns 0."""
     original = Store.failed
 
     def failed(self: Any, token: Any, why: str, now: Any, out: Any) -> None:
@@ -162,7 +163,7 @@ def _promised_before_sync() -> list[Patch]:
 
 
 def _death_survived() -> list[Patch]:
-    """A failed write leaves the directory in use."""
+    """Plant a bug: the data directory stays in use after a failed write."""
     return [Patch(Committer, "die", lambda self, why, out: None)]
 
 
@@ -254,7 +255,8 @@ def _fewer_windows() -> list[Patch]:
 
 
 def _longer_memory() -> list[Patch]:
-    """Six batches are remembered instead of five.  Retries of the newest five are recognised as before."""
+    """Patch in a harmless change: one more function call for each batch of a producer. Behaviour stays the same, so no
+    check may fail."""
     original = producers.after
 
     def after(header: Any, last_offset: int, producer: Any) -> Any:
@@ -264,7 +266,7 @@ def _longer_memory() -> list[Patch]:
 
 
 def _sweeps_twice() -> list[Patch]:
-    """Retention looks at every log twice in a row."""
+    """Patch in a harmless change: retention processes every log twice in a row."""
     original = retention.retain
 
     def retain(log: Any, now: Any, high_watermark: int, out: Any) -> None:
@@ -297,7 +299,7 @@ def _crash(loss_mode: int) -> Options:
 
 
 def _stopped_then_cut(plan: Plan) -> Plan:
-    """A clean stop, and a power cut after the restart."""
+    """Change the plan so that the node repeatedly shuts down cleanly, and loses power after its restart."""
     return _repeating(plan, 6000, (0, "stop", {}), (3500, "power", _crash(5)))
 
 
@@ -323,7 +325,8 @@ def _busy_journal(plan: Plan) -> Plan:
 
 
 def _tiny_retention(plan: Plan) -> Plan:
-    """Retention constantly deletes all it can, and the disk syncs slowly: the promised offsets lag behind the log."""
+    """Change the plan so that retention constantly deletes all it can, and the disk syncs slowly. The offsets that are
+    durably recorded then lag behind the log."""
     lives = tuple(
         attrs.evolve(life, config={**life.config, "log.retention.check.interval.ms": "50"})
         for life in plan.nodes[0].lives
@@ -348,7 +351,7 @@ def _tiny_retention(plan: Plan) -> Plan:
 
 
 def _slow_loading(plan: Plan) -> Plan:
-    """Reads that take long, in small pieces: a coordinator is loading for a while."""
+    """Change the plan so that the disk is slow and reads are small, so that a coordinator takes a while to load."""
     lives = tuple(
         attrs.evolve(life, limits={**life.limits, "recovery_read_bytes": 4096}) for life in plan.nodes[0].lives
     )
@@ -429,8 +432,8 @@ def _often_restated(plan: Plan) -> Plan:
 
 
 def _steady_clocks(plan: Plan) -> Plan:
-    """No clock jumps, so the retention time of an offset is known; the coordinator runs long enough to expire
-    offsets."""
+    """Change the plan so that no clock jumps and no process restarts. The retention time of a committed offset is then
+    known, and the coordinator runs long enough to expire offsets."""
     return attrs.evolve(
         plan,
         faults=tuple(fault for fault in plan.faults if fault.kind not in (*ENDINGS, "skew")),

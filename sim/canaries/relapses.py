@@ -245,8 +245,8 @@ def renewed(name: str, plan: Plan, tries: int) -> Plan | None:
 
 
 def review(files: list[Path], tries: int) -> int:
-    """Print for each trace whether it reaches its bug.  One that does not is replaced if one of `tries` variants does.
-    Returns 0 if all with a known bug reach it."""
+    """Print for each trace whether it still reaches its bug. A trace that does not is replaced if one of `tries`
+    variants does. Returns 0 if every trace with a known bug reaches it."""
     worst = OK
     for file in files:
         relapse, plan = RELAPSES.get(file.stem), from_json(file.read_text())

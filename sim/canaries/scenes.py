@@ -31,7 +31,8 @@ from odradek.sim.world.randomness import between, chosen, stream
 CRASH: Final[Options] = {"down_ms": 300, "pending": False, "lag_us": 0, "mood": 0}
 TOPIC: Final = "firm"
 DATA: Final = "*[2-9a-f]*-0/*.log"
-"""The segments of a partition 0, but not those of the metadata, whose topic id is 1."""
+"""A pattern for the segment files of partition 0 of any topic, except those of the metadata log, whose topic id is
+1."""
 EPOCH_BYTE, TIME_BYTE = 14, 34
 """Of the header of a batch.  Its checksum covers only the second."""
 SHORT_TIMEOUTS: Final = {
@@ -96,7 +97,8 @@ class Scene:
 
 
 def _hung_until_the_power_fails(plan: Plan) -> Plan:
-    """Again and again, the disk of the first node hangs for longer than a commit may take, and never catches up."""
+    """Return a plan in which the disk of the first node repeatedly hangs for longer than a commit may take, and the
+    power fails before the disk has caught up."""
     rng, on, faults = stream(plan.seed, "scene"), plan.nodes[0].name, []
     for period_ms in range(4000, plan.safety_ms - 9000, 9000):
         at_ms = period_ms + between(rng, 0, 1000)
@@ -109,7 +111,8 @@ def _hung_until_the_power_fails(plan: Plan) -> Plan:
 
 
 def _misplaced_decision(plan: Plan) -> Plan:
-    """After restarts the metadata log ends with changes of partitions.  A clean stop spares it the scan of recovery."""
+    """Return a plan with a misdirected write in the metadata log, which after restarts ends with changes of partitions.
+    The node then stops cleanly, so that recovery does not scan that log."""
     scene = Scene(plan.seed, 1, 6000)
     scene.client("admin", 50, acts=["create", "grow", "alter"])
     scene.fault(3000, "misdirect", files=f"{METADATA_LOG}/*.log")
@@ -118,7 +121,8 @@ def _misplaced_decision(plan: Plan) -> Plan:
 
 
 def _misplaced_while_a_follower_is_away(plan: Plan) -> Plan:
-    """The first batch that a follower misses is also written over the first one of the leader's file."""
+    """Return a plan in which the first batch that a follower misses is also written, by a misdirected write, over the
+    first batch of the leader's file."""
     scene = Scene(plan.seed, 3, 16_000)
     scene.change(disk={"sector": 4096, "append_us_max": 50, "sync_us_max": 2000})
     scene.configure(recent_batches=1, fetch_trust_ms=100)
@@ -141,7 +145,8 @@ def _flipped_epoch(plan: Plan) -> Plan:
 
 
 def _rebalancing(seed: str, ms: int) -> Scene:
-    """A group that begins many generations, in one segment, on a node that keeps its journal."""
+    """Return a scene in which a group goes through many generations. Its records stay in one segment, and the node does
+    not replace its journal."""
     scene = Scene(seed, 1, ms)
     scene.configure({"offsets.topic.num.partitions": "1", "offsets.topic.segment.bytes": "1048576"})
     scene.configure(journal_bytes_max=1 << 26, checkpoint_bytes_max=1 << 28)
@@ -159,7 +164,8 @@ def _rebalancing(seed: str, ms: int) -> Scene:
 
 
 def _damaged_journal_and_log(plan: Plan) -> Plan:
-    """The journal loses its proof of the records of a group, and one of these is damaged too."""
+    """Return a plan that damages the journal frames that prove a group's records durable, and one of these records
+    too."""
     scene = _rebalancing(plan.seed, 12_000)
     for _ in range(6):
         scene.aimed(5000, "generation begun", 50_000, "flip_rest", files=JOURNALS)
@@ -169,7 +175,8 @@ def _damaged_journal_and_log(plan: Plan) -> Plan:
 
 
 def _damaged_new_journal_and_log(plan: Plan) -> Plan:
-    """After a restart the journal has little more than its first frame.  That and a record of a group are damaged."""
+    """Return a plan that damages the journal right after a restart, when it has little more than its first frame, and
+    also a record of a group."""
     scene = _rebalancing(plan.seed, 7000)
     scene.configure(certificate_ms=500, direct_sync_files=8)
     scene.aimed(3000, "generation begun", 50_000, "kill", down_ms=10)
@@ -181,7 +188,8 @@ def _damaged_new_journal_and_log(plan: Plan) -> Plan:
 
 
 def _damaged_while_it_joins(plan: Plan) -> Plan:
-    """A follower returns, and finds damage while its leader's request to add it to the ISR is on its way."""
+    """Return a plan in which a follower restarts, and finds damage while its leader's request to add it to the ISR is
+    in flight."""
     scene = Scene(plan.seed, 3, 14_000)
     scene.change(net={"delay_us_min": 20_000, "delay_us_max": 60_000, "cuts": False})
     scene.configure(
@@ -201,7 +209,8 @@ def _damaged_while_it_joins(plan: Plan) -> Plan:
 
 
 def _damaged_beside_a_lost_disk(plan: Plan) -> Plan:
-    """One replica loses its disk, and the others find damage before the controller knows of that."""
+    """Return a plan in which one replica loses its disk, and the others find damage before the controller learns of
+    that loss."""
     scene = Scene(plan.seed, 3, 12_000)
     scene.configure({"log.scrub.interval.ms": "1000", "broker.session.timeout.ms": "4000"})
     scene.configure({"min.insync.replicas": "1"})
@@ -215,8 +224,8 @@ def _damaged_beside_a_lost_disk(plan: Plan) -> Plan:
 
 
 def _damaged_in_an_old_segment(plan: Plan) -> Plan:
-    """A leader is cut off, and takes records that are never committed.  Recovery ends at damage in its first segment,
-    and the replica is copied into files of the same names."""
+    """Return a plan in which an isolated leader appends records that are never committed. Its recovery then stops at
+    damage in its first segment, and the log is replicated again into files with the same names."""
     scene = Scene(plan.seed, 3, 10_000, 3, {"segment.bytes": "1024"})
     scene.configure(journal_bytes_max=1 << 26, checkpoint_bytes_max=1 << 28, direct_sync_files=8)
     for _ in range(3):
@@ -236,8 +245,12 @@ def _removals_on_a_slow_disk(plan: Plan) -> Plan:
 
 
 def _torn_before_a_swap(plan: Plan) -> Plan:
-    """The power fails while the journal has two frames that are not synced: one with records, and one with a pass of
-    compaction.  Each pass merges the copies of the one before.  With large sectors a frame often survives whole."""
+    """Return a plan in which the power fails while the journal has two unsynced frames: one with records, and one that
+    records a compaction pass.
+
+    Each pass merges the segments that the previous pass wrote. The sectors are large, so that a frame often survives
+    whole.
+    """
     scene = Scene(plan.seed, 1, 14_000)
     config = {"durability": "sync", "cleanup.policy": "compact", "segment.bytes": "1024"}
     scene.change(topics=(TopicPlan(name=TABLE[0], partitions=1, config=config),), workloads=("compaction",))
@@ -253,8 +266,8 @@ def _torn_before_a_swap(plan: Plan) -> Plan:
 
 
 def _removals_behind_a_slow_sync(plan: Plan) -> Plan:
-    """Only the frame that records a pass of retention is synced slowly.  Meanwhile a batch makes a new journal due,
-    which describes one log in each frame.  The power fails before it has described all."""
+    """Return a plan in which only the journal frame that records a retention pass is synced slowly. Meanwhile a batch
+    triggers a new journal, which describes one log per frame. The power fails before it has described all logs."""
     topic = {"segment.bytes": "1024", "retention.bytes": "1", "file.delete.delay.ms": "0"}
     scene = Scene(plan.seed, 1, 4000, 10, topic)
     scene.change(disk={"sector": 512, "append_us_max": 5, "sync_us_max": 20_000})
@@ -268,7 +281,8 @@ def _removals_behind_a_slow_sync(plan: Plan) -> Plan:
 
 
 def _start_beyond_the_files(plan: Plan) -> Plan:
-    """A power cut takes from a follower the batch in whose middle its log starts, and leaves it earlier ones."""
+    """Return a plan in which a follower's log start offset is in the middle of a batch, and a power cut loses that
+    batch but keeps earlier ones."""
     scene = Scene(plan.seed, 3, 7000, 3, {"durability": "replicated", "retention.bytes": "1048576"})
     scene.configure({"log.retention.check.interval.ms": "60000"})
     scene.client("plain", 100, ops=25, records_max=20, pad_max=0)
@@ -282,7 +296,8 @@ def _start_beyond_the_files(plan: Plan) -> Plan:
 
 
 def _torn_and_then_full(plan: Plan) -> Plan:
-    """The power tears a frame, the next process finds no room for its journal, and is killed."""
+    """Return a plan in which a power cut tears a journal frame. The next process finds no disk space for its journal,
+    and is killed."""
     scene = Scene(plan.seed, 1, 9000, partitions=40)
     scene.change(disk={"sector": 512, "append_us_max": 50, "sync_us_max": 30_000})
     scene.configure(direct_sync_files=0, journal_range_bytes_max=1 << 20)
@@ -295,7 +310,8 @@ def _torn_and_then_full(plan: Plan) -> Plan:
 
 
 def _full_behind_a_deletion(plan: Plan) -> Plan:
-    """A follower returns after the leader's start has moved into a batch, and its disk has no room for that batch."""
+    """Return a plan in which a follower restarts after the leader's log start offset has moved into the middle of a
+    batch, and the follower's disk has no space for that batch."""
     scene = Scene(plan.seed, 3, 7000, 3, {"retention.bytes": "1048576"})
     scene.client("plain", 50, ops=30, start_ms=2000, records_max=20, pad_max=100)
     scene.client("consumer", 100, ops=40)
@@ -322,8 +338,9 @@ def _lookups_on_a_full_disk(plan: Plan) -> Plan:
 
 
 def _starts_far_from_the_index(plan: Plan) -> Plan:
-    """Each partition starts in a closed segment, several reads behind an entry of its index.  After a restart the final
-    reader fetches them together, and the cache holds one index."""
+    """Return a plan in which the log start offset of each partition is in a closed segment, several reads after an
+    index entry. After a restart, the final reader fetches all partitions together, while the cache holds only one
+    index."""
     topic = {"segment.bytes": "4096", "index.interval.bytes": "2048", "retention.bytes": "1048576"}
     scene = Scene(plan.seed, 1, 5000, 4, topic)
     scene.configure(index_bytes_total=1, recovery_read_bytes=256)
@@ -335,7 +352,8 @@ def _starts_far_from_the_index(plan: Plan) -> Plan:
 
 
 def _leaders_cut_off(plan: Plan) -> Plan:
-    """Clients still reach a leader that the other nodes have replaced, and often ask a new node for the leader."""
+    """Return a plan in which clients still reach a leader that the other nodes have replaced, and often request
+    metadata from a different node."""
     scene = Scene(plan.seed, 3, 14_000, 3)
     scene.configure({"broker.session.timeout.ms": "1500"})
     for _ in range(3):
@@ -348,8 +366,9 @@ def _leaders_cut_off(plan: Plan) -> Plan:
 
 
 def _backlog_without_a_session(plan: Plan) -> Plan:
-    """After the kills n1 leads both partitions.  Every batch exceeds the limit of a follower's fetch, so the backlog of
-    the first partition lasts far longer than the producer of the second may take."""
+    """Return a plan in which n1 leads both partitions after the other brokers were killed. Every batch exceeds the size
+    limit of a follower's fetch, so the backlog of the first partition lasts far longer than the producer of the second
+    may wait."""
     scene = _controlled_by_n4(plan.seed, 6000, 2)
     scene.change(net={"delay_us_min": 20_000, "delay_us_max": 21_000, "cuts": False}, liveness_ms=2000)
     scene.configure({"replica.fetch.max.bytes": "1", "replica.lag.time.max.ms": "30000"}, fetch_session_partitions=1)
@@ -361,7 +380,8 @@ def _backlog_without_a_session(plan: Plan) -> Plan:
 
 
 def _returned_to_unchecked_metadata(plan: Plan) -> Plan:
-    """A broker has missed many pieces of the metadata log.  The check of a piece is trusted for a few round trips."""
+    """Return a plan in which a broker restarts after it has missed many chunks of the metadata log. The integrity check
+    of a chunk stays valid for only a few round trips."""
     scene = _controlled_by_n4(plan.seed, 5000)
     scene.change(net={"delay_us_min": 40_000, "delay_us_max": 41_000, "cuts": False})
     scene.configure(recovery_read_bytes=128, fetch_trust_ms=300)
@@ -371,7 +391,8 @@ def _returned_to_unchecked_metadata(plan: Plan) -> Plan:
 
 
 def _raised_while_the_isr_shrinks(plan: Plan) -> Plan:
-    """The disk of a follower hangs, and then the leader's: it learns no more metadata, and asks for a smaller ISR."""
+    """Return a plan in which the disk of a follower hangs, and then that of the leader. The leader learns no more
+    metadata, and requests a smaller ISR."""
     scene = _controlled_by_n4(plan.seed, 14_000)
     scene.change(workloads=("insync",))
     scene.configure({"replica.lag.time.max.ms": "400", "replica.fetch.wait.max.ms": "50"})
@@ -389,7 +410,8 @@ def _raised_while_the_isr_shrinks(plan: Plan) -> Plan:
 
 
 def _killed_while_registering(plan: Plan) -> Plan:
-    """What a killed process has sent arrives after its successor has registered."""
+    """Return a plan in which the registration request of a killed process arrives after its successor has
+    registered."""
     scene = Scene(plan.seed, 3, 16_000)
     scene.change(tied=True)
     for at_ms in scene.times(4000, 4000):
@@ -405,7 +427,7 @@ def _voters(seed: str, ms: int) -> Scene:
 
 
 def _controlled_by_n4(seed: str, ms: int, partitions: int = 1) -> Scene:
-    """Three brokers and one dedicated controller, so that a fault can tell them apart."""
+    """Return a scene with three brokers and the dedicated controller n4, so that a fault can hit either role alone."""
     scene = Scene(seed, 3, ms, partitions)
     scene.plan = dedicated(scene.plan, 1, scene.rng)
     scene.configure({"controller.quorum.fetch.timeout.ms": "9000"})
@@ -413,7 +435,8 @@ def _controlled_by_n4(seed: str, ms: int, partitions: int = 1) -> Scene:
 
 
 def _expired_while_one_broker_runs(plan: Plan) -> Plan:
-    """All brokers end, and one returns: too few to commit.  Its records are in the bucket too, and expire."""
+    """Return a plan in which all brokers go down and only one restarts, which is too few to commit. Its records are
+    also in the bucket of tiered storage, and expire."""
     config = {ENABLE: "true", "durability": "sync", "min.insync.replicas": "2", "segment.bytes": "1024"}
     config |= {"retention.ms": "6000", "retention.bytes": "1048576"}
     scene = _controlled_by_n4(plan.seed, 12_000)
@@ -429,8 +452,8 @@ def _expired_while_one_broker_runs(plan: Plan) -> Plan:
 
 
 def _moved_while_both_replicas_are_away(plan: Plan) -> Plan:
-    """One broker loses its disk, and returns first.  Another is fenced before it.  Some partitions have just
-    these two, and get a third meanwhile."""
+    """Return a plan in which one broker loses its disk, a second is fenced before it, and the first restarts first.
+    Some partitions have only these two replicas, and get a third while both are down."""
     scene = _controlled_by_n4(plan.seed, 12_000)
     scene.change(topics=(attrs.evolve(scene.plan.topics[0], partitions=3),))
     scene.configure({"min.insync.replicas": "1"})
@@ -443,8 +466,11 @@ def _moved_while_both_replicas_are_away(plan: Plan) -> Plan:
 
 
 def _stopped_while_another_returns(plan: Plan) -> Plan:
-    """A fenced broker sends a heartbeat between the two of a leader that shuts down.  The controller's disk hangs, so
-    the unfencing is not committed; the broker's disk hangs, so it does not learn of the shutdown."""
+    """Return a plan in which a fenced broker sends a heartbeat between the two heartbeats of a leader that shuts down.
+
+    The controller's disk hangs, so the unfencing is not committed. The broker's disk hangs too, so it does not learn of
+    the shutdown.
+    """
     scene = _controlled_by_n4(plan.seed, 7000)
     scene.change(tied=True)
     scene.fault(3000, "pause", "n3", ms=2500)
@@ -456,8 +482,11 @@ def _stopped_while_another_returns(plan: Plan) -> Plan:
 
 
 def _damaged_behind_old_metadata(plan: Plan) -> Plan:
-    """n3 returns in neither the ISR nor the ELR, and loses its link to the controller.  It joins the ISR, n2 leaves it,
-    and n3 finds damage: it leaves for the ELR.  The first kill of n2 makes sure that n1 leads."""
+    """Return a plan in which a broker with stale metadata finds damage.
+
+    n3 restarts outside both the ISR and the ELR, and loses its link to the controller. It joins the ISR, and n2 leaves
+    it. Then n3 finds damage, and moves from the ISR to the ELR. The first kill of n2 makes sure that n1 leads.
+    """
     scene = _controlled_by_n4(plan.seed, 10_000)
     scene.configure({"log.scrub.interval.ms": "1000", "broker.session.timeout.ms": "9000"})
     scene.client("plain", 50, ops=15)
@@ -470,8 +499,11 @@ def _damaged_behind_old_metadata(plan: Plan) -> Plan:
 
 
 def _unfenced_behind_old_metadata(plan: Plan) -> Plan:
-    """n1 is the coordinator, and alone in the ISR.  It is fenced, the others return and take commits, and it is
-    unfenced.  Its disk hangs, so it learns none of this.  Then the client reaches only n1."""
+    """Return a plan in which a client reaches a deposed group coordinator that has stale metadata.
+
+    n1 is the coordinator, and alone in the ISR. It is fenced, the other brokers restart and accept offset commits, and
+    n1 is unfenced. Its disk hangs, so it learns none of this. Then the client can reach only n1.
+    """
     scene = _controlled_by_n4(plan.seed, 9000)
     scene.configure({"offsets.topic.num.partitions": "1"})
     scene.client("committer", 50, steady=True, keeps_ms=0, visited=False, script=["commit", *["look"] * 7])
@@ -485,8 +517,11 @@ def _unfenced_behind_old_metadata(plan: Plan) -> Plan:
 
 
 def _coordinator_cut_off(plan: Plan, moves: bool) -> Plan:
-    """n1 is the coordinator, alone in the ISR, and loses its connections.  The others return and take commits.  Then
-    the client reaches only n1.  With `moves` the partition often has two replicas, and later gets the third."""
+    """Return a plan in which n1, the group coordinator and the only member of the ISR, loses its connections. The other
+    brokers restart and accept offset commits. Then the client can reach only n1.
+
+    With `moves`, the partition often has two replicas, and later gets the third.
+    """
     scene = _controlled_by_n4(plan.seed, 9000)
     scene.configure({"offsets.topic.num.partitions": "1", "broker.session.timeout.ms": "15000"})
     scene.client("committer", 50, steady=True, keeps_ms=0, visited=False, script=["commit", *["look"] * 7])
@@ -502,8 +537,8 @@ def _coordinator_cut_off(plan: Plan, moves: bool) -> Plan:
 
 
 def _elected_again_while_writing(plan: Plan) -> Plan:
-    """n1 is alone in the ISR, and only its last append hangs.  It is fenced and elected again, and the others return
-    and fetch, before that append is complete."""
+    """Return a plan in which n1 is alone in the ISR, and only its last append hangs. Before that append completes, n1
+    is fenced and elected again, and the other brokers restart and fetch."""
     scene = _controlled_by_n4(plan.seed, 9000)
     scene.change(liveness_ms=5000)
     scene.client("plain", 1, ops=1, start_ms=3000, acks=1)
@@ -517,7 +552,8 @@ def _elected_again_while_writing(plan: Plan) -> Plan:
 
 
 def _stopped_while_creating(plan: Plan) -> Plan:
-    """The node is asked to stop while it syncs a new topic.  Its slow disk leaves the client time to ask for it."""
+    """Return a plan in which the node is told to shut down while it syncs a new topic. Its slow disk leaves the client
+    time to send a request about that topic."""
     scene = Scene(plan.seed, 1, 12_000)
     scene.change(disk={"sector": 512, "append_us_max": 50, "sync_us_max": 100_000})
     scene.client("admin", 10, ops=300, acts=["create", "delete", "look", "look"])
@@ -539,7 +575,8 @@ def _stopped_while_fetching_a_snapshot(plan: Plan) -> Plan:
 
 
 def _killed_while_voters_change(plan: Plan) -> Plan:
-    """The removal of a voter reaches the leader's disk, and no other.  The first voter is rarely the last."""
+    """Return a plan in which the power fails when the removal of a voter has reached only the leader's disk. The
+    initial voter is rarely the one that remains in the end."""
     scene = _voters(plan.seed, 30_000)
     scene.change(clients=(), voters=("n1",))
     scene.configure(metadata_snapshot_bytes=1 << 26)

@@ -23,7 +23,8 @@ TIERED: Final = {"remote.storage.enable": "true", "local.retention.bytes": "0", 
 
 
 def _eager(kinds: str, fault: str, tied: bool, described_ms: int, plan: Plan) -> Plan:
-    """A short run in which records leave the disks at once, with only these kinds of clients and of faults."""
+    """Return a short plan in which tiered records are deleted from the local disks at once. It has only the given kinds
+    of clients and of faults."""
     unsynced = {"durability": "replicated", "segment.bytes": "1000000", "local.retention.bytes": "-2"}
     own = {"loose": unsynced if fault == "power" else {}, "brief": {"retention.bytes": "2048"}}
     topics = [

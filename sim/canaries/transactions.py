@@ -47,7 +47,8 @@ def _verified_too_early() -> list[Patch]:
 
 
 def _repeated_marker_refused() -> list[Patch]:
-    """There are two safeguards: the coordinator also takes this refusal as success."""
+    """Plant a bug: a partition refuses a repeated transaction marker. A second safeguard, that the coordinator treats
+    this refusal as success, is removed too."""
 
     def check_marker(marker: Any, producer: Any) -> None:
         if producer is not None and marker.bumped and marker.epoch == producer.epoch:
@@ -58,7 +59,8 @@ def _repeated_marker_refused() -> list[Patch]:
 
 
 def _refused_state_kept() -> list[Patch]:
-    """The log refuses a record at once, or undoes it later."""
+    """Plant a bug: the transaction coordinator keeps its state in memory although the log refused the record at once,
+    or undid it later."""
     original = ShardHost.load
 
     def load(self: Any, now: Any, out: Any) -> None:
@@ -73,7 +75,7 @@ def _timeout_keeps_the_epoch() -> list[Patch]:
 
 
 def _read_beyond_the_stable_offset() -> list[Patch]:
-    """A fetch below the last stable offset reads on to the high watermark."""
+    """Plant a bug: a fetch that begins below the last stable offset reads on to the high watermark."""
     original = checked.read
     return [Patch(checked, "read", lambda log, first, size, _, *more: original(log, first, size, log.acked_end, *more))]
 
@@ -83,7 +85,7 @@ def _offsets_of_any_generation() -> list[Patch]:
 
 
 def _offsets_applied_late() -> list[Patch]:
-    """A marker has its effect on the group when the next offsets arrive."""
+    """Plant a bug: a transaction marker takes effect on the group only when the next offset commit arrives."""
     end_txn, commit = Shard.end_txn, Shard.commit
     late: dict[Shard, list[Any]] = {}
 
@@ -145,7 +147,8 @@ SAFETY_MS: Final = 12_000
 def focused(
     plan: Plan, kinds: tuple[str, ...] = transactions.KINDS, fault: str = "", tied: bool = False, **options: Any
 ) -> Plan:
-    """A short plan with only these kinds of clients, busy and with these options, and with one kind of fault."""
+    """Return a short plan that has only busy clients of these `kinds`, with these `options`, and at most one kind of
+    fault."""
     rng = stream(plan.seed, "focused")
     clients = [
         attrs.evolve(client, gap_ms=100, ops=10_000, options=client.options | CALM | options)
@@ -172,7 +175,8 @@ def focused(
 
 
 def _racing(plan: Plan) -> Plan:
-    """Batches arrive while their transactions are aborted, and one message may take longer than a whole abort."""
+    """Change the plan so that batches arrive while their transactions are being aborted. One message may be delayed for
+    longer than a whole abort takes."""
     plan = focused(
         plan, ("source",), tied=True, dialect="v1", delays=1.0, delayed="Produce", delivers=1.0, gives_up=1.0
     )
@@ -182,7 +186,8 @@ def _racing(plan: Plan) -> Plan:
 
 
 def _evicted(plan: Plan) -> Plan:
-    """Copiers stall for longer than their sessions, and for less than their transactions may take."""
+    """Change the plan so that the clients of the kind "copier" stall for longer than their session timeout, but for
+    less than their transaction timeout."""
     topics = [[topic.name, topic.partitions] for topic in plan.topics if topic.name == INPUT]
     group: Options = {"group": GROUP, "instance": "", "session_ms": 500, "rebalance_ms": 500, "vanish": 0.0}
     plan = focused(

@@ -66,7 +66,8 @@ def _observers_campaign() -> list[Patch]:
 
 
 def _busy(plan: Plan, gap_ms: int, **faults: Options) -> Plan:
-    """Voters change all the time, disks are slow, and one of these faults comes every other second."""
+    """Change the plan so that the voters change constantly, disks are slow, and one of these faults occurs every two
+    seconds."""
     rng = stream(plan.seed, "busy")
     planned = []
     for at_ms in range(4000, SAFETY_MS - 1000, 2000):
@@ -98,7 +99,7 @@ def _restless(plan: Plan) -> Plan:
 
 
 def _disks_lost(plan: Plan) -> Plan:
-    """A voter that lost its disk is replaced only late."""
+    """Change the plan so that voters lose their disks, and are replaced only after a delay."""
     return _busy(plan, 3000, kill=CRASH, wipe={"down_ms": (10, 300)})
 
 

@@ -27,7 +27,8 @@ from odradek.sim.world.disk import Disk
 from odradek.sim.world.host import Host
 
 COMPARED_EVERY: Final = 20
-"""Steps of a node between two checks of its logs.  Committed records stay, so a later check misses nothing."""
+"""The number of a node's steps between two checks of its logs. Committed records never change, so a later check misses
+nothing."""
 
 POSITION: Final = itemgetter(1)
 
@@ -54,7 +55,7 @@ class LogCursor:
         self.next = 0
 
     def fresh(self, log: Log, disk: Disk, upto: int) -> Iterator[Header]:
-        """The whole batches below `upto` that have not been read."""
+        """Yield the headers of the whole batches below offset `upto` that this cursor has not read yet."""
         for segment in log.segments:
             file = disk.files.get(segment.file) if segment.base >= self.segment else None
             if file is None or file.cache is None:
@@ -96,7 +97,7 @@ class Agreement:
         self.committed: dict[str, dict[int, Committed]] = {}
         self.cursors: dict[tuple[str, str], LogCursor] = {}
         self.leads: dict[tuple[str, int], tuple[str, int]] = {}
-        """By log and epoch: the leader, and which of its processes."""
+        """By log and leader epoch: the node that led, and the number of its process."""
         self.newest: dict[str, int] = {}
         """By log, the newest epoch that had a leader."""
         self.high_watermarks: dict[str, int] = {}
@@ -114,13 +115,13 @@ class Agreement:
         later, although another replica still had them."""
 
     def began(self, host: Host) -> None:
-        """A process started."""
+        """Forget the state of the node's previous process, because a new one has started."""
         self.roles.pop(host.name, None)
         self.under_min_isr.pop(host.name, None)
         self.cursors = {key: cursor for key, cursor in self.cursors.items() if key[0] != host.name}
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        """A node took a step."""
+        """Check the node's leaders and logs after one of its steps."""
         if host.node is None:
             return
         self._successions(host.name, host.lives, host.node)
@@ -132,7 +133,8 @@ class Agreement:
                 )
 
     def dies(self, host: Host, power: bool) -> None:
-        """A process is about to die."""
+        """Record the high watermarks of a process that is about to die. Unless the power fails, also compare its
+        committed records one last time."""
         for log_name, high_watermark in self.marks[host.name].high_watermarks.items() if host.node is not None else ():
             if log_name not in self.lossy_logs:
                 self.high_watermarks[log_name] = max(self.high_watermarks.get(log_name, 0), high_watermark)

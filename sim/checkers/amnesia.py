@@ -24,27 +24,30 @@ class Amnesia:
     def __init__(self) -> None:
         self.happened = False
         self.stood: dict[str, list[tuple[str, int, bool]]] = {}
-        """By node: each log, its durable end and whether it had files, when its last process ended."""
+        """By node: the name, the durable end offset and whether it had files, for each log at the end of the node's
+        last process."""
         self.recovering: dict[str, set[str]] = {}
-        """Nodes that started on a damaged disk and have not opened their logs, and their notes."""
+        """The nodes that started on a damaged disk and have not opened their logs yet, each with the texts of the notes
+        that it has emitted since."""
 
     def dies(self, host: Host) -> None:
-        """A process is about to die."""
+        """Record the durable end of each log of a process that is about to die."""
         if host.node is not None and host.node.life.stage in AMONG_NODES:
             logs = host.node.store.logs
             self.stood[host.name] = [(name, log.durable, bool(log.segments)) for name, log in logs.items()]
 
     def wiped(self, host: Host) -> None:
-        """A node lost its disk."""
+        """Forget the logs of a node that has lost its disk."""
         self.stood.pop(host.name, None)
 
     def began(self, host: Host) -> None:
-        """A process started."""
+        """Add the node to `recovering` if its new process starts on a damaged disk."""
         if any(file.corruptions for file in host.disk.files.values()):
             self.recovering.setdefault(host.name, set())
 
     def stepped(self, host: Host, effects: list[ef.Effect]) -> None:
-        """A node that is `recovering` took a step."""
+        """Observe a step of a node in `recovering`. Once its logs are open, check whether one has become shorter
+        without the node noticing."""
         assert host.node is not None
         notes = self.recovering[host.name]
         notes.update([effect.text for effect in effects if type(effect) is ef.Note])

@@ -85,7 +85,7 @@ class Atomicity:
         """By transactional id: when the newest initialized producer had sent its request."""
 
     def damaged(self) -> None:
-        """A fault beyond the budget strikes."""
+        """Record that a fault beyond the fault budget has occurred, and detach the witness."""
         self.beyond, self.witness = True, None
 
     def broken(self, rule: str, what: str) -> None:
@@ -120,7 +120,7 @@ class Atomicity:
     # What readers received -------------------------------------------------------------------------------------------
 
     def read(self, partition: NamedPartition, offset: int, text: str) -> None:
-        """A record was read at read_committed."""
+        """Check a record that a consumer read with the isolation level read_committed."""
         txn = self.writers.get((partition, text))
         if txn is None:
             raise Violation("Phantom", f"{text} was read from {partition} at {offset}, and never sent there")

@@ -47,13 +47,14 @@ class Changes:
 
     def __init__(self) -> None:
         self.tied: Callable[[str], bool] = lambda log: False
-        """Whether the replica of a log may be compared with a specification, now or later."""
+        """Returns, for the name of a log, whether its replica may be checked against a specification, now or later."""
         self.node_changed = False
         """Whether the last step changed the node's stage, its metadata, or which replicas and logs it has."""
         self.replicas: list[Replica] = []
         """The replicas that the last step changed; all replicas if `node_changed` is true."""
         self.appended: list[str] = []
-        """The logs to which the last step appended.  Their replicas count as changed, whatever they show."""
+        """The logs to which the last step appended. Their replicas count as changed even if their state looks the
+        same."""
         self.logs_without_replica: list[Log] = []
         """The logs without a replica, such as that of the metadata.  They are not compared."""
         self._node_state: tuple[object, ...] = ()

@@ -33,7 +33,7 @@ class ClusterChecks:
         self.in_sync = InSync()
 
     def began(self, host: Host) -> None:
-        """A process started."""
+        """Notify each checker that a process has started."""
         self.steps.setdefault(host.name, 0)
         self.amnesia.began(host)
         self.agreement.began(host)
@@ -41,7 +41,7 @@ class ClusterChecks:
         self.standstill.began(host)
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        """A node took a step."""
+        """Run the checks after a step of a node. They end once a node has lost data that it could not notice."""
         node, name = host.node, host.name
         assert node is not None
         if self.amnesia.happened:
@@ -67,7 +67,7 @@ class ClusterChecks:
             self.in_sync.stepped(host, event, effects)
 
     def dies(self, host: Host, power: bool) -> None:
-        """A process is about to die."""
+        """Notify the checkers that a process is about to die."""
         self.amnesia.dies(host)
         if not self.amnesia.happened:
             self.agreement.dies(host, power)

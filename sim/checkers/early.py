@@ -87,7 +87,7 @@ class Early:
         self.topics = {topic.name: topic.config for topic in plan.topics}
         self.processes: dict[str, Process] = {}
         self.starts: dict[str, int] = {}
-        """By log, the highest start that a leader had."""
+        """By log, the highest log start offset that any leader has had."""
         self.since: dict[tuple[object, ...], Moment] = {}
         """When a transaction, or a state of a transactional id, was first seen on any node."""
         self.judges: dict[str, Callable[[Host, Node, Process, Any], None]] = {
@@ -100,14 +100,14 @@ class Early:
         }
 
     def began(self, host: Host) -> None:
-        """A process started."""
+        """Reset what was observed of the node, because a new process has started."""
         self.processes[host.name] = Process()
 
     def dies(self, host: Host, power: bool) -> None:
         """Do nothing: the timers of a process end with the process."""
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        """Judge the notes of a step by what was seen before it."""
+        """Check that each action that the notes of a step report was justified by the state before the step."""
         node, marks, seen = host.node, self.marks[host.name], self.processes[host.name]
         if node is None:
             return
@@ -172,7 +172,8 @@ class Early:
                     self.since.setdefault(_period(name, entry), now)
 
     def _passed_ms(self, host: Host, seen: Process, name: str, entry: TxnEntry) -> int:
-        """The most time that a node can have counted in this period of an id, by either of its clocks."""
+        """Return an upper bound for the time that a node can have measured, by either of its clocks, since a
+        transactional id entered its current period (see `_period`)."""
         since = self.since.get(_period(name, entry)) or Moment(self.world.now, entry.updated)
         wall = max(host.now.wall, self.world.now // MS + seen.ahead_ms)
         return max(wall - since.wall, (self.world.now - since.true) // MS) + SLACK_MS
@@ -279,7 +280,8 @@ def _ended(node: Node, name: str, ends: Callable[[TxnEntry | None], bool]) -> Tx
 
 
 def _period(name: str, entry: TxnEntry) -> tuple[object, ...]:
-    """Identifies an open transaction, or the last update of an id, on all nodes."""
+    """Return a key that identifies, on all nodes, the open transaction of a transactional id, or otherwise its last
+    update."""
     if entry.state is TxnState.ONGOING:
         return (name, entry.producer_id, entry.epoch, entry.started)
     return (name, entry.updated)

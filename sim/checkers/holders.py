@@ -39,7 +39,8 @@ class Holders:
         self.converged = False
 
     def given(self, grant: Grant, partitions: Collection[NamedPartition]) -> None:
-        """A client begins to read those of these partitions that it does not have."""
+        """Record that a client was assigned these partitions, and check its ownership. Partitions that it already holds
+        are unchanged."""
         own = self.held[grant.client]
         for partition in [partition for partition in partitions if partition not in own]:
             own[partition] = self.world.now
@@ -72,7 +73,8 @@ class Holders:
                 raise Violation("NoDoubleOwnership", f"{client} and {other} may both read {both} for {left // MS} ms")
 
     def overtaken(self, client: str, epoch: int) -> list[NamedPartition]:
-        """The partitions that a client has not given up, though another has got them since, in a later epoch."""
+        """Return the partitions that a client has not released, although another client has since been assigned them in
+        a later epoch."""
         last = [(partition, at, self.grants[partition]) for partition, at in self.held[client].items()]
         return [
             partition for partition, at, it in last if it.client != client and it.epoch > epoch and it.requested_at > at

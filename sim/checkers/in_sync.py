@@ -17,7 +17,7 @@ class InSync:
         self.members: dict[tuple[str, int], frozenset[str]] = {}
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        """A node took a step, and may now have the newest metadata."""
+        """Update the ISRs after a step of a node, if that node now has the newest metadata."""
         node = host.node
         if node is None or node.stage not in AMONG_NODES:
             return

@@ -33,7 +33,7 @@ class Lags:
         """The time before which no log can exceed its bound unless it changes."""
 
     def stepped(self, host: Host, store: Store, changes: Changes) -> None:
-        """Check the logs that may have changed, or all if a bound may have passed."""
+        """Check the logs that the step may have changed, or all logs if a flush deadline may have passed."""
         full = store.committer.fullness.full
         if host.mono > self.due or full:
             logs, self.due = store.logs, 0 if full else NEVER * MS

@@ -55,7 +55,7 @@ class PendingWork:
         self.repairs = Repairs(host.name)
         self.next_look: Instant = 0
         self.calm_at: Instant = 0
-        """When the journal has made up for the frames that a full disk refused."""
+        """The time by which the journal must have caught up on the frames that a full disk refused."""
         self.probed_at: Instant | None = None
         """When the node last probed for free space, while the disk is full."""
         self.expired: dict[tuple[object, ...], Instant] = {}
@@ -64,7 +64,8 @@ class PendingWork:
         self.segments: dict[Log, list[Segment]] = {}
         """The segments of each log at the last inspection."""
         self.leftovers: dict[FileName, tuple[Instant, int]] = {}
-        """Files that no log has any more: when each must be gone, and the generation of its log."""
+        """The files that no longer belong to a log, each with the deadline for its removal and the generation of its
+        log."""
         self.waiting: dict[Log, None] = {}
         self.idle: tuple[Instant, str] | None = None
         """Since when an operation has been waiting although the disk is idle, and a description of that operation."""
@@ -79,7 +80,7 @@ class Late:
         self.pending: dict[str, PendingWork] = {}
 
     def began(self, host: Host) -> None:
-        """A process started."""
+        """Reset the pending work of the node, because a new process has started."""
         self.pending[host.name] = PendingWork(host)
 
     def dies(self, host: Host, power: bool) -> None:

@@ -43,14 +43,14 @@ class Leaders:
         """The leadership checks that were decided but still open at the last call of `look`."""
 
     def isr_noted(self, fields: Any, now: Instant) -> None:
-        """An ISR was requested, or refused."""
+        """Record that a change of an ISR was requested or refused, and check that the requested ISR is not empty."""
         partition = (fields["topic"], fields["partition"])
         self.isr_requested_at[partition] = now
         if fields.get("wanted") == ():
             raise Violation("IsrRequestSound", f"{self.name} requests an empty ISR for {partition}")
 
     def has_requested_isr(self, leader: Leader, now: Instant) -> bool:
-        """Whether a request for another ISR is open, or was made at this time."""
+        """Return whether the leader has a request to change its ISR in flight, or made one at the time `now`."""
         return bool(leader.followers and leader.followers.proposed_isr) or self._last_isr_request(leader) == now
 
     def _last_isr_request(self, leader: Leader) -> Instant:
@@ -68,7 +68,7 @@ class Leaders:
                     )
 
     def changed(self, leader: Leader) -> None:
-        """A step changed a leader that has followers."""
+        """Check a leader with followers after a step has changed it."""
         if leader.low_watermark_waits:
             self.deleting.setdefault(leader)
         if not leader.catching_up:

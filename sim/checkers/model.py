@@ -91,7 +91,7 @@ class PartitionKnowledge:
     """The largest high watermark that a client has received."""
     start_requested: int = 0
     forgiven: int = 0
-    """Times that a power cut may have taken acknowledged records away."""
+    """The number of power cuts that were allowed to lose acknowledged records of this partition."""
     cuts: int = 0
     """The number of power cuts. Each may have lost what only the leader had written."""
     leaderships: list[Leadership] = attrs.field(factory=list)
@@ -105,7 +105,8 @@ class PartitionKnowledge:
 
 
 class Moment(NamedTuple):
-    """The number of possible losses at the time of a request."""
+    """A partition's counters when a request was sent: the power cuts that may have lost acknowledged records, and all
+    power cuts."""
 
     forgiven: int
     cuts: int
@@ -115,7 +116,7 @@ class Witness(Protocol):
     """Observes the batches of idempotent producers, and the responses."""
 
     def sends(self, partition: NamedPartition, producer_id: int, epoch: int, sequence: int, count: int) -> None:
-        """A batch goes out for the first time."""
+        """Observe a batch that a producer sends for the first time."""
 
     def acknowledged(self, partition: NamedPartition, producer_id: int, epoch: int, sequence: int, base: int) -> None:
         """A client received the base offset of its batch."""
@@ -137,10 +138,11 @@ class Model:
         """By partition, the offset below which clients requested deletion, whatever the response."""
         self.witness: Witness | None = None
         self.leads: dict[tuple[NamedPartition, str], int] = {}
-        """By partition and node, the newest epoch under which the node leads, or said so."""
+        """By partition and node, the newest epoch in which the node has led, or has claimed to lead."""
         self.in_sync: Callable[[NamedPartition, str], bool] = lambda partition, node: True
-        """Whether a node's replica must have deleted what an admin was told is deleted.  One that is fenced need not:
-        its broker is not waited for, and may go on for a while with what it has (KIP-107)."""
+        """Returns whether a node's replica must have deleted the records whose deletion was confirmed to an admin
+        client. A fenced replica need not: DeleteRecords does not wait for its broker, which may keep the records for a
+        while (KIP-107)."""
 
     def expect(self, partition: NamedPartition, survives_power: bool, shrinks: bool, judged: bool) -> None:
         """Register a partition that clients will use."""
@@ -195,7 +197,8 @@ class Model:
                 kept.written[offset] = text
 
     def read(self, partition: NamedPartition, offset: int, text: str, time_ms: int) -> None:
-        """A consumer was given a record."""
+        """Check a record that a consumer received against what was sent, and against what was seen at this offset
+        before."""
         kept = self.partitions[partition]
         sent_to, sent_ms = self.sent.get(text, (None, 0))
         if sent_to != partition:

@@ -17,7 +17,7 @@ class Witness(Protocol):
         """A member received its assignment."""
 
     def committed(self, group: str, member: str, offsets: dict[NamedPartition, int]) -> None:
-        """A member was told that its offsets are committed."""
+        """Observe that a member received a successful response to its offset commit."""
 
 
 class Owners:
@@ -62,8 +62,8 @@ class Owners:
             raise Violation("StaticIdUnique", f"{instance} of {group} is {holder}, {member} was accepted as it too")
 
     def crashed(self) -> None:
-        """A coordinator died, or loads its shard: joins that were not stored are lost, so the previous holder may be
-        valid again."""
+        """Forget the holders of instance ids, because a coordinator has died or is loading its shard. Joins that were
+        not stored are lost, so a previous holder may be valid again."""
         self.holders.clear()
         self.crashed_at = self.world.now
 
@@ -74,7 +74,8 @@ class Owners:
     def given(
         self, group: str, generation: int, member: str, partitions: list[NamedPartition], incarnation: int = 0
     ) -> None:
-        """A member received its partitions."""
+        """Record the assignment of a member, and check that no other member has one of these partitions in the same
+        generation."""
         for partition in partitions:
             owner = self.given_to.setdefault((group, incarnation, generation, partition), member)
             if owner != member:
@@ -107,7 +108,8 @@ class Owners:
             self.unsure.setdefault((group, partition), {})[offset] = None
 
     def known(self, group: str, partitions: list[NamedPartition]) -> dict[NamedPartition, int]:
-        """The acknowledged commits of these partitions, taken before a fetch is sent."""
+        """Return the acknowledged committed offsets of these partitions. A client calls this before it sends an
+        OffsetFetch request."""
         return {
             partition: self.acked[group, partition][1] for partition in partitions if (group, partition) in self.acked
         }

@@ -40,7 +40,7 @@ class Elected(NamedTuple):
 
 
 class Seen(NamedTuple):
-    """A voter after its last step."""
+    """The state of a voter after its last step."""
 
     epoch: int = 0
     high_watermark: int = 0
@@ -63,19 +63,19 @@ class Quorum:
         self.keys: dict[str, ReplicaKey] = {}
         self.seen: dict[str, Seen] = {}
         self.passed: dict[str, object] = {}
-        """By node, a state that was checked, and needs no check while it lasts."""
+        """By node, the last state that passed the checks. They are skipped while the node stays in this state."""
 
     def began(self, host: Host) -> None:
-        """A process started."""
+        """Forget the state of the node's previous process, because a new one has started."""
         self.seen.pop(host.name, None)
         self.passed.pop(host.name, None)
 
     def wiped(self, host: Host) -> None:
-        """A node lost its disk."""
+        """Record that a node has lost its disk, so that none of its metadata log is durable."""
         self.durable[host.name] = 0
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        """A node took a step."""
+        """Check the state of a node in the quorum after one of its steps."""
         node = host.node
         raft = node.broker.metadata.raft if node is not None and node.life.stage in AMONG_NODES else None
         if node is None or raft is None:
@@ -190,8 +190,8 @@ def is_kept(request: VoteRequest, response: VoteResponse, stored: VoteState) -> 
 
 
 def may_vote(raft: Raft) -> bool:
-    """Whether a replica is a voter of the newest set in its log, or of the one before, which holds if the newest is
-    lost: that is possible until the replica knows that it is committed."""
+    """Return whether a replica is in the newest voter set of its log, or in the previous set while it does not know
+    that the newest is committed. Until then the newest set can be lost, and the previous one would apply again."""
     *before, (at, newest) = raft.history.entries
     known = [voter.key for voter in newest.voters]
     if before and at >= raft.high_watermark:

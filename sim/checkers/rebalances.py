@@ -11,10 +11,12 @@ from odradek.core.types import MS, Instant
 from odradek.sim.world import Violation
 
 SLACK_MS = 15_000
-"""Time for joining beyond the rebalance and session timeouts: the initial rebalance delay, and a pause of the node."""
+"""The extra time that the join phase may take beyond the rebalance and session timeouts. It covers the initial
+rebalance delay and a pause of the node."""
 
 SYNC_SLACK_MS = 7_000
-"""Time for syncing beyond the rebalance timeout: a pause of the node, at most six seconds."""
+"""The extra time that the sync phase may take beyond the rebalance timeout. It covers a pause of the node, which lasts
+at most six seconds."""
 
 RebalanceState = tuple[GroupState, int, tuple[str, ...]]
 

@@ -40,7 +40,8 @@ class Recovery:
         """Whether this is a single node, so that no other node can lead these logs."""
         self.at_death: dict[str, LogAtDeath] = {}
         self.served = False
-        """Whether the current process became ready.  One that halts or stops is no longer ready when it dies."""
+        """Whether the current process has ever been ready. This is remembered because a process that halts or stops is
+        no longer ready when it dies."""
 
     def died(self, node: Node | None, disk: Disk, power: bool) -> None:
         """Record the state of every log.  If the process was never ready, keep that of the previous one."""
@@ -83,7 +84,8 @@ class Recovery:
         self.at_death.clear()
 
     def left(self, log: str) -> None:
-        """The replica was given to another node.  It may come back, empty."""
+        """Forget a log whose replica was reassigned to another node. The replica may be assigned to this node again,
+        and is then empty."""
         self.at_death.pop(log, None)
 
     def serves(self, node: Node, disk: Disk) -> None:

@@ -44,7 +44,8 @@ class Replays:
         """The replayed group state and the bytes that gave it, by the log's name and the limit on foreign records."""
 
     def check(self, node: Node, disk: Disk) -> int:
-        """Compare the machines that can be compared now; returns how many."""
+        """Compare the live metadata image and group coordinators with a replay of their logs, wherever that is possible
+        now. Returns the number of comparisons."""
         compared = 0
         metadata = node.broker.metadata
         if metadata.applied == metadata.log.end and (data := whole(metadata.log, disk)) is not None:

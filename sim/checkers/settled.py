@@ -42,8 +42,8 @@ def lagging(hosts: Iterable[Host]) -> dict[tuple[str, str], Offset]:
 
 
 def level(hosts: Iterable[Host]) -> bool:
-    """Whether the cluster has settled, and all nodes have the same records and leader.  Then it can lose any one node,
-    including its vote."""
+    """Return whether the cluster has settled, and all nodes have the same metadata records and quorum leader. The
+    cluster can then lose any one node, including its vote."""
     everyone = list(hosts)
     if unsettled(everyone, ()):
         return False

@@ -21,8 +21,8 @@ from odradek.sim.world.host import Host
 Left = tuple[int, int, int]
 
 ROUNDS_MAX = 20
-"""How often a log may be cut to one offset in one epoch.  A leader with a full disk undoes each attempted append, which
-its followers may already have."""
+"""How often a log may be truncated to the same offset in one epoch. Some repetition is legitimate: a leader with a full
+disk undoes each attempted append, which its followers may already have."""
 
 
 class Standstill:
@@ -33,16 +33,17 @@ class Standstill:
         """The result of the last truncation, by node and log: the log's end, its last epoch, and the leader epoch that
         the follower was in."""
         self.rounds: dict[tuple[str, str], int] = {}
-        """How many cuts in a row had the same result."""
+        """By node and log, how many truncations in a row had the same result."""
         self.applied = -1
         self.image: Image | None = None
 
     def began(self, host: Host) -> None:
-        """A process started."""
+        """Forget the truncations of the node's previous process, because a new one has started."""
         self.left = {key: left for key, left in self.left.items() if key[0] != host.name}
 
     def check(self, name: str, node: Node, changed: list[Replica], effects: list[ef.Effect]) -> None:
-        """A node that serves took a step, which changed these replicas."""
+        """Check for stuck replication after a step of a serving node. `changed` are the replicas that the step
+        changed."""
         metadata = node.broker.metadata
         if metadata.applied > self.applied:
             self.applied, self.image = metadata.applied, metadata.image
@@ -57,7 +58,8 @@ class Standstill:
                 check_resolved(node, replica)
 
     def _cut(self, name: str, node: Node, log_name: str, end: int) -> None:
-        """A follower cut its log, which ended at `end`."""
+        """Record that a follower truncated its log, which had ended at `end`. Raises Violation if repeated truncations
+        make no progress."""
         replica = node.broker.replicas.by_log.get(log_name)
         if replica is None:
             return

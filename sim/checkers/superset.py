@@ -37,7 +37,8 @@ class Superset:
         self.high_watermarks: dict[str, int] = {}
 
     def wiped(self, host: Host) -> None:
-        """A node lost its disk.  It stays in the ISR without records until the controller learns of that."""
+        """Forget the logs of a node that has lost its disk. It stays in the ISR, without records, until the controller
+        learns of the loss."""
         self.logs.pop(host.name, None)
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
@@ -69,7 +70,7 @@ class Superset:
             )
 
     def _moved(self, host: Host, node: Node) -> list[str]:
-        """Logs whose leader is on this node, and has moved its high watermark."""
+        """Return the names of the logs that this node leads, and whose high watermark has moved."""
         self.names[node.broker.config.node_id] = host.name
         self.logs[host.name] = node.store.logs
         marks = self.marks[host.name]

@@ -36,15 +36,16 @@ class Waits:
         """A restart needs no check."""
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        """Other checkers check the steps."""
+        """Do nothing: this checker does not look at single steps."""
 
     def dies(self, host: Host, power: bool) -> None:
-        """Start measuring."""
+        """Begin to measure how long each partition takes to acknowledge a record after this death, if the cluster had
+        settled."""
         self.since = self.world.now
         self.unacknowledged = dict.fromkeys(self.partitions if self.is_settled() else ())
 
     def acked(self, partition: NamedPartition, sent: Instant) -> None:
-        """A record was acknowledged."""
+        """Check the wait of a partition that has acknowledged a record, which was sent at the time `sent`."""
         if partition not in self.unacknowledged or sent < self.since:
             return
         del self.unacknowledged[partition]

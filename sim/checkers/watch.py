@@ -142,13 +142,13 @@ class Watch:
                 recovery.lost()
 
     def damaged(self) -> None:
-        """A fault beyond the budget strikes."""
+        """Notify the checkers that a fault beyond the fault budget has occurred."""
         self.beyond = True
         for recovery in self.recoveries.values():
             recovery.beyond = True
 
     def wiped(self, host: Host) -> None:
-        """A node lost its disk."""
+        """Notify the checkers that a node has lost its disk."""
         self.recoveries[host.name].wiped()
 
     def dies(self, host: Host, power: bool) -> None:

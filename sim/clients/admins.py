@@ -236,7 +236,8 @@ class Admin:
 
 
 def admin(client: Client, model: Model) -> Program:
-    """Perform `ops` random operations; only those that the option `operations` names, if it is given."""
+    """Perform `ops` random admin operations. If the option `acts` is given, only the operations that it names are
+    chosen."""
     administrator = Admin(client, model)
     operations = [
         getattr(administrator, name) for name in client.plan.options.get("acts", ())
@@ -250,7 +251,8 @@ def admin(client: Client, model: Model) -> Program:
 
 
 def setup(client: Client, topics: tuple[TopicPlan, ...]) -> Program:
-    """Create the topics of the plan before other clients start.  At first there are fewer brokers than replicas."""
+    """Create the topics of the plan before other clients start. Requests are retried, because at first fewer brokers
+    are registered than the replication factor needs."""
     for topic in topics:
         while True:
             response = yield from client.request(creation(client, topic))

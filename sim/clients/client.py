@@ -28,7 +28,8 @@ from odradek.sim.world.randomness import between
 
 FINAL_OPS: Final = 15
 SETTLED_TIMEOUT_MS: Final = 30_000
-"""A cluster that has settled answers every request in this time: the default of `request.timeout.ms`."""
+"""A cluster that has settled must respond to every request within this time, which is the default of
+`request.timeout.ms`."""
 QUICK_RETRIES: Final = 20
 BACKOFF_MAX: Final = 32
 """With back-off, the delay doubles after the quick retries of an operation, up to this factor."""
@@ -259,7 +260,7 @@ class Client:
         return node in self.channels and self.login is None
 
     def reached(self, node: str) -> Generator[ClientOperation, Any, bool]:
-        """Whether the client is connected to a node; tries once to connect if it is not."""
+        """Try once to connect and log in to a node, if necessary. Returns whether the client is connected."""
         if node not in self.channels:
             self.activity = f"connecting to {node}"
             if not (yield Connect(node)):

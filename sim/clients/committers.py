@@ -43,7 +43,7 @@ SWEPT_MS: Final = 10_000
 
 VISIT_MS: Final = 1_000
 VISITED: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.NON_EMPTY_GROUP, ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC)
-"""Errors while the member of `visit` still counts as a member."""
+"""The errors that are expected while the member that `visit` created is still in the group."""
 
 SCRIPTED = {"commit": 0.1, "delete": 0.5, "look": 0.9}
 """For each step of a script, the value of the random draw that selects this operation in `committer`."""
@@ -79,7 +79,8 @@ class Committer:
         self.slack_ms = 10 if model.alone else CLOCKS_MS
         self.last = dict.fromkeys(self.partitions, OffsetState(NO_OFFSET))
         self.in_doubt: dict[NamedPartition, list[OffsetState]] = {partition: [] for partition in self.partitions}
-        """Requests without a response: they may still take effect for a while."""
+        """By partition, the results of the requests that got no response. These requests may still take effect for a
+        while."""
         self.commits = 0
         """The number of commits so far. It is also the offset of the latest commit, so offsets are unique."""
         self.empty_since: Instant | None = None

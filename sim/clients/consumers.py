@@ -90,13 +90,13 @@ class Consuming:
         return self.client.history.key(*partition)
 
     def assign(self, from_start: bool) -> None:
-        """Record which partitions are read from now on."""
+        """Record in the history which partitions are read from now on."""
         keys = [self.key(partition) for partition in self.checked_partitions()]
         self.client.history.add("invoke", self.process, "assign", keys, seek_to_beginning=from_start)
         self.client.history.add("ok", self.process, "assign", keys, seek_to_beginning=from_start)
 
     def seek(self) -> None:
-        """Record the current positions."""
+        """Record the current positions in the history, as a seek."""
         value = {str(self.key(partition)): self.positions[partition] for partition in self.checked_partitions()}
         self.client.history.add("invoke", self.process, "seek", value)
         self.client.history.add("ok", self.process, "seek", value)

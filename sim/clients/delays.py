@@ -13,7 +13,7 @@ from odradek.sim.clients.channel import Channel
 from odradek.sim.clients.client import Client
 
 LINGER_MS: Final = 2000
-"""The end of the connection arrives this long after the request."""
+"""The broker sees the connection close this long after the delayed request has arrived."""
 
 
 class Delays:

@@ -48,7 +48,8 @@ class IdempotentProducer:
         """The current producer id and epoch."""
         self.sequences: dict[NamedPartition, int] = {}
         self.known: dict[NamedPartition, int] = {}
-        """Partitions that have taken a batch of this id and epoch, and the offset of the newest."""
+        """The partitions that have accepted a batch of this producer id and epoch, each with the offset of the newest
+        such batch."""
         self.stale: list[Outgoing] = []
         """Batches of older epochs that were given up."""
 
@@ -148,7 +149,7 @@ class IdempotentProducer:
         return True
 
     def _may_forget(self, partition: NamedPartition) -> bool:
-        """Whether records, and with them their producers, may have been deleted."""
+        """Return whether the partition may have lost or deleted records, and with them the state of their producers."""
         expected = self.model.partitions[partition]
         return bool(self.model.beyond or expected.forgiven or expected.shrinks)
 
@@ -157,23 +158,26 @@ class IdempotentProducer:
         ready = [batch for batch in self.stale if batch.partition in self.known]
         if not ready:
             return
-        one, client = ready[0], self.client
-        self.stale.remove(one)
-        newest = self.known[one.partition]
-        node = yield from client.leader(one.partition)
-        since = self.model.moment(one.partition)
-        requests = ((node, self.producing.request(one)),)
+        stale_batch, client = ready[0], self.client
+        self.stale.remove(stale_batch)
+        newest = self.known[stale_batch.partition]
+        node = yield from client.leader(stale_batch.partition)
+        since = self.model.moment(stale_batch.partition)
+        requests = ((node, self.producing.request(stale_batch)),)
         (response,) = yield SendRequests(requests, self.producing.timeout_ms, self.producing.version)
         result = None if response is None else messages.produced(response)
-        if result is None or self._may_forget(one.partition):
+        if result is None or self._may_forget(stale_batch.partition):
             return
         if result.error_code == ErrorCode.INVALID_PRODUCER_EPOCH:
             client.world.count("batches of an old epoch refused")
         elif result.error_code == 0 and result.base_offset < newest:
             # A replaced leader that knows no newer epoch correctly returns the offset of the first attempt.
-            self._acked(one, result.base_offset, since)
+            self._acked(stale_batch, result.base_offset, since)
         elif result.error_code not in RETRIABLE:
-            what = f"{client.name}: {one.producer} wrote {one.texts} to {one.partition} after {self.identity}"
+            what = (
+                f"{client.name}: {stale_batch.producer} wrote {stale_batch.texts} to {stale_batch.partition} "
+                f"after {self.identity}"
+            )
             raise Violation("EpochFence", f"{what}: {ErrorCode(result.error_code).name} at {result.base_offset}")
 
 

@@ -42,7 +42,8 @@ class Round:
         self.open: dict[int, int] = {}
         """By producer, the offset of its open transaction."""
         self.passed: dict[int, None] = {}
-        """Offsets that were open when a stable fetch succeeded: their transactions must have timed out."""
+        """The offsets whose transactions were still open when an OffsetFetch with `require_stable` succeeded. These
+        transactions must have timed out."""
 
     def takes_effect(self, offset: int, written: int) -> None:
         """Record that a commit or a deletion has taken effect. It determines the offset, unless one that was written

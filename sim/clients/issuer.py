@@ -24,7 +24,7 @@ UNSUPPORTED: Final = {
     "x": "eb5mfvncu6xVoGKVzocLBwKb_NstzijZWfKBWxb4F5g",
     "y": "SDradyajxGVdpPv8DhEIqP0XtEimhVQZnEfQj_sQ1Lg",
 }
-"""A key of an algorithm that nodes do not accept: the generator of its curve."""
+"""A public key for an algorithm that nodes do not accept. Its point is the generator of the curve."""
 
 
 def _encoded(data: bytes) -> str:

@@ -27,12 +27,13 @@ from odradek.sim.world import Violation
 from odradek.sim.world.randomness import between
 
 MUTE_MS = 40_000
-"""Longer than a group may wait for a member that never syncs."""
+"""How long a member keeps sending heartbeats without sending SyncGroup. It is longer than a group may wait for such a
+member."""
 
 REJOIN = (ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.ILLEGAL_GENERATION)
 
 EVICTED = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.GROUP_ID_NOT_FOUND)
-"""The member was removed; a commit gets the second code if the empty group was removed too."""
+"""The errors that mean that the member was removed. A commit gets the second one if the empty group was removed too."""
 
 NOT_COMMITTED = frozenset({*REJOIN, *EVICTED, ErrorCode.FENCED_INSTANCE_ID})
 """Errors that guarantee that a commit does not take effect later."""
@@ -162,7 +163,8 @@ class Member:
         )
 
     def _take_over(self, partitions: list[NamedPartition]) -> Generator[ClientOperation, Any, bool]:
-        """Start at the group's committed offsets."""
+        """Fetch the group's committed offsets of these partitions, and begin to read there. Returns whether that
+        succeeded."""
         offsets: dict[NamedPartition, tuple[int, int]] = {}
         known: dict[NamedPartition, int] = {}
         if partitions:

@@ -64,9 +64,9 @@ class Process(ABC):
         self.id, self.epoch = "", 0
         self.node = ""
         self.promise: tuple[str, Instant] = ("", 0)
-        """A coordinator, and until when it will not remove this member."""
+        """The node of a coordinator, and the time until which that coordinator must not remove this member."""
         self.late: tuple[int, list[NamedPartition]] | None = None
-        """An earlier epoch, and partitions of it that the coordinator is known to have taken away."""
+        """An earlier member epoch, and partitions of that epoch which the coordinator is known to have revoked."""
 
     @property
     def held(self) -> list[NamedPartition]:

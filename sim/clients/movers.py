@@ -92,6 +92,6 @@ def _reassign(
 
 
 def _in_progress(client: Client) -> Generator[ClientOperation, Any, bool]:
-    """Whether a reassignment is reported as in progress."""
+    """Return whether a reassignment is in progress. A failed request counts as true."""
     response = yield from client.request(ListPartitionReassignmentsRequest(topics=None))
     return response is None or response.error_code != 0 or bool(response.topics)

@@ -31,7 +31,8 @@ from odradek.sim.world.randomness import between, chosen
 GROUP: Final = "g1"
 PROMOTION_MS: Final = 45_000
 OBSTACLES: Final = ("open transaction", "cannot be copied within delete.retention.ms")
-"""What rightly prevents a planned promotion: a transaction that hangs at the source, and a network that is too slow."""
+"""Parts of the error messages that legitimately prevent a planned promotion: a transaction that hangs at the source,
+and a network that is too slow."""
 
 
 class ReadBack(NamedTuple):

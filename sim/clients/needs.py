@@ -53,7 +53,7 @@ OPEN: Final = frozenset(
     """ApiVersions SaslHandshake SaslAuthenticate DescribeCluster GetTelemetrySubscriptions PushTelemetry
     CreateDelegationToken RenewDelegationToken ExpireDelegationToken DescribeDelegationToken""".split()  # noqa: SIM905
 )
-"""APIs that need no right.  The workload `tampering` judges who may use a token."""
+"""The APIs that need no ACL. The workload `tampering` checks which principals may use a delegation token."""
 
 UNKNOWN: Final = (Form(()),)
 """The forms of an API that `FORMS` does not list."""

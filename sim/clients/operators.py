@@ -33,16 +33,16 @@ PAYLOAD_BYTES: Final = 700
 POLL_MS: Final = 100
 WAIT_MS_MAX: Final = 10_000
 APPLIED_MS: Final = 300
-"""A broker may act on its metadata some steps after it has them."""
+"""How long to wait after the brokers have a metadata change, because they may act on it some steps later."""
 ABANDONED: Final = "scenes of operators that were abandoned"
 
 Exchange = Generator[ClientOperation, Any, Any]
 Settings = Mapping[str, str | None]
-"""The value None removes a setting."""
+"""Changes of settings, by name. The value None removes a setting."""
 
 
 class Abandoned(Exception):
-    """The cluster is not as the scene needs it, or that is unknown."""
+    """The scene is given up, because the cluster is not in the state that it needs, or that state is unknown."""
 
 
 def alteration(kind: int, name: str, settings: Settings) -> configs.IncrementalAlterConfigsRequest:

@@ -88,7 +88,8 @@ class Pipeline:
         limits: messages.FetchLimits,
         member: Member | None,
     ) -> Succeeds:
-        """Poll, and write the output with the new offsets; whether the reader may continue at its positions."""
+        """Poll the input, and write the output and the new offsets in one transaction. Returns whether the reader may
+        continue at its current positions."""
         texts: list[str] = []
         for partition in partitions:
             texts += yield from reader.poll(partition, limits)

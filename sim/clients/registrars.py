@@ -30,7 +30,7 @@ from odradek.sim.world import Violation
 from odradek.sim.world.randomness import chosen
 
 EXPECTED_ERRORS: Final = RETRIABLE | {ErrorCode.DUPLICATE_VOTER, ErrorCode.VOTER_NOT_FOUND}
-"""Expected errors of a change: another node must be asked, or the change was already made."""
+"""The expected errors of a change of voters: the request must go to another node, or the change was already made."""
 
 DESCRIBE_QUORUM: Final = DescribeQuorumRequest(
     topics=(

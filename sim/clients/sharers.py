@@ -48,7 +48,7 @@ class SharedQueue:
         self.drained = False
         self.settings = settings
         self.unaware: list[str] | None = None
-        """The brokers that have not shown the group's settings yet; None before these are set."""
+        """The brokers that have not yet reported the group's settings; None until the settings are set."""
         self.accepted: Callable[[NamedPartition, list[int]], None] = lambda partition, offsets: None
         """Called with the partition and the offsets whenever a broker has confirmed that records were accepted."""
 

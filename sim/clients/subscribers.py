@@ -76,7 +76,8 @@ class Scenes:
         self.attempts = 0
 
     def play(self, scenes: Sequence[Scene]) -> Program:
-        """Repeat each scene until it ends well.  After the faults only the current one is tried again."""
+        """Run the scenes in order, and repeat each until it completes. Once the faults are over, only the current scene
+        is retried."""
         client, left = self.client, FINAL_ATTEMPTS
         for scene in scenes:
             while left:

@@ -31,7 +31,7 @@ from odradek.sim.world.host import EPOCH_WALL_MS
 from odradek.sim.world.randomness import between
 
 TRANSACTION: Final = 1
-"""The key type of FindCoordinator."""
+"""The key type that selects a transaction coordinator in a FindCoordinator request."""
 
 REQUEST_TIMEOUT_MS: Final = 3000
 KEYS: Final = 3

@@ -96,8 +96,8 @@ def error_of(response: Any) -> int:
 
 
 def committed(part: Any, position: int) -> tuple[list[Record], int]:
-    """The records from `position` on that a fetched partition gives to the application, and the next position.  Raises
-    Torn."""
+    """Return the records of a fetched partition that a read_committed consumer delivers from `position` on, and the
+    next position. Raises `CorruptBatch`."""
     view = memoryview(bytes(part.records or b""))
     ahead = sorted((aborted.first_offset, aborted.producer_id) for aborted in part.aborted_transactions or ())
     aborting: set[int] = set()

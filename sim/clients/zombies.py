@@ -50,7 +50,7 @@ class Actor:
         self.witness = witness
         self.dialect: Dialect = DIALECTS["v2"]
         self.node = ""
-        """Where the last request went."""
+        """The node to which the last request was sent."""
         self.acked_by: dict[NamedPartition | str | ProducerIdentity, str] = {}
         """For each destination, the node that acknowledged the last request sent with `request_or_abort`."""
 
@@ -91,7 +91,7 @@ class Actor:
         return response
 
     def initialized(self, transactional_id: str) -> Generator[ClientOperation, Any, ProducerIdentity]:
-        """Begin as a new instance of a producer."""
+        """Send InitProducerId as a new instance of the producer, and return its producer id and epoch."""
         identity = ProducerIdentity(transactional_id)
         request = InitProducerIdRequest(**identity._asdict(), transaction_timeout_ms=TIMEOUT_MS)
         return self._next_identity(identity, (yield from self.request_or_abort(identity, request, self.dialect.init)))
@@ -159,7 +159,8 @@ class Zombie(Actor):
     # Groups ------------------------------------------------------------------------------------------------------
 
     def _generation(self, identity: Membership) -> Generator[ClientOperation, Any, Membership]:
-        """Join, and store the generation.  The subscription is new each time, which begins a rebalance."""
+        """Join the group and complete a new generation, so that the coordinator stores it. The subscription differs
+        each time, which triggers a rebalance."""
         topics = messages.subscription([f"{PARTITION[0]}-{identity.generation}"])
         request = membership.JoinGroupRequest(
             group_id=identity.group,

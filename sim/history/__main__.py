@@ -45,7 +45,8 @@ exit codes: 0 valid, 2 invalid, 1 could not be checked (no such file, or a malfo
 
 
 class Arguments(argparse.ArgumentParser):
-    """An invalid command line exits with UNREADABLE, because 2 means an invalid history."""
+    """An argument parser that exits with `UNREADABLE` for an invalid command line, because the usual exit code 2 means
+    an invalid history here."""
 
     def error(self, message: str) -> NoReturn:
         self.print_usage(sys.stderr)
@@ -125,7 +126,7 @@ def lines(path: str) -> Iterator[Any]:
 
 
 def write_sample(entries: int, seed: int) -> int:
-    """A valid history to standard output."""
+    """Write a valid sample history to standard output, and return the exit code."""
     for entry in sample(seed, entries=entries):
         sys.stdout.write(json.dumps(entry) + "\n")
     return VALID

@@ -186,7 +186,8 @@ class Book:
     # -- numbering ---------------------------------------------------------------------------------------------------
 
     def key(self, name: object) -> int:
-        """The number of a key; a new one if it was never seen.  An int key and its decimal text are the same key."""
+        """Return the number that stands for a key, and assign one if the key is new. An int key and its decimal text
+        are the same key."""
         text = str(name)
         kid = self.key_ids.get(text)
         if kid is None:
@@ -196,7 +197,7 @@ class Book:
         return kid
 
     def value(self, kid: int, value: Value) -> int:
-        """The number of a value under a key; a new one if it was never seen."""
+        """Return the number that stands for a value of the key `kid`, and assign one if the value is new."""
         known = self.value_ids[kid]
         vid = known.get(value)
         if vid is None:
@@ -220,7 +221,7 @@ class Book:
         return self.write_offset[self.write_of_op[op] : self.write_of_op[op + 1]]
 
     def reads(self, op: int) -> "array[int]":
-        """All values the operation read, keys one after the other."""
+        """Return the numbers of all values that the operation read, grouped by key."""
         first, last = self.run_of_op[op], self.run_of_op[op + 1]
         return self.read_vid[self.run_end[first] : self.run_end[last]]
 

@@ -135,7 +135,8 @@ class Findings:
         allowed: str = "",
         **detail: Any,
     ) -> None:
-        """Add one finding.  The same text again (the other isolation level saw it too) is not counted twice."""
+        """Add one finding. A finding with the same class and text is counted once, even if both isolation levels report
+        it."""
         assert error in CLASSES
         if (fingerprint := hash((error, text))) in self.known:
             return

@@ -9,7 +9,8 @@ Successors = Mapping[int, list[int]]
 
 
 def components(vertices: Iterable[int], successors: Successors) -> list[list[int]]:
-    """Strongly connected components of two or more vertices, each sorted (Tarjan 1972).  A missing vertex has none."""
+    """Return the strongly connected components of two or more vertices, each sorted (Tarjan 1972). A vertex that is
+    missing from `successors` has no successors."""
     found: list[list[int]] = []
     index: dict[int, int] = {}
     low: dict[int, int] = {}
@@ -48,7 +49,7 @@ def components(vertices: Iterable[int], successors: Successors) -> list[list[int
 
 
 def shortest_cycle(component: list[int], successors: Callable[[int], Iterable[int]], starts_max: int = 64) -> list[int]:
-    """A cycle through one of the first few vertices of a component, no longer than any other through them."""
+    """Return the shortest cycle that passes through one of the first `starts_max` vertices of a component."""
     inside = set(component)
     best: list[int] = []
     for start in component[:starts_max]:

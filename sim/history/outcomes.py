@@ -57,7 +57,8 @@ REQUEST_TIMED_OUT, NETWORK_EXCEPTION, UNKNOWN_SERVER_ERROR, KAFKA_STORAGE_ERROR,
 """
 
 NEVER_SENT = frozenset({"QUEUE_FULL", "INVALID_ARGUMENT", "PARTITIONS_LOST", "PARTITIONS_REVOKED", "CLIENT_REFUSED"})
-"""Errors of the client before anything was sent.  Timeouts are not here: the request may have been in flight."""
+"""The errors that a client raises before it has sent anything. Timeouts are not among them, because the request may
+have been in flight."""
 
 
 def outcome(error: str | None, *, tried_once: bool = False) -> str:

@@ -63,7 +63,7 @@ TYPES = {"ok": OK, "fail": FAIL, "info": INFO}
 KINDS = {"send": SEND, "poll": POLL, "txn": TXN}
 OTHERS = ("assign", "subscribe", "seek", "crash", "commit", "fetch-offsets", "end-offsets", "debug-topic-partitions")
 NEVER = 2**62
-"""The line on which an operation without a completion completes."""
+"""The line number that stands for the completion of an operation that never completed."""
 
 
 class Malformed(ValueError):
@@ -102,7 +102,7 @@ class Reader:
         self.late_fields: list[tuple[int, int, str]] = []  # read before its sender was seen
 
     def add(self, entry: Mapping[str, Any]) -> None:
-        """Take the next entry.  Raises Malformed; the book is of no use then."""
+        """Add the next entry to the book. Raises Malformed, after which the book must not be used."""
         self.book.entries += 1
         try:
             self._add(entry)
@@ -112,7 +112,8 @@ class Reader:
             raise _malformed(self.book.entries, why) from why
 
     def finish(self) -> Book:
-        """The book, once every entry was added; what is still pending becomes info."""
+        """Return the book after the last entry was added. Operations that are still pending get the type "info": their
+        outcome is unknown."""
         for process, pending in sorted(self.pending.items(), key=lambda item: item[1].line):
             try:
                 self._complete(process, pending, {"type": "info"}, INFO, NEVER)
@@ -245,7 +246,8 @@ class Reader:
             self._commit(offsets, pending, commit_type, line, book.process_names[process])
 
     def _writes(self, op: int, pending: Pending, mops: Any, line: int) -> list[Mapping[Any, Any]]:
-        """Fill in the written values; give back what the polls read."""
+        """Store the values that an operation's sends wrote, and return the results of its polls. `mops` are the single
+        sends and polls of the operation."""
         book, polls, done = self.book, [], 0
         for mop in mops:
             if mop[0] == "poll":
@@ -349,5 +351,5 @@ def merged(pending: Pending, entry: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def canonical(fields: Any) -> str:
-    """One text for equal fields: JSON with sorted names."""
+    """Encode fields as JSON with sorted names, so that equal fields give the same text."""
     return json.dumps(fields, sort_keys=True, separators=(",", ":"))

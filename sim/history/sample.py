@@ -29,8 +29,8 @@ FINAL_READ_MAX = 500
 
 
 def sample(seed: int, *, entries: int, keys: int = 4, clients: int = 4, read_max: int = 20) -> Iterator[Entry]:
-    """About `entries` entries (1 or more) by some clients on some keys (both 1 or more), a final reading included; the
-    same arguments give the same history.  A poll reads up to `read_max` records of each key."""
+    """Yield a valid history of about `entries` entries, including a final reading. `entries`, `keys` and `clients` must
+    be at least 1. The same arguments give the same history. A poll reads up to `read_max` records of each key."""
     yield {"f": "config", "value": {"gapless": [str(key) for key in range(1, keys, 2)]}}
     world = _Broker(Random(seed), keys, clients, read_max)
     written = 1
@@ -73,7 +73,8 @@ class _Key:
 
 
 class _Client:
-    """One thread: it has a process id until an operation ends unknown, and at most one operation under way."""
+    """One client thread. It has at most one operation in progress, and keeps its process id until an operation ends
+    with an unknown outcome."""
 
     def __init__(self, process: int) -> None:
         self.process = process

@@ -65,7 +65,8 @@ class ShareBook:
         self.delivered: dict[RecordId, list[Delivered]] = defaultdict(list)
         self.acknowledged: dict[RecordId, list[Acknowledged]] = defaultdict(list)
         self.unseen: dict[str, list[tuple[str, int]]] = defaultdict(list)
-        """By group: the members and the last lines of the polls that may have acquired anything."""
+        """By group, the polls whose response is unknown, so that they may have acquired any record: the member and the
+        last line of each."""
         self.ends: list[tuple[int, Mapping[str, Any]]] = []
         self.line = 0
 

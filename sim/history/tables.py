@@ -16,7 +16,8 @@ from odradek.sim.history.reader import NEVER, canonical
 from odradek.sim.history.terms import Terms
 
 Versions = list[tuple[int, bool]]
-"""The values that were sent with one record key to one key, each with whether it is a tombstone."""
+"""The values that were sent with one record key to one partition (a "key" of the history), each with whether it is a
+tombstone."""
 
 
 def versions_by_key(book: Book, terms: Terms) -> list[Versions]:

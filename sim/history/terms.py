@@ -13,11 +13,12 @@ import attrs
 @attrs.frozen(kw_only=True)
 class Terms:
     complete: bool = True
-    """The history ends with a reading of every key up to its end: what was acked and not read is an error."""
+    """Whether the history ends with a reading of every key up to its end. If so, a value that was acknowledged and
+    never read is an error."""
 
     gapless: bool | tuple[str, ...] = False
-    """Keys (or all) of topics without compaction, retention and deleted records: where no transaction wrote, the
-    offsets begin at 0 and have no gaps."""
+    """The keys of topics without compaction, retention or deleted records; True stands for all keys. Unless a
+    transaction wrote to such a key, its offsets begin at 0 and have no gaps."""
 
     compacted: tuple[str, ...] = ()
     """Keys of compacted topics: a value may be missing once a newer one has its record key (see tables.py)."""
@@ -29,14 +30,15 @@ class Terms:
     """Polls read at `read_uncommitted` unless they say otherwise."""
 
     deposed: bool = False
-    """Nodes were cut off or paused: a leader that does not know of its successor yet answers from stale state.  Kafka
-    gives its leaders no leases, so end offsets and committed offsets may then be old ones."""
+    """Whether nodes were isolated or paused, so that a leader that does not know of its successor yet may respond from
+    stale state. Kafka gives its leaders no leases, so end offsets and committed offsets may then be outdated."""
 
     ww_deps: bool = False
-    """Draw write-write edges too.  Kafka does not isolate writes, so all G1c become allowed: hunt G1c with this off."""
+    """Whether the dependency graph has write-write edges too. Kafka does not isolate writes, so every G1c cycle is then
+    allowed. Turn this off to search for G1c."""
 
     examples_max: int = 8
-    """Findings of one class that are kept with their text; the rest is counted."""
+    """How many findings of one class are kept with their text. The others are only counted."""
 
 
 def stated(terms: Terms, value: Mapping[str, Any]) -> Terms:

@@ -112,7 +112,8 @@ class Walks:
                 self._gap(op, kid, a + 1, b)
 
     def _gap(self, op: int, kid: int, start: int, end: int) -> None:
-        """Offsets [start, end) were read past; those at which no client saw a value are missing."""
+        """Report a finding if an operation read past the offsets [start, end), and no client saw a value at one of
+        them."""
         known = self.view.offsets[kid]
         if bisect_left(known, end) - bisect_left(known, start) == end - start:
             return

@@ -49,13 +49,15 @@ CHANGING_SHARE = 0.35
 """The share of clusters whose voters change."""
 
 CHANGES = "voters 215"
-"""The stream that selects these clusters.  Its number is chosen so that the regression seeds keep their plans."""
+"""The name of the random stream that selects the clusters whose voters change. The number in it is chosen so that the
+regression seeds keep their plans."""
 
 OFFSETS_RETENTION_MS = 60_000
 """The shortest retention of committed offsets that a broker can be configured with."""
 
 SLOWER = {"committer": 3, "intruder": 5}
-"""Kinds of clients that do less than others, so that a run does not take longer because of them."""
+"""The kinds of clients that do less work than others, each with the factor for its pauses between operations, so that
+they do not lengthen a run."""
 
 OFF_SHARE = 0.25
 STEADY_PARTITIONS = 3
@@ -209,8 +211,8 @@ def command_options(safety_ms: int, nodes: int, workloads: tuple[str, ...] = ())
 
 
 def _dead(rng: Random, names: tuple[str, ...]) -> tuple[str, ...]:
-    """Nodes that never come back when the faults are over: fewer than half, and so few that no partition has too few
-    replicas left to be written to."""
+    """Draw the nodes that stay down after the faults are over. They are fewer than half, and few enough that every
+    partition keeps the replicas that a write needs."""
     count = between(rng, 0, min((len(names) - 1) // 2, REPLICAS_MAX - IN_SYNC_MIN))
     first = between(rng, 0, len(names) - 1)
     return tuple(sorted((names + names)[first : first + count]))
@@ -271,7 +273,7 @@ def _cluster(rng: Random, names: tuple[str, ...]) -> dict[str, str]:
 
 
 def _life(rng: Random, given: dict[str, str]) -> Life:
-    """Settings and limits of one process; each limit is often as in production, often tiny."""
+    """Draw the settings and limits of one process. Each limit often has its production value, and is often tiny."""
     config = {
         **given,
         "num.partitions": "1",

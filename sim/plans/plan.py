@@ -12,16 +12,16 @@ PORT: Final = 9092
 """Where every node listens for clients."""
 
 QUORUM_PORT: Final = 9093
-"""Where nodes of a cluster listen for one another's votes."""
+"""The port on which the nodes of a cluster listen for the requests of the metadata quorum."""
 
 REPLICAS_MAX: Final = 3
-"""The replicas of a partition, unless there are fewer nodes."""
+"""The replication factor of a partition, unless there are fewer nodes."""
 
 USER: Final = "user"
-"""The option of a client that has a principal of its own."""
+"""The name of the option that gives a client a principal of its own."""
 
 Options = dict[str, Any]
-"""Names to integers, strings, booleans or lists of them: whatever JSON keeps as it is."""
+"""Options by name. The values are integers, strings, booleans or lists of them, which JSON preserves exactly."""
 
 
 @attrs.frozen(kw_only=True)
@@ -129,7 +129,7 @@ def configured(plan: Plan, config: dict[str, str], limits: dict[str, int]) -> Pl
 
 
 def to_json(plan: Plan) -> str:
-    """The plan for a file: sorted keys, one entry a line where it matters for reading a difference."""
+    """Encode the plan as JSON for a file, with sorted keys and one entry per line, so that diffs are readable."""
     data = attrs.asdict(plan)
     if not plan.workloads:
         del data["workloads"]

@@ -16,7 +16,8 @@ SHARE: Final = 0.15
 """The share of clusters that get a schedule."""
 
 SALT: Final = "72058"
-"""Part of the name of the stream that selects them, chosen so that the regression seeds keep their plans."""
+"""A part of the name of the random stream that selects the clusters with a schedule. It is chosen so that the
+regression seeds keep their plans."""
 
 FIRST_MS: Final = 4_000
 SHUTDOWN_MS_MAX: Final = 2_600

@@ -17,7 +17,7 @@ Report = Callable[[str], None]
 Keep = Callable[[Plan], object]
 Perform = Callable[[Plan], Outcome]
 NO_WAIT_MS = 5_000
-"""A plan that fails before its end is run with this much time to finish, not more."""
+"""The time that a shrunk plan gets to finish after its faults, if the plan fails before its end anyway."""
 
 
 class Shrinking:
@@ -65,7 +65,8 @@ class Shrinking:
                 parts = min(len(entries), parts * 2)
 
     def simpler(self, simplifications: Callable[[Plan], Iterator[Plan]]) -> None:
-        """Take the first simplification that still fails, again and again."""
+        """Repeatedly adopt the first simplification of the plan that still fails, until none does or the tries are used
+        up."""
         again = True
         while again and self.tries > 0:
             again = any(self.accept(plan) for plan in simplifications(self.plan))
@@ -78,7 +79,7 @@ def changed(plan: Plan, field: str, value: Any) -> Plan:
 
 
 def size(plan: Plan) -> str:
-    """How large a plan is."""
+    """Describe the size of a plan in one line: its faults, clients, operations and duration."""
     ops = sum(client.ops for client in plan.clients)
     return f"{len(plan.faults)} faults, {len(plan.clients)} clients with {ops} ops, {plan.safety_ms} ms"
 
@@ -86,8 +87,9 @@ def size(plan: Plan) -> str:
 def shrunk(
     plan: Plan, tries: int, report: Report, run: Perform = perform, keep: Keep = lambda plan: None
 ) -> tuple[Plan, Outcome]:
-    """The smallest plan found within `tries` runs, and its outcome.  One that does not fail is left as it is.  `keep`
-    is given each plan that fails, so that nothing is lost when the command is interrupted."""
+    """Return the smallest failing plan found within `tries` runs, and its outcome. A plan that does not fail is
+    returned unchanged. `keep` is called with each plan that fails, so that no progress is lost if the command is
+    interrupted."""
     work = Shrinking(plan, tries, report, run, keep)
     if work.outcome.code == OK:
         return plan, work.outcome

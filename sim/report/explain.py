@@ -20,7 +20,8 @@ HEAD = f"{'step':>7} {'time ms':>12} {'who':<4} {'event':<10} {'of':<60} effects
 
 
 def explained(plan: Plan, wanted: str, last: int, to: TextIO, repeat_command: str) -> int:
-    """Run a plan, and write the `last` (0: all) of the lines that contain `wanted`.  Returns its exit code."""
+    """Run a plan, and write the lines of its steps that contain `wanted`: the `last` of them, or all if `last` is 0.
+    Returns the exit code of the run."""
     print(HEAD, file=to)
     kept: deque[str] = deque(maxlen=last or None)
     dialogue = Dialogue()
@@ -53,7 +54,8 @@ def shown(step: Step, dialogue: Dialogue) -> str:
 
 
 def _taken(step: Step, dialogue: Dialogue) -> str:
-    """The offered frames that the node took.  The others come again, in steps of their own."""
+    """Describe the offered frames that the node accepted in this step. The other frames are delivered again, in steps
+    of their own."""
     counts = next((emitted.counts for emitted in step.effects if isinstance(emitted, ef.Taken)), [])
     return "; ".join(
         about(step.subject, ev.Received(conn, frame), dialogue)
@@ -63,7 +65,7 @@ def _taken(step: Step, dialogue: Dialogue) -> str:
 
 
 def about(node: str, event: Any, dialogue: Dialogue) -> str:
-    """An event in few words."""
+    """Describe an event in a few words."""
     match event:
         case ev.Received(conn, frame):
             return f"#{conn} {dialogue.received(node, conn, bytes(frame))}"
@@ -82,7 +84,7 @@ def about(node: str, event: Any, dialogue: Dialogue) -> str:
 
 
 def effect(node: str, emitted: ef.Effect, dialogue: Dialogue) -> str:
-    """An effect in few words."""
+    """Describe an effect in a few words."""
     match emitted:
         case ef.Append(file, chunks):
             return f"append {file} {sum(map(len, chunks))}"

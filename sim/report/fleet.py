@@ -155,7 +155,7 @@ def tie(results: list[SeedResult]) -> str:
 
 
 def total(counts: list[dict[str, int]]) -> dict[str, int]:
-    """The sum of some tallies."""
+    """Add up several sets of counters, by name."""
     sums: dict[str, int] = {}
     for count in counts:
         for what, number in count.items():
@@ -184,7 +184,8 @@ def is_standard(result: SeedResult) -> bool:
 
 
 def missed_by(results: list[SeedResult]) -> list[str]:
-    """Why seeds are not of the standard profile: for each reason how many, and the seed that was furthest from it."""
+    """Return one line for each requirement of the standard profile that seeds missed: how many missed it, and the seed
+    that missed it by most."""
     lacking: dict[str, list[tuple[int, str]]] = {}
     for result in results:
         for what, count in shortfalls(result).items():

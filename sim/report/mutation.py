@@ -93,7 +93,8 @@ def baseline(plan: Plan, modules: Sequence[str], sample: Sequence[Mutant]) -> Ba
 
 
 def chosen(mutant: Mutant, baselines: Sequence[Baseline], tries: int) -> list[Baseline]:
-    """The runs in which the change matters most often.  Those beyond the fault budget judge less, and come last."""
+    """Return up to `tries` baseline runs in which the mutant would have mattered most often. Runs beyond the fault
+    budget come last, because fewer checks apply to them."""
     selected = [run for run in baselines if run.cases[mutant]]
     return sorted(selected, key=lambda run: (run.plan.beyond, -run.cases[mutant]))[:tries]
 
@@ -156,7 +157,8 @@ def unreached(module: str, baselines: Sequence[Baseline]) -> set[int]:
 
 
 def spans(lines: set[int], module: str) -> str:
-    """These statements of a module, with neighbours joined: `3-9 14`."""
+    """Format the line numbers of these statements of a module, with consecutive statements joined into ranges: `3-9
+    14`."""
     runs = [list(run) for inside, run in groupby(sorted(statements(source_of(module))), lines.__contains__) if inside]
     return " ".join(f"{run[0]}-{run[-1]}" if len(run) > 1 else str(run[0]) for run in runs)
 

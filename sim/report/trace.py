@@ -20,8 +20,9 @@ from odradek.specs.checker.trace import TraceError
 
 
 def traced(plan: Plan, path: Path) -> Outcome:
-    """Run a plan; the file gets one line for each step: step, t_ms, who, said; event and effects where a node took it.
-    A received frame is written out in hexadecimal."""
+    """Run a plan, and write one JSON line for each step to `path`. A line has the fields "step", "t_ms" and "who", and
+    then "event" and "effects" for a step of a node, or "said" for any other step. A received frame is written in
+    hexadecimal."""
     with path.open("w", encoding="utf-8") as file:
         return perform(plan, lambda step: print(line(step), file=file))
 

@@ -47,7 +47,8 @@ TOPIC, GROUP, TXN = ResourceType.TOPIC, ResourceType.GROUP, ResourceType.TRANSAC
 READ, WRITE, DELETE, DESCRIBE = Operation.READ, Operation.WRITE, Operation.DELETE, Operation.DESCRIBE
 
 NAMES: Final = ("shape-a", "shape-ab", "shape-b")
-"""No topic has such a name, so a request that is allowed changes nothing."""
+"""The resource names that the ACLs and requests use. No topic has such a name, so a request that is allowed changes
+nothing."""
 ENTRIES: Final = 30
 FILTERS: Final = 12
 BY_NAME: Final = 12
@@ -183,7 +184,7 @@ class Shapes:
         self.entries: list[Acl] = []
         self.acked = 0
         self.reached: dict[str, int] = {}
-        """By node, how many entries it is known to have enforced."""
+        """By node, the number of ACLs that it is known to have enforced."""
 
     def shaper(self, client: Client) -> Program:
         """Create random ACLs one at a time, repeating each until it is acknowledged."""
@@ -195,7 +196,8 @@ class Shapes:
                 self.acked = len(self.entries)
 
     def pruner(self, client: Client) -> Program:
-        """Describe and delete with filters.  It runs after the faults, so that no delayed request undoes a deletion."""
+        """Describe and delete ACLs with random filters. This program runs after the faults, so that no delayed request
+        undoes a deletion."""
         while self.acked < len(self.entries) and not (yield from created(client, self.entries[-1:])):
             yield client.pause()
         for _ in range(FILTERS):

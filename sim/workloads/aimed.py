@@ -48,7 +48,8 @@ FAULTS: Final = 12
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """The plan with more faults.  Many wait in vain, because their note never comes."""
+    """Return the plan with additional faults that each wait for a note. Many never occur, because their note is never
+    emitted."""
     kinds = [kind for kind in FAULT_KINDS if kind not in plan.off]
     more = [
         aimed(plan, rng, chosen(rng, NOTES), chosen(rng, kinds), rng.random() < 0.8) for _ in range(FAULTS) if kinds

@@ -27,8 +27,8 @@ SLOWER: Final = 4
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """The plan with the topics, clients and settings of compaction.  Each process has a cleaner of its own kind, so
-    that replicas differ."""
+    """Return the plan with the topics, clients and settings of compaction. Each process has different settings for its
+    log cleaner, so that the replicas differ."""
     nodes = [attrs.evolve(node, lives=tuple(_cleaning(rng, life) for life in node.lives)) for node in plan.nodes]
     power = any(fault.kind in ("power", "fsync_fail") for fault in plan.faults)
     retention = {"cleanup.policy": "compact,delete", "retention.bytes": "2000", "retention.ms": "20000"}

@@ -43,7 +43,8 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def attach(run: "Run") -> None:
-    """Let every process gather frames.  On a slow network, followers cannot stay in sync while the crowd writes."""
+    """Attach the checker of offered frames to a run, and make the run wait for the crowd's producers before the cluster
+    must settle. On a slow network, followers cannot stay in sync while these producers write."""
     run.disturbers += [client for client in run.clients if client.name.startswith(NAME)]
     run.watch.others.append(Offers())
 

@@ -62,8 +62,8 @@ def _life(life: Life, rng: Random) -> Life:
 
 
 def attach(run: "Run") -> None:
-    """Format all disks with the first users: one for all, the guest of the workload `access`, and those that clients
-    name.  Hostile clients do not log in."""
+    """Format all disks with the initial users, and make the clients log in. The users are a shared one, the guest of
+    the workload `access`, and those that the options of clients name. Hostile clients do not log in."""
     names = dict.fromkeys(("first", GUEST, *[client.options.get(USER, GUEST) for client in run.plan.clients]))
     logins, first = Logins(run), tuple(credential(_upsertion(name)) for name in names)
     for host in run.hosts.values():
@@ -97,7 +97,7 @@ class Logins:
     def log_in(
         self, client: Client, node: str, mechanism: str, user: str, password: str
     ) -> Generator[ClientOperation, Any, bool | None]:
-        """Whether the node accepts a login; None if the connection ended."""
+        """Try to log in to a node. Returns whether the node accepts the login, or None if the connection ended."""
         key, channel = (mechanism, user, password), client.channels[node]
         if key not in self._credentials:
             settings = ListenerSettings({"sasl.username": user, "sasl.password": password}, "", mechanism)

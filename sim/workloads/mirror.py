@@ -99,7 +99,8 @@ def _with_lasting_tombstones(topic: TopicPlan) -> TopicPlan:
 
 
 def _target(plan: Plan, operator: ClientPlan) -> Plan:
-    """The nodes and faults of the second cluster.  Its processes have the small limits of the first one's."""
+    """Return the plan with the nodes and faults of the target cluster. Its processes have the same small limits as
+    those of the source cluster."""
     names = [f"t{number}" for number in range(1, operator.options["nodes"] + 1)]
     together = {
         "process.roles": "broker,controller",

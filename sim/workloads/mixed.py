@@ -90,7 +90,7 @@ def attach(run: "Run") -> None:
 def attach_group(
     run: "Run", kind: str, program: Callable[[Client, Holders], Program], group: str, topics: tuple[str, ...]
 ) -> None:
-    """Judge the group in which the clients of one kind share these topics."""
+    """Attach the program and the checkers for a group in which the clients of one `kind` share these topics."""
     plan = run.plan
     partitions = [
         (topic.name, index) for topic in plan.topics if topic.name in topics for index in range(topic.partitions)

@@ -49,7 +49,7 @@ BATCH_BYTES_MAX: Final = 300
 SLACK: Final = 2 * MS
 """The tolerance for the rounding of delays, and for the drift of a clock."""
 LATE_MS: Final = 30
-"""A node that is not paused takes an event within this time."""
+"""A node that is not paused handles an event within this time."""
 FREE: Final = ApiVersionsRequest(client_software_name="a", client_software_version="1")
 """A request that no quota counts."""
 
@@ -70,7 +70,8 @@ Exchange = Generator[ClientOperation, Any, Any]
 
 
 class ConnectionLost(Exception):
-    """A connection ended, for example with its session, so what the node has charged is unknown."""
+    """A connection ended, for example because its SASL session expired, so the client cannot know what the node has
+    charged to its quota."""
 
 
 def fits(plan: Plan) -> bool:
@@ -180,7 +181,8 @@ class Payer:
         return ConnId(channel.conn.number)
 
     def _is_muted(self) -> bool:
-        """Whether the node does not read the connection, though it has room for requests."""
+        """Return whether the node has stopped reading from the connection for a reason other than its limit on pending
+        requests."""
         conn, node = self._conn(), self.host.node
         return node is not None and self.host.sockets[conn].paused and conn not in node.broker.backlog.starved
 
@@ -208,7 +210,7 @@ class Payer:
         return topics.CreateTopicsRequest(topics=(topic,), timeout_ms=5000)
 
     def prepare(self) -> Program:
-        """Create the topic, and ask for quotas that are not valid."""
+        """Create the topic, and check that invalid quotas are rejected."""
         yield from self._connect(self.user)
         self.topic_id = bytes((yield from self._request(self._creation(PARTITION[0], 1))).topics[0].topic_id)
         for entry in (yield from self._request(_alteration(INVALID))).entries:

@@ -31,7 +31,7 @@ NEAREST, COMMITTED, AS_SET = "NearestReplica", "FollowerServesCommitted", "Racks
 DIRECTED, READ, PLACED = "consumers directed to followers", "records read in a rack", "placements in racks judged"
 RACK, SELECTOR = "broker.rack", "replica.selector.class"
 LAYOUTS: Final = ("abc", "abc", "aab", "abb", "aba", "ab-")
-"""The racks of the brokers in turn; `-` is none."""
+"""The possible assignments of racks: one letter for each broker in order, where `-` means no rack."""
 RACKS: Final = ("a", "b", "c", "")
 FETCH_LIMITS: Final = messages.FetchLimits(200, 1, 4000)
 TRIES: Final = 50

@@ -94,7 +94,7 @@ class Rest:
                 raise Violation("BuffersShrink", f"{table} of {name} has {counts} entries, {ROUNDS} rounds apart")
 
     def rest(self, client: Client) -> Program:
-        """Count what the nodes do without clients."""
+        """Leave the cluster idle, and count what the nodes do without clients."""
         yield Sleep(SETTLE_MS)
         self.run.watch.others.append(self)
         yield Sleep(REST_MS)

@@ -77,7 +77,8 @@ def _beside(client: ClientPlan) -> ClientPlan:
 
 
 def attach(run: "Run") -> None:
-    """Give a run the programs of the members, and its tie.  `Model` does not judge the dead letters."""
+    """Give a run the programs of the members, and the check against the specification. `Model` does not check the
+    dead-letter topic."""
     plan = run.plan
     partitions = [partition for partition in run.model.partitions if partition[0] == TOPIC]
     has_dead_letters = run.model.partitions.pop((DEAD_LETTERS, 0), None) is not None

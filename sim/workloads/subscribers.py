@@ -48,7 +48,7 @@ class Cast:
         """Whether the matcher may use its groups and describe the first topic."""
 
     def subscriber(self, client: Client) -> Program:
-        """Grant the matcher's rights, and play each scene once."""
+        """Create the ACLs that the client `MATCHER` needs, and play each scene once."""
         player = Scenes(client)
         named = ((ResourceType.TOPIC, player.topics[0]), (ResourceType.GROUP, MATCHER))
         acls = [

@@ -33,7 +33,7 @@ REFUSED: Final = "forged logins refused"
 ENDED: Final = "sessions and tokens that were refused after their end"
 TOKEN_MS: Final = 1500
 PROPAGATION_MS: Final = 2000
-"""Without faults, every node knows a decision after this time."""
+"""Without faults, every node has applied a decision of the controller within this time."""
 
 Exchange = Generator[ClientOperation, Any, Any]
 Scene = Callable[[Client, str], Program]

@@ -41,7 +41,7 @@ HOLDS, YIELDS = "ThrottleHolds", "ThrottleYields"
 CHANGED, PACED, LIFTED = "throttles changed", "throttled copies judged", "lifted throttles judged"
 BATCHES: Final = 10
 BURST_MS: Final = 2000
-"""For how long unused bytes may be saved up."""
+"""The length of a burst: a throttle may save up unused bytes for this long."""
 COPY_MS_MAX: Final = 45_000
 """The longest time to copy all batches. It covers Kafka's window of 11 s, the time that the rate needs, and a slow
 fetch for each batch."""
@@ -79,7 +79,8 @@ def attach(run: "Run") -> None:
 
 
 def throttler(client: Client) -> Program:
-    """Set and remove rates of brokers and lists of topics, and at last remove all."""
+    """Randomly set and remove the throttle rates of brokers and the throttled replicas of topics. Remove all of them at
+    the end."""
     rng, topics = client.rng, client.plan.options["topics"]
     while client.more() and client.world.now < client.plan.options["ms"] * MS:
         side, (topic, count) = chosen(rng, SIDES), chosen(rng, topics)
@@ -111,7 +112,7 @@ class Copy:
         self.side = chosen(operator.client.rng, SIDES)
         self.pair = operator.nodes[:2]
         self.node = self.pair[SIDES.index(self.side)]
-        """The broker whose rate counts."""
+        """The broker whose throttle rate limits this copy."""
         self.began = 0
 
     def begin(self, rate: int) -> Program:
@@ -139,8 +140,8 @@ class Copy:
         raise Violation(rule, f"{self.pair[1]} has copied {passed}, {what} of {self.node} as {self.side}")
 
     def finish(self, rate: int | None) -> Program:
-        """Watch the rest of the copy.  The time counts from the first batch: a connection that the faults left half
-        open delays that one."""
+        """Wait until the new replica has caught up, and check that the copy respects `rate`. The time limit counts from
+        the first copied batch, because a connection that the faults left half open delays that batch."""
         yield from self.operator.until(lambda: self.size)
         until = self.world.now + COPY_MS_MAX * MS
         self.operator.client.advances += 1

@@ -39,7 +39,8 @@ KIND: Final = "trespasser"
 REFUSED: Final = "requests refused for lack of a right"
 DENIALS: Final = frozenset(code for code in ErrorCode if code.name.endswith("_AUTHORIZATION_FAILED"))
 EARLIER: Final = dict.fromkeys(("OffsetFetch", "DeleteTopics"), RETRIABLE)
-"""Errors that may come instead of a denial, as one for an unknown topic id always may."""
+"""By API, the errors that a response may have instead of an authorization error. The error for an unknown topic id is
+allowed for every API."""
 FILTERED: Final = ("OffsetFetch", "ListGroups", "ListTransactions")
 """The APIs that are served without a right, and whose responses are filtered afterwards. A coordinator may first check
 with other nodes that it still leads."""
@@ -91,7 +92,8 @@ def attach(run: "Run") -> None:
 
 
 def entries_of(client: ClientPlan) -> list[Acl]:
-    """The entries of a principal.  The denials come first, so it never has the right that it is to lack."""
+    """Return the ACLs of a client's principal. The DENY entries come first, so that the principal never has the right
+    that it must lack."""
     lacks = client.options["lacks"]
     rights = [(denied, Permission.DENY) for denied in lacks.split("|")] + [
         (f"ALL {resource_type}", Permission.ALLOW) for resource_type in RESOURCES
@@ -152,7 +154,7 @@ class Trespassers:
                     raise Violation("RefusalChangesNothing", what)
 
     def grantor(self, client: Client) -> Program:
-        """Create the denials, and then all entries."""
+        """Create the DENY ACLs first, and then all ACLs."""
         everything = [acl for plan in self.plans for acl in entries_of(plan)]
         for subset in filter(None, ([acl for acl in everything if acl.permission == Permission.DENY], everything)):
             while not (yield from created(client, subset)):

@@ -72,7 +72,7 @@ class World:
         return stream(self.seed, *names)
 
     def at(self, time: Instant, what: str, act: Callable[[], None]) -> None:
-        """Schedule an action at an instant; never before now."""
+        """Schedule an action at an instant. An instant in the past is treated as now."""
         key = -time if time > self.now else -self.now
         times = self._times
         if times and times[-1] >= key:

@@ -233,11 +233,11 @@ class Disk:
             done += size
 
     def _one_sector(self, file: File, at: int, part: bytes) -> None:
-        """One sector's bytes: whole, lost, torn, or only the file's length grew and it contains other bytes: zeros,
-        garbage, or what was cut off from this file before.
+        """Write one sector as a power cut may leave it: whole, lost, torn, or with only the file's length grown. In the
+        last case the sector holds zeros, garbage, or bytes that were truncated from this file before.
 
-        Never what another file held: file systems in their usual modes do not show that, and no log could tell a whole
-        batch of another partition from one of its own, since a batch does not say to which it belongs.
+        It never holds bytes of another file. File systems in their usual modes do not expose those, and no log could
+        tell a whole batch of another partition from its own, because a batch does not name its partition.
         """
         rng = self.rng
         platter = file.platter

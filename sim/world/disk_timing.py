@@ -274,9 +274,11 @@ class TimedDisk:
         return True
 
     def send_slice(self, name: FileName, at: int, size: int) -> bytes | str:
-        """The bytes of a file slice at the time of sending.  If they cannot all be read, the reason: an errno name,
-        "EOF", or nothing if the file was cut or removed meanwhile.  They were read or written just before, so no
-        further bit flips on reading."""
+        """Return the bytes of a file slice at the time it is sent. If they cannot all be read, return the reason
+        instead: an errno name, "EOF", or "" if the file was truncated or removed meanwhile.
+
+        No bit flips during this read, because the bytes were read or written just before.
+        """
         file = self.disk.files.get(name)
         if self.fatal_error or file is None or file.cache is None:
             return ""

@@ -29,8 +29,8 @@ STABLE_MS: Final = 1500
 
 WIPE_TRIES: Final = 20
 WIPE_EVERY_MS: Final = 500
-"""A disk is lost only when other nodes have all its data.  This is checked at this interval, a limited number of
-times."""
+"""The interval at which a pending loss of a disk is tried again, a limited number of times. A disk is lost only when
+other nodes have all its data."""
 
 WIPE_MS: Final = WIPE_TRIES * WIPE_EVERY_MS
 """A wipe that has not happened this long after its planned time is abandoned."""
@@ -78,7 +78,7 @@ class Faults:
         self.wiped: list[Callable[[Host], None]] = []
         """Called for each machine that lost its disk."""
         self.partitioned_until: Instant = -STABLE_MS * MS
-        """When the last partition of the cluster is over."""
+        """The time at which the latest network partition ends."""
         self.gone: dict[str, None] = {}
         """Hosts that never come back."""
         self.refusals: dict[str, int] = {}
@@ -193,7 +193,7 @@ class Faults:
         self.world.after(int(options["down_ms"]) * MS, "fault", lambda: self.up(host))
 
     def up(self, host: Host) -> None:
-        """Start a process where none runs."""
+        """Start a process on the host, unless one is running or the host is permanently dead."""
         if host.node is not None or host.name in self.gone:
             return
         if host.timed_disk.fsync_failed and self.plan.beyond and 2 * self.world.now >= self.plan.safety_ms * MS:
@@ -271,7 +271,8 @@ class Faults:
     # Silent faults -----------------------------------------------------------------------------------------------
 
     def _victim(self, host: Host, options: Options, kind: str) -> FileName:
-        """A segment, or a file whose name matches the option `files`; empty if there is none."""
+        """Choose a random file to damage: one that matches the option `files`, by default a segment. Returns "" if
+        there is none."""
         files = damage.matching(host.disk, options.get("files", "*.log"))
         if not files:
             return ""

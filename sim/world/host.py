@@ -34,7 +34,7 @@ EPOCH_WALL_MS = 1_700_000_000_000
 MILLION = 1_000_000
 SPIN_MAX = 2_000
 FETCH_WAIT_MS_MAX = 2_000
-"""No client of the simulator lets a fetch wait longer."""
+"""The longest wait that any simulated client sets in a Fetch request."""
 READS_MAX = 4
 """The usual maximum of reads that one fetch waits for."""
 AMONG_NODES = (Stage.SERVING, Stage.JOINING, Stage.STOPPING)
@@ -116,7 +116,8 @@ class Host:
         self.bucket: SimulatedBucket | None = None
         """The object store, which a node with `remote.storage.url` needs. The machines of a cluster share one."""
         self.gather_ns = 0
-        """If set, an idle process reads a frame this late, and offers the node all frames that have come by then."""
+        """If not 0, an idle process waits this long before it reads a frame, and then offers the node all frames that
+        have arrived."""
         self.node: Node | None = None
         """The running node; None while no process runs."""
         self.lives = 0
@@ -425,8 +426,8 @@ class Host:
         socket.send(frame)
 
     def _check_sent(self, chunk: ef.FileSlice) -> None:
-        """Check that no sent record was already corrupt when the node had to verify it: at the fetch, or shortly
-        before."""
+        """Check that the node sends no bytes that were already corrupt when it had to verify them, which is at the
+        fetch or shortly before it."""
         assert self.node is not None
         if not self.disk.files[chunk.file].corruptions:
             return

@@ -47,7 +47,7 @@ class Listener(Protocol):
     """This is the interface of an endpoint that accepts connections."""
 
     def accepts(self, port: int) -> bool:
-        """Whether a process listens there right now."""
+        """Return whether a process is listening on this port now."""
 
     def opened(self, conn: "Conn") -> End:
         """A connection was opened; returns its endpoint."""
@@ -85,7 +85,7 @@ class Pipe:
         self.overdue_since: Instant = 0
         """Since when a delivery is overdue; 0 if none is."""
         self.ended = False
-        """Whether its last piece was sent."""
+        """Whether the close of this direction was sent, after which no more bytes are queued."""
         self.sent: deque[int] = deque()
         """For each frame that a node sent and no node has read yet, the step in which it was sent."""
         self.to: End | None = None
@@ -97,7 +97,8 @@ class Pipe:
         self.overdue_since = self.overdue_since or now
 
     def deliver(self) -> None:
-        """Deliver the oldest piece in flight, whichever piece this timer was set for: the order is kept."""
+        """Deliver the oldest piece in flight. That need not be the piece for which the timer was set, because bytes
+        must arrive in order."""
         if not self.queue:
             return
         conn = self.conn
@@ -148,7 +149,8 @@ class Conn:
             self._enqueue(to_server, data)
 
     def _enqueue(self, to_server: bool, piece: bytes, packets: int = 1) -> None:
-        """Queue one piece behind the earlier ones; nothing follows the close.  It arrives with its slowest packet."""
+        """Queue one piece behind the earlier ones, unless the close was already queued. The piece is delayed as long as
+        the slowest of its `packets`."""
         net, pipe = self.net, self.pipes[to_server]
         world, (low, high) = net.world, net.delay_us
         due = world.now + skewed(self.rng, low, high, packets) * US
@@ -167,8 +169,8 @@ class Conn:
         return skewed(self.rng, *self.net.delay_us) * US
 
     def release(self) -> None:
-        """A clog has ended: held pieces arrive with the next retransmission.  TCP doubles the time between
-        retransmissions, so that may take as long as the clog did."""
+        """Schedule the pieces that a blocked path held back, now that it is open again. They arrive with the next
+        retransmission. TCP doubles the time between retransmissions, so that may take as long as the block lasted."""
         now = self.net.world.now
         for pipe in self.pipes.values():
             if not pipe.held or self.net.blocked(pipe.path):
@@ -200,7 +202,7 @@ class Conn:
         self._forget()
 
     def reset(self, kept: float) -> None:
-        """The network resets the connection: in each direction this share of the bytes in flight arrives, then the
+        """Reset the connection. In each direction the fraction `kept` of the bytes in flight arrives, followed by the
         close."""
         self.net.world.took_effect("reset")
         for to_server in self.pipes:
@@ -217,7 +219,8 @@ class Conn:
             pipe.ended = False
 
     def refuse(self, to_server: bool) -> None:
-        """Bytes reached a machine that has no reader for them: it resets the connection, and retransmits nothing."""
+        """Reset the connection from a machine that received bytes for which it has no reader. That machine retransmits
+        nothing."""
         back = self.pipes[not to_server]
         if back.to is not None and (back.overdue_since or not back.ended):
             self._keep(not to_server, 1)
@@ -322,7 +325,7 @@ class Net:
             conn.release()
 
     def refuse(self, server: str, ms: int) -> None:
-        """Refuse connections to this end for a while."""
+        """Refuse new connections to `server` for `ms` milliseconds."""
         self._refusing[server] = self.world.now + ms * MS
 
     def reset_some(self, server: str, share: float, kept: float) -> None:
@@ -333,7 +336,7 @@ class Net:
                 conn.reset(kept)
 
     def linger(self, client: str, ms: int) -> None:
-        """Delay what this end has sent on the connections that it opened."""
+        """Delay by `ms` milliseconds what `client` has sent on the connections that it opened."""
         for conn in self.conns.values():
             if conn.client == client:
                 conn.pipes[True].not_before = self.world.now + ms * MS

@@ -66,7 +66,7 @@ class Socket:
             self.conn.send(not self.server, frame)
 
     def take(self) -> tuple[bytearray, Sent | None]:
-        """The next frame, and where it comes from, if a node has sent it."""
+        """Remove and return the next frame, with its sender and step if a node sent it, and otherwise with None."""
         assert self.conn is not None
         pipe = self.conn.pipes[self.server]
         return self.backlog.popleft(), made(Sent, (pipe.path[0], pipe.sent.popleft())) if pipe.sent else None

@@ -36,7 +36,7 @@ CHOOSERS = (tla.Name, tla.Junction, tla.Quantified, tla.If, tla.Let, tla.Case)
 
 @frozen(eq=False)
 class Guard:
-    """A conjunct of an action that only tests."""
+    """A conjunct of an action that only tests a condition, and assigns no variable."""
 
     operator: Operator
     item: Expr

@@ -11,7 +11,7 @@ from odradek.specs.checker.witness import witness
 from odradek.specs.tla.values import show
 
 VALUE_MAX = 160
-"""Characters of one value in a table; longer ones are cut and end in …"""
+"""The maximum number of characters of one value in a table. Longer values are cut off, and end in an ellipsis."""
 
 
 def counts(result: Result) -> str:

@@ -196,7 +196,8 @@ class Spec:
         return described(error, f"{operator.label} ({operator.definition.at})")
 
     def run_labels(self, state: State, labels: Iterable[Label]) -> list[State]:
-        """Every state that the labelled actions, one after the other, may lead to, without repetition."""
+        """Return each distinct state that can result from taking the labelled actions in order, beginning in
+        `state`."""
         return self.run_labels_from([state], labels)
 
     def run_labels_from(self, states: Sequence[State], labels: Iterable[Label]) -> list[State]:
@@ -250,7 +251,7 @@ class Spec:
         return self.explainer.why(self.operator(invariant), (), s, None)
 
     def evaluate(self, name: str, s: State | None = None, t: State | None = None, args: Sequence[Any] = ()) -> Value:
-        """The value of any operator."""
+        """Evaluate the operator `name` with these arguments, in the current state `s` and the next state `t`."""
         operator = self.operator(name)
         values = [from_python(arg) for arg in args]
         try:

@@ -81,14 +81,15 @@ def header(
 
 
 def line(i: int, node: object, labels: Sequence[Label], changed: Mapping[str, Value], partial: bool = False) -> str:
-    """One step of a trace: the variables that changed, by name."""
+    """Encode one step of a trace as JSON: its actions, and the variables that changed, by name."""
     actions = [[name, [to_json(arg) for arg in args]] for name, args in labels]
     step = {"i": i, "node": node, "actions": actions, "set": {k: to_json(v) for k, v in changed.items()}}
     return json.dumps(step | {"partial": True} if partial else step)
 
 
 def resumed(held: Values, now: Values, actor: Value, own: Collection[str]) -> dict[str, Value]:
-    """The variables that Recall replaced, as Resume leaves them."""
+    """Return the values after the action Resume for the variables that Recall replaced. Each gets its `held` value
+    back, except that the variables in `own` keep their current entry for `actor`."""
     return {name: with_value(old, actor, apply(now[name], actor)) if name in own else old for name, old in held.items()}
 
 

@@ -19,7 +19,7 @@ from odradek.specs.tla.syntax import Expr
 from odradek.specs.tla.values import Value
 
 CANDIDATES_MAX = 200_000
-"""How many bindings are tried before a step is left without a name."""
+"""How many bindings of arguments are tried before the search for a step's action gives up."""
 
 
 def witness(spec: Spec, s: State, t: State) -> str:

@@ -50,7 +50,8 @@ def length_of(simple: str) -> str:
 
 
 def is_small(node: Expr) -> bool:
-    """Whether an expression is a few comparisons, fields and sums: nothing that loops, remembers or defines."""
+    """Return whether an expression consists of only a few comparisons, field accesses and sums, without loops, cached
+    results or definitions."""
     nodes = [node]
     for subexpression in nodes:
         if len(nodes) > SMALL_MAX or not isinstance(subexpression, PLAIN):

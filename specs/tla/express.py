@@ -55,7 +55,7 @@ DEFINED_IN: Final = {
 DOMAIN: Final = re.compile(rf"domain\(({SIMPLE.pattern})\)")
 NEGATED: Final = {"True": "False", "False": "True"}
 SETTLED: Final = frozenset(NEGATED)
-"""Conditions whose truth is known while compiling."""
+"""The texts of the compiled conditions whose truth is already known at compile time."""
 
 DEPTH_MAX: Final = 40
 """The greatest nesting depth of inlined operators. Deeper nesting is taken for a recursion that would not end."""

@@ -30,7 +30,7 @@ from odradek.specs.tla.values import (
 
 
 def truth(value: Value) -> bool:
-    """The value as a condition."""
+    """Convert a TLA+ boolean to a Python bool. Raises `EvalError` for any other value."""
     if value is TRUE:
         return True
     if value.__class__ is TRUE.__class__:
@@ -114,7 +114,8 @@ def tail(q: Value) -> Value:
 
 
 def sub_sequence(q: Value, first: Value, last: Value) -> Value:
-    """SubSeq: empty when last < first; otherwise both must lie inside, as TLC asks."""
+    """Implement SubSeq. The result is empty if `last` < `first`; otherwise both indexes must be within the sequence, as
+    TLC requires."""
     if q.__class__ is tuple and first.__class__ is last.__class__ is int and first > 0 and 0 <= last <= len(q):
         return q[first - 1 : last]
     size = len(sequence(q))
@@ -203,7 +204,7 @@ def shown(value: Value) -> str:
 
 
 def sort(q: Value, less: Callable[[Value, Value], Value]) -> Value:
-    """SortSeq(q, less): stable."""
+    """Implement SortSeq(q, less), as a stable sort."""
     done: list[Value] = []
     for value in sequence(q):
         at = len(done)
@@ -339,7 +340,8 @@ MODULES: Final[dict[str, dict[str, Entry]]] = {
     "IOUtils": {"IOEnv": Entry(ENVIRONMENT, 0)},
     "SequencesExt": only("FoldSeq", "IsPrefix", "ToSet", "Last", "Front", "Reverse", "SetToSeq"),
 }
-"""What EXTENDS and INSTANCE find without a file.  A file of the same name beside the module comes first."""
+"""The built-in modules, which EXTENDS and INSTANCE find without a file. A file of the same name beside the importing
+module takes precedence."""
 
 LANGUAGE: Final = {"BOOLEAN": Entry(BOOLEAN, 0), "STRING": Entry(STRING, 0)}
 

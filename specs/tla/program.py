@@ -23,10 +23,10 @@ REMEMBERED_MAX: Final = 2048
 """The number of results that are cached for one recursive operator."""
 
 NESTING_MAX: Final = 16
-"""Python allows 20 loops inside one another."""
+"""The deepest nesting of the generated statements. It stays below Python's limit of 20 nested loops."""
 
 PYTHON_ERRORS: Final = (EvalError, KeyError, TypeError, IndexError, ValueError, AttributeError, RecursionError)
-"""What Python raises where TLA+ has no value."""
+"""The exceptions that compiled code raises when a TLA+ expression has no value."""
 
 NOW = CompleteState("s")
 NEXT = CompleteState("t")
@@ -41,7 +41,7 @@ class Mark(NamedTuple):
 
 
 def loops(node: Expr) -> bool:
-    """Whether an expression goes through the elements of something."""
+    """Return whether evaluating the expression iterates over a set or a sequence."""
     if isinstance(node, tla.Quantified | tla.SetMap | tla.SetFilter | tla.FunctionLiteral | tla.Choose):
         return True
     if isinstance(node, tla.Name) and node.name == "SelectSeq":
@@ -191,7 +191,7 @@ class Program:
         return compiled
 
     def value_of(self, operator: Operator, *args: Any) -> Value:
-        """The operator's value as a TLA+ one, whatever form its function returns."""
+        """Call an operator, and return its result as a TLA+ value. A Python bool is converted to TRUE or FALSE."""
         result = self.callable(operator)(*args)
         return boolean(result) if result.__class__ is bool else result
 

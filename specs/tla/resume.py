@@ -25,10 +25,12 @@ RESULTS_MAX: Final = 1024
 OVER_SEQUENCE: Final = re.compile(
     r"(for \w+(?:, \w+|, \(\w+, \w+\))? in (?:values_of|items_of|elements_of|neighbours))\((.*)\)"
 )
-"""Each of these functions takes, as its second argument, the number of elements to skip."""
+"""Matches a generated `for` clause that iterates over a sequence. Each of the functions in the pattern takes the number
+of elements to skip as its second argument."""
 
 RESULTS: Final[dict[tuple[int, ...], tuple[Value, Value, object, object]]] = {}
-"""An entry holds the objects whose ids are its key, so that no other object gets one of these ids."""
+"""The cached results of resumable loops, keyed by object ids. Each entry keeps these objects alive, so that no other
+object gets one of their ids."""
 
 
 def resumed(
@@ -56,7 +58,8 @@ def resumed(
 
 
 def resumable(head: str, clauses: list[str], tail: str, join: str, constants: Container[str]) -> str:
-    """The text of a comprehension, from its `for` clauses and what stands around them.  Calls `resumed` if it can."""
+    """Return the source text of a comprehension, given its `for` clauses and the text before (`head`) and after
+    (`tail`) them. If the loop can be resumed, the text is a call of `resumed`."""
     over = OVER_SEQUENCE.fullmatch(clauses[0]) if len(clauses) == 1 else None
     if over is not None:
         loop = f"lambda whole, skip: {head} {over[1]}(whole, skip){tail}"

@@ -191,7 +191,7 @@ def apply(f: Value, at: Value) -> Value:
 
 
 def field(record: Value, name: str) -> Value:
-    """record.name"""
+    """Return the field `name` of a record, which TLA+ writes as `record.name`."""
     return apply(record, name)
 
 
@@ -211,7 +211,8 @@ def places(f: Value) -> Iterable[Value]:
 
 
 def values_of(f: Value, skip: int = 0) -> Reversible[Value]:
-    """The values of a function, one per element of its domain; of a sequence, without the first `skip`."""
+    """Return the values of a function, one for each element of its domain. For a sequence, the first `skip` values are
+    left out."""
     if type(f) is tuple:
         return f[skip:]
     if type(f) is Fn:
@@ -271,7 +272,7 @@ def rank(value: Value) -> tuple[Any, ...]:
 
 
 READY: Final = frozenset([int, str, Bool, ModelValue, Fn])
-"""Every object of these classes is a TLA+ value."""
+"""The classes whose instances are always valid TLA+ values, and need no conversion."""
 
 
 def from_python(value: Any) -> Value:

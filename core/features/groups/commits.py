@@ -101,8 +101,8 @@ def commit(
     ticket: Ticket,
     producer: tuple[int, int] | None = None,
 ) -> None:
-    """Commit offsets, or write them in the transaction of a `producer`.  Each partition gets its own error code; the
-    accepted ones are one batch.  The sender was checked before.  Raises `Refused`."""
+    """Commit offsets, or write them into the transaction of `producer`. Each partition gets its own error code, and the
+    accepted offsets are appended as one batch. The caller must already have validated the member. Raises `Refused`."""
     changes: list[LedgerChange] = []
     growth = Growth(0 if group.weight else empty_weight(group.id), producer is None)
     topics = []
@@ -135,7 +135,8 @@ def _commit_partition(
     changes: list[LedgerChange],
     growth: Growth,
 ) -> ErrorCode:
-    """Add the change of one partition to `changes`, or return its error code."""
+    """Validate the commit for one partition and, if it is accepted, add its change to `changes`. Returns the
+    partition's error code."""
     metadata = part.committed_metadata or ""
     if len(metadata.encode()) > ctx.config.offset_metadata_max_bytes:
         return ErrorCode.OFFSET_METADATA_TOO_LARGE
@@ -243,7 +244,7 @@ def _fetched(value: OffsetCommitValue | None, partition: int) -> OffsetFetchResp
 
 
 def requested_groups(request: OffsetFetchRequest, version: int) -> tuple[OffsetFetchRequestGroup, ...]:
-    """The groups of the request in the form of version 8, for requests of every version."""
+    """Return the groups of an OffsetFetch request of any version, converted to the layout of version 8."""
     if version >= GROUPS_SINCE:
         return request.groups
     topics = request.topics

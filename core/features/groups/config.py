@@ -13,7 +13,7 @@ class GroupConfig:
     group_max_session_timeout_ms: int = 1_800_000
 
     group_max_size: int = 2**31 - 1
-    """Members of one group (KIP-389); `Limits.group_members_max` bounds it as well."""
+    """The maximum number of members in one group (KIP-389). `Limits.group_members_max` applies as well."""
 
     group_initial_rebalance_delay_ms: int = 3_000
     """How long an empty group waits for more members before its first generation begins (KIP-134).  0: it does not
@@ -33,7 +33,7 @@ class GroupConfig:
 
 
 def group_config(config: BrokerConfig) -> GroupConfig:
-    """The settings that shape groups."""
+    """Extract the group coordinator's settings from the broker's configuration."""
     return GroupConfig(
         group_min_session_timeout_ms=config.group_min_session_timeout_ms,
         group_max_session_timeout_ms=config.group_max_session_timeout_ms,

@@ -29,7 +29,8 @@ _listed = maker(ListedGroup)
 
 
 def missing(group_id: str, version: int, exists: bool = False) -> DescribedGroup:
-    """The description of an unknown group, or of one that `exists` with another type."""
+    """Return the DescribeGroups entry for an unknown group or, if `exists` is true, for a group that is not a classic
+    group."""
     if version < MISSING_IS_ERROR_SINCE:
         return DescribedGroup(group_id=group_id, group_state=GroupState.DEAD.value)
     return DescribedGroup(

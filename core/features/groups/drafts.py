@@ -67,7 +67,7 @@ class Draft:
         return self.ctx.fits([*self.first, *self.changes.values()])
 
     def fits_budget(self) -> bool:
-        """Whether the group and the node have memory for the changes."""
+        """Return whether the changes fit within the memory limits of the group and of the node."""
         ledger = self.ctx.ledger
         held = ledger.records_of(self.group.id)
         more = sum(

@@ -27,7 +27,8 @@ LEAVING, PAUSED = -1, -2
 """Member epochs in heartbeats: it leaves; a static member stops, and will return."""
 
 REVOKE: Final = "revoke"
-"""The timer of a member's rebalance timeout.  A classic member has it while it must join or sync."""
+"""The kind of the timer for a member's rebalance timeout. For a member that uses the classic protocol, it runs while
+the member must send JoinGroup or SyncGroup."""
 
 STRING_BYTES_MAX: Final = 32_767
 """The longest string that the key of a record can hold."""
@@ -38,8 +39,8 @@ WAITING_MS_PER_MEMBER: Final = 2
 that its waiting members send at most 500 heartbeats per second."""
 
 MEMBER_EPOCHS_SINCE: Final = 9
-"""The first version of OffsetCommit that members with epochs may use.
-A TxnOffsetCommit that knows STALE_MEMBER_EPOCH counts as this version."""
+"""The first version of OffsetCommit that members with member epochs may use. A version of TxnOffsetCommit that supports
+STALE_MEMBER_EPOCH is treated as this version."""
 
 OVER_BUDGET: Final = "assignment would make groups too large"
 
@@ -201,7 +202,7 @@ def rearm(ctx: ShardContext, group: AnyEpochGroup, member: EpochMember[Any]) -> 
 
 
 def await_revocation(ctx: ShardContext, group: AnyEpochGroup, member: EpochMember[Any]) -> None:
-    """Begin the member's rebalance timeout if it has partitions to give up; otherwise end it."""
+    """Start the member's rebalance timer if it has partitions to revoke, and otherwise cancel that timer."""
     timer = Timer(REVOKE, group.id, member.id)
     if member.revoking:
         ctx.arm(timer, member.metadata.rebalance_timeout_ms)

@@ -75,7 +75,8 @@ REMOVALS: Final = (LEFT, TIMED_OUT, LATE, NEVER_SYNCED, NEVER_REVOKED)
 HISTORY_OVERHEAD: Final = 1_500
 EVENT_OVERHEAD: Final = 400
 PARTITION_OVERHEAD: Final = 800
-"""Bytes of an empty history, of an event without its texts, and of a partition with ordinary names."""
+"""The estimated memory, in bytes, of a partition with ordinary names in a group's history. The constants above estimate
+an empty history, and an event without its strings."""
 
 
 class GroupEvent(NamedTuple):

@@ -50,8 +50,8 @@ class ExpiryRound:
 
 
 def _expired(ctx: ShardContext, group: AnyGroup, partitions: list[TopicAndPartition]) -> list[LedgerChange]:
-    """Tombstones for those of these offsets that have expired; also for the group itself if no offset, no member and no
-    pending member id is left."""
+    """Return tombstones for the expired offsets among `partitions`. The group itself gets tombstones too if it has no
+    offset, member or pending member id left."""
     committed, pending = ctx.ledger.group_offsets(group.id)
     changes = [
         offset_change(OffsetKey(group.id, *where), None)

@@ -142,7 +142,7 @@ class ShardRequests:
 
 
 def client_of(call: Call) -> Client:
-    """The client of a call, as groups remember it."""
+    """Return the client id and host of a request, in the form in which groups store them."""
     return Client(call.client_id or "", f"/{call.session.peer[0]}")
 
 

@@ -45,7 +45,7 @@ class AnyGroup(Protocol):
 
     @property
     def members(self) -> Sized:
-        """Its members, by id."""
+        """The members of the group, by member id."""
 
     @property
     def state(self) -> Enum:
@@ -70,7 +70,7 @@ class AnyGroup(Protocol):
         """The topics whose offsets must not expire now; None for all topics."""
 
     def age_from(self, committed: WallMs) -> WallMs:
-        """The time from which the retention of an offset counts."""
+        """Return the time at which the retention period begins for an offset that was committed at `committed`."""
 
 
 class RecordGroup(AnyGroup, Protocol):

@@ -158,7 +158,8 @@ class GroupLedger:
         return names
 
     def offers(self, name: OffsetKey) -> Offers:
-        """What open transactions have written for one offset."""
+        """Return the offsets that open transactions have written for one group and partition, each with its producer
+        id."""
         return self.pending_of(name.group).get((name.topic, name.partition), ())
 
     def set_offers(self, name: OffsetKey, offers: Offers) -> None:
@@ -289,7 +290,7 @@ class GroupLedger:
 
 
 def weight_of(name: KnownKey, value: Value) -> int:
-    """About how many bytes of memory the value of a record takes; characters count twice, as in `member.weight_of`."""
+    """Estimate the memory, in bytes, of a record's value. Characters count twice, as in `member.weight_of`."""
     if value is None:
         return 0
     if isinstance(name, OffsetKey):

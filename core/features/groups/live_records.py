@@ -33,7 +33,7 @@ class LedgerRestatement:
 
     @property
     def complete(self) -> bool:
-        """Whether every record was handed out."""
+        """Whether all live records have been returned."""
         return not (self._groups or self._partitions or self._record_keys or self._foreign or self._unstable)
 
     def take(self, budget: Budget) -> list[Record]:

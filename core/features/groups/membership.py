@@ -191,9 +191,9 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
         """The fields that name a member in the events of its arrival and its removal."""
         return {"member": member.id}
 
-    def _forget(self, t: ShardContext, group: Group, member_id: str) -> None:
-        """Drop what is only in memory of a member that no longer exists."""
-        epochs.disarm(t, group, member_id)
+    def _forget(self, ctx: ShardContext, group: Group, member_id: str) -> None:
+        """Drop the in-memory state, such as timers, of a member that has been removed."""
+        epochs.disarm(ctx, group, member_id)
 
     def _metadata_dropped(self, draft: Draft, group: Group, metadata: Metadata) -> None:
         """Delete the records that only a removed member with this metadata needed."""

@@ -62,7 +62,8 @@ class CoordinatorMemory:
         self._groups = 0
 
     def has(self, more: int) -> bool:
-        """Whether `more` bytes may be taken.  A change that takes no additional bytes is always allowed."""
+        """Return whether `more` additional bytes fit into the budget. A change that needs no additional bytes is always
+        allowed."""
         return more <= 0 or self.used + more <= self.bytes_max
 
     def admits(self, group_id: str, more: int) -> bool:
@@ -87,6 +88,6 @@ class CoordinatorMemory:
         return self._warned and not before
 
     def take(self, more: int) -> None:
-        """Take `more` bytes; a negative number gives bytes back."""
+        """Charge `more` bytes to the budget. A negative number releases bytes."""
         self.used += more
         assert self.used >= 0, self.used

@@ -71,7 +71,8 @@ class DeletedTopics:
         self._topics = dict.fromkeys([topic, *[name for name, _ in self._partitions]])
 
     def take_now(self, group: str, topics: Iterable[str]) -> list[LedgerChange]:
-        """The tombstones that must be written before a group commits for these topics."""
+        """Return the pending tombstones that must be written before the group commits offsets for these topics, and
+        remove them from the pending work."""
         named = {topic: None for topic in topics if self._concerns(group, topic)}
         if not named:
             return []

@@ -20,7 +20,8 @@ FINAL: Final = (
 
 
 class GroupAction(NamedTuple):
-    """The action of the specification (`specs/GroupClassic.tla`) that a group has just taken, with its witnesses."""
+    """The action of the specification (`specs/GroupClassic.tla`) that a group has just taken. `witnesses` are the
+    values that the checker needs to match it, such as the member id."""
 
     group: str
     action: str

@@ -71,8 +71,8 @@ def drops_delayed(broker: Broker, call: Call, out: Out) -> bool:
 
 
 def _has_returned(broker: Broker, call: Call) -> bool:
-    """Whether the group may have left this node and come back since the connection was opened: that takes two leader
-    epochs."""
+    """Return whether the group's shard may have moved to another node and back since the connection was opened. Such a
+    move takes two leader epochs."""
     try:
         leader = GROUPS.of(broker).host_of(call.body.group_id).leader
     except Refused:

@@ -95,10 +95,10 @@ def commit_error(code: ErrorCode) -> ErrorCode:
 
 
 def failed(body: Any, code: ErrorCode) -> Any:
-    """The response to send in place of `body` when the commit that it waited for failed with `code`.
+    """Return the response to send instead of `body` when the commit that it waited for has failed with `code`.
 
-    `body` is any response that a shard handed out.  Partitions that already carry an error of their own keep it,
-    unless it is one that only the present coordinator may give.
+    `body` is any response that a shard has produced.  A partition that already has its own error keeps it, unless only
+    the current coordinator may return that error.
     """
     assert code != ErrorCode.NONE
     if isinstance(body, OffsetCommitResponse):

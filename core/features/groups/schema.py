@@ -135,7 +135,7 @@ def record_change(name: RecordKey, data: bytes | None) -> LedgerChange:
 
 
 def offset_record(key: OffsetKey, value: OffsetCommitValue | None) -> Record:
-    """Key and value of one committed offset; without a value, a tombstone."""
+    """Encode a committed offset as (key, value). A value of None gives a tombstone."""
     struct_ = OffsetCommitKey(group=key.group, topic=key.topic, partition=key.partition)
     head = b"\x00\x01" + encode_struct(struct_, 1)
     if value is None:
@@ -149,7 +149,7 @@ def offset_record(key: OffsetKey, value: OffsetCommitValue | None) -> Record:
 
 
 def group_record(group: str, value: GroupMetadataValue | None) -> Record:
-    """Key and value of one group; without a value, a tombstone."""
+    """Encode the metadata of a classic group as (key, value). A value of None gives a tombstone."""
     head = b"\x00\x02" + encode_struct(GroupMetadataKey(group=group), 2)
     if value is None:
         return head, None

@@ -69,7 +69,7 @@ from odradek.core.wire.membership import (
 )
 
 GROUP_ID_MISSING_SINCE = 9
-"""From this version of OffsetCommit on, an unknown group has an error code of its own (KIP-848)."""
+"""The first version of OffsetCommit that returns GROUP_ID_NOT_FOUND for an unknown group (KIP-848)."""
 
 NEVER = Now(0, 0)
 """A placeholder for the time, in a step that only reads."""
@@ -142,14 +142,15 @@ class Shard:
         self.timers = Timers()
         self.serving = False
         self.labels: list[GroupAction] | None = None
-        """Set by the checker that compares this shard with its specification: each action is appended.  None: no
-        checker."""
+        """The list to which the shard appends each action that it takes. It is set by the checker that compares the
+        shard with its specification, and is None without a checker."""
         self.uncommitted = UncommittedChanges()
         self.unconfirmed: dict[str, None] | None = {}
         """Groups with loaded records that are not known to be committed; None if that may be any group.  An earlier
         coordinator may have acknowledged these records, so neither the old nor the new offsets can be shown."""
         self.txn_ids: dict[int, str] = {}
-        """The transactional id of each producer with pending offsets, unless these were loaded."""
+        """The transactional id of each producer with pending offsets. It is missing if the offsets were loaded from the
+        log."""
         self.deleted_topics = DeletedTopics(self.ledger)
         self.deleting: dict[str, Ticket] = {}
         """The groups that are too large to be deleted in one step, each with the ticket of its DeleteGroups request."""
@@ -174,7 +175,7 @@ class Shard:
     def join(
         self, request: JoinGroupRequest, version: int, client: Client, ticket: Ticket, now: Now, out: ShardOut
     ) -> None:
-        """JoinGroup, versions 0 to 9.  The response waits until the generation begins."""
+        """Handle JoinGroup, versions 0 to 9. The response waits until the generation begins."""
         ctx = self.context(now, out)
         protocols = protocols_of(request)
         # Version 0 has no rebalance timeout.
@@ -208,7 +209,7 @@ class Shard:
         return group
 
     def sync(self, request: SyncGroupRequest, version: int, ticket: Ticket, now: Now, out: ShardOut) -> None:
-        """SyncGroup, versions 0 to 5.  The response waits until the leader's assignment is committed."""
+        """Handle SyncGroup, versions 0 to 5. The response waits until the leader's assignment is committed."""
         try:
             group = self._group_of_member(request.group_id)
             rules_of(group.kind).handle_classic(self.context(now, out), group, request, version, ticket)
@@ -216,8 +217,9 @@ class Shard:
             refuse(out, ticket, responses.sync_error(refused.code), refused.code)
 
     def heartbeat(self, request: HeartbeatRequest, ticket: Ticket, now: Now, out: ShardOut) -> None:
-        """Heartbeat, versions 0 to 4.  As in Kafka, a coordinator that was replaced may still accept a heartbeat: the
-        member learns of the next generation a little later, and its commits are checked until then."""
+        """Handle Heartbeat, versions 0 to 4. As in Kafka, a replaced coordinator may still accept a heartbeat. The
+        member then learns of the next generation a little later, and its commits are still validated in the
+        meantime."""
         try:
             group = self._group_of_member(request.group_id)
             rules_of(group.kind).handle_classic(self.context(now, out), group, request, 0, ticket)
@@ -225,7 +227,7 @@ class Shard:
             refuse(out, ticket, HeartbeatResponse(error_code=refused.code), refused.code)
 
     def leave(self, request: LeaveGroupRequest, version: int, ticket: Ticket, now: Now, out: ShardOut) -> None:
-        """LeaveGroup, versions 0 to 5."""
+        """Handle LeaveGroup, versions 0 to 5."""
         ctx = self.context(now, out)
         try:
             group = self._group_of_member(request.group_id)
@@ -245,8 +247,8 @@ class Shard:
         out: ShardOut,
         producer: tuple[int, int] | None = None,
     ) -> None:
-        """OffsetCommit, versions 2 to 10; with a `producer` (id and epoch), TxnOffsetCommit.  Every topic has its name:
-        the node has resolved the topic ids of version 10."""
+        """Handle OffsetCommit, versions 2 to 10, or TxnOffsetCommit if `producer` (id and epoch) is given. The caller
+        has already resolved the topic ids of version 10 to names."""
         ctx = self.context(now, out)
         try:
             self.check_writable(request.group_id)
@@ -266,8 +268,9 @@ class Shard:
             self.table.enter(ctx, group)
 
     def _group_to_commit_to(self, ctx: ShardContext, request: OffsetCommitRequest, version: int) -> Group:
-        """A commit without a generation creates a group for a consumer without group management.  A commit with a
-        generation is rejected: its group no longer exists."""
+        """Create the group for a commit to an unknown group id. Only a commit without a generation, from a consumer
+        without group management, creates one. A commit with a generation raises `Refused`, because its group no longer
+        exists."""
         if request.generation_id_or_member_epoch < 0:
             return self._new_group(ctx, request.group_id)
         if version >= GROUP_ID_MISSING_SINCE:
@@ -310,7 +313,7 @@ class Shard:
         return self._fetched(self.uncommitted.offsets(self.ledger, group_id), request, stable)
 
     def delete_offsets(self, request: OffsetDeleteRequest, ticket: Ticket, now: Now, out: ShardOut) -> None:
-        """OffsetDelete, version 0.  The node has removed unknown topics from the request."""
+        """Handle OffsetDelete, version 0. The caller has already removed unknown topics from the request."""
         ctx = self.context(now, out)
         try:
             self._check_serving()
@@ -394,17 +397,17 @@ class Shard:
         return described(ctx.cluster, group_id, None if seen is None else seen[0])
 
     def seen_committed(self, ctx: ShardContext, group_id: str) -> tuple[AnyGroup, Enum] | None:
-        """A group and its state, if only committed records count.  Raises `Refused` if it is not known whether the
-        group exists."""
+        """Return a group and its state according to the committed records only, or None if it does not exist there.
+        Raises `Refused(COORDINATOR_LOAD_IN_PROGRESS)` if it is not yet known whether the group exists."""
         seen = viewing.committed(ctx, group_id)
         if seen is None and (self.unconfirmed is None or group_id in self.unconfirmed):
             raise Refused(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         return seen
 
     def list_groups(self, request: ListGroupsRequest, ticket: Ticket, out: ShardOut) -> None:
-        """This shard's part of a ListGroups, versions 0 to 5.  As in Kafka, a coordinator that was replaced may still
-        list a group: the answers of several nodes are of different times anyway, and clients do not act on the list
-        alone."""
+        """Respond with this shard's part of a ListGroups, versions 0 to 5. As in Kafka, a replaced coordinator may
+        still list a group: the responses of different nodes reflect different times anyway, and clients do not act on
+        the list alone."""
         if not self.serving:
             out.reply(ticket, ListGroupsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS))
             return

@@ -40,11 +40,12 @@ DELETE: Final = "delete"
 
 
 REPORTED_CHARS_MAX: Final = 300
-"""Longest text of a client in a note.  The name of a member and its reason may each have 32,767 bytes."""
+"""The maximum number of characters of a client-supplied string in a note. A member's name and its reason may each have
+32,767 bytes."""
 
 
 class Timer(NamedTuple):
-    """The purpose of a timer.  `member` is empty for a timer of the whole group."""
+    """Identifies a timer by its kind, group and member. `member` is empty for a timer of the whole group."""
 
     kind: str
     group: str
@@ -100,8 +101,8 @@ class ShardContext:
             self.labels.append(GroupAction(group, action, witnesses))
 
     def arm(self, timer: Timer, after_ms: int) -> None:
-        """Set a timer, at least one millisecond ahead: a rule that sets its own timer again cannot keep a step from
-        ending."""
+        """Set a timer to expire after `after_ms`, but at least one millisecond from now, so that a rule that sets its
+        own timer again cannot make a step loop forever."""
         self.timers.set(timer, self.now.mono + max(after_ms, 1) * MS)
 
     def disarm(self, timer: Timer) -> None:

@@ -38,12 +38,13 @@ class Standstill:
         self.count = self.total_ms = self.longest_ms = self.last_ms = 0
 
     def stop(self, at: WallMs, cause: str) -> None:
-        """Begin a standstill, unless one has begun."""
+        """Record that the partition has had no reader since `at`, unless such a period has already begun."""
         if self.since is None:
             self.since, self.cause, self.previous = at, cause, self.owner
 
     def resume(self, at: WallMs) -> None:
-        """End the standstill, if there is one.  The clock may have been set back."""
+        """End the current period without a reader, if any, and add it to the statistics. Its duration counts as 0 if
+        the wall clock was set back past its start."""
         if self.since is not None:
             self.last_ms, self.since = max(at - self.since, 0), None
             self.count += 1

@@ -54,7 +54,8 @@ def assigned_partitions(assignment: bytes) -> dict[tuple[str, int], None]:
 
 
 def owned_partitions(metadata: bytes) -> dict[tuple[str, int], None]:
-    """The partitions that a consumer keeps while it joins: none if it is eager, or the bytes are not a subscription."""
+    """Return the partitions that a consumer still owns while it rejoins. The result is empty if it uses eager
+    rebalancing, or if the bytes are not a subscription."""
     try:
         topics = decode_versioned(ConsumerProtocolSubscription, metadata)[0].owned_partitions
     except WireError:

@@ -15,7 +15,7 @@ from odradek.core.features.groups.schema import GroupKey, GroupMetadataValue, Of
 from odradek.core.features.groups.state_records import RecordKey
 
 Undo = tuple[tuple[Any, Any], ...]
-"""What one batch or marker replaced: keys of the ledger, each with its earlier value."""
+"""The ledger entries that one batch or transaction marker has overwritten, as pairs of key and previous value."""
 
 
 class UncommittedChanges:

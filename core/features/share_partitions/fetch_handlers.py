@@ -46,7 +46,7 @@ RECORD_LIMIT: Final = 1
 """The acquire mode in which a response never has more than MaxRecords (KIP-1206)."""
 
 STORE_MS: Final = 5_000
-"""How long a call waits for the share coordinator, or for a read, whatever its MaxWaitMs."""
+"""How long a request may wait for the share coordinator or for a read of the log, regardless of its MaxWaitMs."""
 
 HOLD_MS: Final = 200
 """How long a partition that waits for the share coordinator or a read holds back the later partitions of a fetch."""
@@ -528,7 +528,8 @@ _ACKNOWLEDGED: Final[tuple[Any, ...]] = (
     wire.ShareAcknowledgeResponseLeaderIdAndEpoch,
     wire.ShareAcknowledgeResponseNodeEndpoint,
 )
-"""The classes of a response, of its topics, of a leader, and of an endpoint."""
+"""The wire classes of a ShareAcknowledge response: the response itself, a topic, a current leader, and a node
+endpoint."""
 
 
 class LateRefusal:
@@ -569,7 +570,8 @@ def _check_batches(batches: Sequence[Any], may_renew: bool) -> None:
 
 
 def _named(broker: Broker, body: Any) -> dict[TopicPartition, list[Any]]:
-    """The partitions of a request, each with its acknowledgements.  Raises `Refused` for a malformed request."""
+    """Return the partitions of a ShareFetch or ShareAcknowledge request, each with its acknowledgements. Raises
+    `Refused` for a malformed request."""
     group, member = body.group_id, body.member_id
     if not group or not member or len(member) > MEMBER_ID_CHARS_MAX or len(group.encode()) > STRING_BYTES_MAX:
         raise Refused(

@@ -158,7 +158,8 @@ class Flight:
         return FlightPick(lowest.first, after, False)
 
     def acquire(self, first: Offset, after: Offset, member: str, due: Instant) -> list[tuple[Offset, Offset, int]]:
-        """Lock the available records of a range.  Returns their ranges, each with its delivery count."""
+        """Lock the available records from `first` up to `after` (exclusive) for `member`, until `due`. Returns the
+        acquired offset ranges, each with its delivery count."""
         self._extend(after, AVAILABLE, 0)
         low_index, high_index = self._split(first), self._split(after)
         acquired: list[tuple[Offset, Offset, int]] = []
@@ -311,7 +312,8 @@ class Flight:
             span.batch = _NO_BATCH
 
     def _coalesce(self, low_index: int, high_index: int) -> None:
-        """Join equal neighbours around these indexes, and move the start over what is finished."""
+        """Merge adjacent spans with equal state around these indexes, and advance the start offset past finished
+        records."""
         spans, low_index = self.spans, max(0, low_index - 1)
         kept = spans[low_index : low_index + 1]
         for span in spans[low_index + 1 : high_index + 1]:

@@ -96,7 +96,7 @@ class ShareReading:
         return False
 
     def load(self, batches: Slice, since: Instant, out: Out) -> None:
-        """Read a slice for the owner."""
+        """Read the bytes of `batches` from the log on behalf of this reading's owner."""
         read = Unchecked(*batches.slices[0], self._log.generation, batches.first, batches.next, batches.size, since)
         self._read(read, True, out)
 

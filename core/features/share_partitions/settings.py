@@ -17,13 +17,13 @@ class ShareSettings(NamedTuple):
     """The settings that are in force for the partitions of one share group."""
 
     lock_ms: int = 30_000
-    """`share.record.lock.duration.ms`."""
+    """How long a member keeps the lock on an acquired record (`share.record.lock.duration.ms`)."""
     delivery_limit: int = 5
-    """`share.delivery.count.limit`."""
+    """The maximum number of delivery attempts for a record (`share.delivery.count.limit`)."""
     locks_max: int = 2_000
-    """`share.partition.max.record.locks`."""
+    """The maximum number of locked records in one share partition (`share.partition.max.record.locks`)."""
     reset: str = "latest"
-    """`share.auto.offset.reset`."""
+    """Where a share partition without a start offset begins (`share.auto.offset.reset`)."""
     read_committed: bool = False
     renews: bool = True
     """Whether members may renew their locks."""

@@ -33,7 +33,8 @@ INITIALIZE, READ, SUMMARY = 83, 84, 87
 
 
 class StateApi(NamedTuple):
-    """The rule of an API, and the classes of the topics and partitions of its response."""
+    """Describes one API of the share coordinator: the function that decides its requests, and the wire classes of the
+    topics and partitions in its response."""
 
     rule: StateRule
     topic: Any

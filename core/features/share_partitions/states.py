@@ -28,7 +28,8 @@ SNAPSHOT, UPDATE = 0, 1
 """Kinds of record."""
 
 StateRange = tuple[Offset, Offset, int, int]
-"""The first offset, the offset after the last, their state, and how often they were delivered."""
+"""A range of records with the same delivery state: (first offset, offset after the last record, state, delivery
+count)."""
 
 _HEAD: Final = Struct(">hH")
 _TOPIC_PARTITION: Final = Struct(">16si")
@@ -74,7 +75,7 @@ class StoredShare(NamedTuple):
 
 @struct
 class StoredStateBatch:
-    """Records with the same state."""
+    """A range of offsets with the same delivery state and delivery count, as stored in `__share_group_state`."""
 
     first_offset: int = int64()
     last_offset: int = int64()
@@ -169,7 +170,8 @@ def state_record(key: ShareKey, stored: StoredShare | None) -> tuple[bytes, byte
 
 
 def read_state_key(data: bytes) -> tuple[int, ShareKey] | None:
-    """The kind of a record and its share partition; None for an unknown kind.  Raises `Refused(CORRUPT_MESSAGE)`."""
+    """Decode a record key into the kind of the record and its share partition, or return None for an unknown kind.
+    Raises `Refused(CORRUPT_MESSAGE)`."""
     if data[:2] not in (b"\0\0", b"\0\1"):
         return None
     end = len(data) - _TOPIC_PARTITION.size

@@ -21,7 +21,7 @@ SERIES_CHARS_MAX: Final = 1024
 
 STANDARD: Final = "org_apache_kafka_"
 RESERVED: Final = frozenset({"instance", "job", "le", "quantile"})
-"""Labels that Prometheus gives a meaning."""
+"""Label names that have a special meaning in Prometheus."""
 
 _INVALID_CHARS: Final = re.compile(r"[^a-z0-9_]")
 

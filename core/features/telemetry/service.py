@@ -25,7 +25,8 @@ from odradek.core.wire.otlp import MetricsReader, Point, TooManyFields
 from odradek.core.wire.primitives import WireError
 
 CODECS: Final = (4, 3, 1, 2)
-"""zstd, lz4, gzip and snappy, in Kafka's order of preference."""
+"""The ids of the compression types accepted for pushed metrics: zstd, lz4, gzip and snappy, in Kafka's order of
+preference."""
 
 MATCH_STEPS_MAX: Final = 20_000
 FIELDS_MAX: Final = 20_000
@@ -34,7 +35,8 @@ producer or a consumer have a few thousand fields."""
 
 SELECTOR_CHARS_MAX: Final = 255
 SHOWN_MS_MIN: Final = 60_000
-"""Series are shown for three intervals after their push, and at least for this long: then a scrape has seen them."""
+"""The minimum time for which a pushed series is exposed, so that a scrape sees it. Otherwise a series is exposed for
+three push intervals."""
 
 
 class ClientInstance:

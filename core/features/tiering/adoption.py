@@ -56,7 +56,8 @@ class Adoption:
         self.is_over = False
 
     def proceed(self, now: Now, out: Out) -> None:
-        """List the next page, or check the next manifests."""
+        """List the next page of the tier's objects or, once the listing is complete, validate the candidate manifests,
+        newest first."""
         if self._after is not None:
             if not self._is_listing:
                 self._is_listing = True
@@ -122,7 +123,8 @@ class Adoption:
         return tier._replace(size=size, segments=segments, producer_max=producer_max)
 
     def _probe(self, part: str) -> None:
-        """Raises `Awaited` until the store has shown that it has this object."""
+        """Check that the object `part` exists in the store. Raises `Awaited` until a download of its first byte has
+        confirmed that."""
         if part not in self._stored:
             raise Awaited(self._probes.want((part, 0, 1), self._probed))
 

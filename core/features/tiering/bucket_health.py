@@ -25,7 +25,8 @@ FAILING_MS: Final = 10_000
 it."""
 
 FORGET_MS: Final = 600_000
-"""An operation that was not tried again for so long no longer counts as failing, once another succeeds."""
+"""A failed operation that has not been retried for this long no longer counts as failing, once another operation
+succeeds."""
 
 BEHIND_MS: Final = 300_000
 REMIND_MS: Final = 300_000

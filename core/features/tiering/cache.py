@@ -98,7 +98,8 @@ class ChunkCache:
 
     @property
     def capacity(self) -> int:
-        """Bytes that the files may take: the setting, and at most a quarter of the space that the logs leave."""
+        """The maximum size of the cache in bytes: `remote.log.index.file.cache.total.size.bytes`, but at most a quarter
+        of the disk space that the logs leave free."""
         most, usable = self._broker.config.remote_log_index_file_cache_total_size_bytes, self._broker.space.usable
         return most if usable < 0 else min(most, (usable + self.bytes) // 4)
 
@@ -181,7 +182,8 @@ class ChunkCache:
             self.drop(next(iter(self._chunks.values())), out)
 
     def write_done(self, ticket: int, now: Now, out: Out) -> None:
-        """A file was written or removed."""
+        """Handle a completed write or removal of a cache file. A written chunk enters the cache, and its download
+        finishes."""
         if ticket in self._writing:
             download, chunk = self._writing.pop(ticket)
             chunk.checked = now.mono
@@ -189,7 +191,8 @@ class ChunkCache:
             download.finish(now, out)
 
     def write_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """A file was not written or removed.  On a full disk the cache gives up all its space."""
+        """Handle a failed write or removal of a cache file. If the disk is full, the cache is emptied to free its
+        space; any other error is fatal."""
         if why != "ENOSPC":
             self._broker.store.committer.die(f"the cache of the bucket: {why}", out)
         if ticket in self._writing:

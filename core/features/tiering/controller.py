@@ -48,7 +48,8 @@ def _may_change(image: Image, partition: TopicPartition, node: int, leader_epoch
 
 
 def decided(old: Tier | None, wanted: Tier, offset: Offset) -> Tier | None:
-    """The tier after a proposal of its leader."""
+    """Return the tier that results from applying the leader's proposal `wanted` to the current tier `old`. An invalid
+    proposal leaves `old` unchanged. `offset` is the offset of the decision in the metadata log."""
     if max(wanted.start, wanted.end) > OFFSET_MAX + OFFSET_MAX // 2:
         return old  # A log that began there would soon run out of offsets.
     if old is None:

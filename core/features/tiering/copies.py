@@ -38,7 +38,7 @@ Namer = Callable[[str, str], DescriptionName]
 
 
 class StoredCopy(NamedTuple):
-    """A list of pieces that is in the bucket."""
+    """A copy of a compacted log whose list of pieces is stored in the bucket."""
 
     stamp: WriterStamp
     pieces: frozenset[WriterStamp]
@@ -63,7 +63,7 @@ class Copies:
         """The number of logs that are being read or uploaded."""
 
     def visit(self, leader: Leader, now: Now) -> None:
-        """Begin to copy what is new in this log, if it is compacted."""
+        """Start copying the new records of the leader's log to the bucket, if the log is compacted."""
         if leader.log.config.compaction is None or leader.name == TRANSACTIONS_TOPIC:
             return
         copy = self.by_partition.get(leader.partition)
@@ -92,7 +92,7 @@ class Copies:
 
 
 class LogCopy:
-    """The copy of one log in one leader epoch.  After a failure it goes on in the next round."""
+    """Copies one compacted log to the bucket during one leader epoch. After a failure, it resumes in the next round."""
 
     __slots__ = (
         "_began",
@@ -225,7 +225,7 @@ class LogCopy:
             self._restart(now)
 
     def _gather(self, out: Out) -> bool:
-        """Add slices to the next piece.  Returns whether something must be read first."""
+        """Add slices of the log to the next piece to upload. Returns True if it must first wait for a disk read."""
         broker, log = self._copies.broker, self.leader.log
         budget = broker.limits.tier_part_bytes - sum(part.size for part in self._slices)
         while self._next < self._end and budget > 0 and len(self._slices) < SLICES_MAX:

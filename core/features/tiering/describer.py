@@ -115,7 +115,8 @@ class Describer:
         return DescriptionName(broker.metadata.image.incarnation, subject, stamp, kind)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Begin a round."""
+        """Start a round of updating the cluster's description in the bucket, or postpone it if the broker is not
+        ready."""
         broker = self._broker
         self._failed = False
         self._epoch = max(self._epoch, broker.epoch)

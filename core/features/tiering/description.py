@@ -96,7 +96,7 @@ def subject_of_node(node: int) -> str:
 
 
 def parse_name(text: str) -> DescriptionName | None:
-    """The parts of a name; None if this module does not make such names."""
+    """Parse the name of an object of a cluster description, or return None if the text is not such a name."""
     matched = _NAME.fullmatch(text)
     if matched is None:
         return None

@@ -31,11 +31,12 @@ _ABORTED: Final = struct.Struct(">qqq")
 
 
 class DamagedObject(Exception):
-    """The bytes are not those that were written, or a newer release wrote them."""
+    """Raised when an object cannot be decoded: it is corrupt, or a newer release wrote it."""
 
 
 class ManifestEntry(NamedTuple):
-    """One segment (level 0), or a page with entries of the level below.  It holds the offsets from `base` to `next`."""
+    """An entry of a manifest: a segment (level 0), or a page with entries of the next lower level. It covers the
+    offsets from `base` up to `next` (exclusive)."""
 
     level: int
     base: Offset
@@ -43,7 +44,7 @@ class ManifestEntry(NamedTuple):
     position: int
     """The total bytes of the batches that were uploaded to this tier before this entry."""
     size: int
-    """Bytes of its batches."""
+    """The total size, in bytes, of the batches that the entry covers."""
     segments: int
     max_time: WallMs
     aged: WallMs
@@ -55,10 +56,11 @@ class ManifestEntry(NamedTuple):
     salt: int
     """A random number that makes the name of the object unique."""
     stored: int
-    """Bytes of the index, or of the page."""
+    """The size in bytes of the segment's index object, or of the page object."""
 
     def name(self, folder: str, kind: str = "") -> str:
-        """The name of the page or the index; with a `kind`, of another object of the segment."""
+        """Return the object name of the page, or of the segment's index. If `kind` is given, return the name of the
+        segment's object of that kind."""
         if self.level:
             return ObjectName(folder, self.next, self.number, self.salt, names.PAGE).text
         return ObjectName(folder, self.base, self.number, self.salt, kind or names.INDEX).text
@@ -80,13 +82,13 @@ class ChunkEntry(NamedTuple):
 
 
 class SegmentIndex(NamedTuple):
-    """All that a reader needs of a segment, except for its batches."""
+    """The index of an uploaded segment, which holds everything that a reader needs apart from the batches."""
 
     chunks: tuple[ChunkEntry, ...]
     epochs: tuple[tuple[int, Offset], ...]
     """The leader epochs of its records, each with its first offset in this segment."""
     aborted: tuple[Aborted, ...]
-    """Every aborted transaction that overlaps it."""
+    """The aborted transactions that overlap the segment."""
     producers: int
     """Bytes of the snapshot of producers; 0 if there is none."""
 
@@ -101,7 +103,7 @@ def encode_manifest(entries: Iterable[ManifestEntry]) -> bytes:
 
 
 def decode_manifest(data: Buffer) -> tuple[ManifestEntry, ...]:
-    """The entries of a manifest or a page, by offset."""
+    """Decode a manifest or a page into its entries, in offset order."""
     body = checked_body(_MANIFEST_MAGIC, data)
     if len(body) % _ENTRY.size:
         raise DamagedObject(f"{len(body)} bytes are not whole entries")

@@ -111,7 +111,7 @@ class Janitor:
                 self._ranges.append(NameRange(folder, f"{folder}{old.end:020}"))
 
     def proceed(self, now: Now, out: Out) -> None:
-        """Delete what was listed and is garbage; then list more."""
+        """Delete the listed objects that are garbage, then list more objects."""
         calls = self._tiering.calls
         if self._tiering.is_disputed:
             self._scan_at, self._next = now.mono, None

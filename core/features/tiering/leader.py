@@ -42,17 +42,17 @@ class LedTier:
         self.partition = leader.partition
         self.traffic = tiering.traffic_of(leader.log)
         self.start: Offset = 0
-        """The log start that this leader wants."""
+        """The log start offset that this leader wants the tier to have."""
         self.upload: TierUpload | None = None
         self.proposed: Tier | None = None
-        """The result of an upload, until the metadata has a tier with its number."""
+        """The tier that resulted from an upload. It is kept until the metadata has a tier with the same number."""
         self._waits_since: Instant | None = None
-        """Since when records wait for their upload."""
+        """The time since which records have been waiting to be uploaded, or None."""
         self._first: tuple[int, ManifestEntry] | None = None
         """The tier's generation, and the first segment that retention has kept in it. While that segment stays,
         retention needs to download no object."""
         self._sized: Offset = 0
-        """A log start for which the size of the tier is known to be right."""
+        """A log start offset for which the size of the tier is known to be correct."""
         self._adoption: Adoption | None = None
         tier = self.log.tier
         if tier is not None and leader.epoch - tier.epoch >= EPOCH_JUMP:  # The quorum was recovered since that upload.
@@ -70,7 +70,8 @@ class LedTier:
 
     @property
     def is_stranded(self) -> bool:
-        """Whether the bucket has records that do not join the log, and that no request has deleted."""
+        """Whether the bucket holds records that are separated from the local log by a gap, and that no request has
+        deleted."""
         adoption, tier = self._adoption, self.log.tier
         if adoption is None or tier is None or not self.is_current or adoption.found is not None:
             return False
@@ -167,7 +168,8 @@ class LedTier:
     # Uploads -----------------------------------------------------------------------------------------------------
 
     def due(self, offset: Offset, now: Now) -> Offset | None:
-        """The end of the next segment to upload, if those before `offset` are uploaded; None if none is due."""
+        """Return the end offset of the next segment to upload, assuming that everything below `offset` is uploaded.
+        Returns None if no upload is due."""
         log = self.log
         segment, stable = log.segment_of(offset), log.last_stable_offset(self.leader.high_watermark)
         if segment is None or stable <= offset or log.cleaning or self.config.remote_log_copy_disable:
@@ -201,8 +203,9 @@ class LedTier:
     # Retention ---------------------------------------------------------------------------------------------------
 
     def _retained_from(self, tier: Tier, now: Now) -> Offset:
-        """The log start under the retention of both tiers, by the rules of `log.retention`.  Each record counts once,
-        and only if its upload was decided (KAFKA-15479, KAFKA-17062).  Raises `Awaited`."""
+        """Return the log start offset that retention requires for the remote and local data together, by the rules of
+        `log.retention`. Each record counts once, and counts as remote only once the controller has accepted its upload
+        (KAFKA-15479, KAFKA-17062). Raises `Awaited` if a manifest must be downloaded first."""
         log, config, pages = self.log, self.log.config, self.tiering.pages
         if log.mirrored or not config.deletes or (config.retention_ms < 0 and config.retention_bytes < 0):
             return tier.start

@@ -37,7 +37,7 @@ class TieredLookup:
         """The offset before which the uploaded records were searched."""
         self._candidate: CandidateBatch | None = None
         self._found: FoundRecord | None = None
-        """The best uploaded record so far."""
+        """The best match found so far among the uploaded records."""
         self._local: TimeLookup | None = None
         self._local_start: Offset = 0
 
@@ -64,7 +64,8 @@ class TieredLookup:
         return local if local is not None and local.timestamp > self._found.timestamp else self._found
 
     def _next_batch(self, tier: Tier) -> Probe | None:
-        """The next batch before the local start that may hold a better record."""
+        """Return the read for the next batch below the local log start offset that may hold a better match, or None if
+        there is no such batch."""
         log, pages = self._log, self._tiering.pages
         self._at = max(self._at, log.earliest)
         while self._at < log.start and (time := self._sought(tier)) is not None:
@@ -86,7 +87,8 @@ class TieredLookup:
         return None
 
     def _sought(self, tier: Tier) -> WallMs | None:
-        """The time to look for in the rest of the tier; None if no record there can be better."""
+        """Return the timestamp to search for in the rest of the tier, or None if no record there can be a better
+        match."""
         if self._target is not None:
             return self._target if self._target <= tier.max_time else None
         best = NO_TIMESTAMP if self._found is None else self._found.timestamp
@@ -106,7 +108,7 @@ class TieredLookup:
         return time if time > best else None
 
     def learn(self, probe: Probe, data: bytes, now: Now, out: Out) -> None:
-        """Take the bytes of a probe."""
+        """Process the bytes that were read for `probe`, from the chunk cache or from the local log."""
         if not probe.file.startswith(CACHE):
             assert self._local is not None
             self._local.learn(probe, data, now, out)
@@ -117,7 +119,7 @@ class TieredLookup:
             self._candidate = CandidateBatch(memoryview(data), parse(data), probe.time, range(self._at, self._upto))
 
     def searched(self, found: FoundRecord | None) -> None:
-        """Take the result of the candidate's search."""
+        """Record the result of searching the candidate batch, and move on past that batch."""
         candidate, self._candidate = self._candidate, None
         if candidate is None:
             assert self._local is not None

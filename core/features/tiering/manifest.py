@@ -19,7 +19,8 @@ OpenPage = Callable[[ManifestEntry], Entries]
 def grown(
     entries: Entries, segment: ManifestEntry, fanout: int
 ) -> tuple[list[ManifestEntry], list[tuple[ManifestEntry, bytes]]]:
-    """The manifest with one more segment, and the new pages that it names, each with its content."""
+    """Append a segment to the entries of a manifest. Returns the new root entries, and the newly created pages, each
+    with its encoded content."""
     root, pages = [*entries, segment], []
     while len(root) >= fanout and root[-fanout].level == root[-1].level:
         full = root[-fanout:]
@@ -41,7 +42,8 @@ def grown(
 
 
 def segments(entries: Entries, wanted: Callable[[ManifestEntry], bool], open_page: OpenPage) -> Iterator[ManifestEntry]:
-    """The segments that are `wanted`, by offset.  A page that is not `wanted` is skipped with all that is in it."""
+    """Yield, in offset order, the segments for which `wanted` is true. A page for which it is false is skipped with all
+    its entries."""
     for entry in entries:
         if not wanted(entry):
             continue

@@ -71,12 +71,12 @@ def folder_of(incarnation: bytes, partition: TopicPartition, generation: int) ->
 
 
 def part_kind(part: int) -> str:
-    """The kind of the object with a part of a segment's batches."""
+    """Return the `kind` (the name suffix) of the object that holds part number `part` of a segment's batches."""
     return f"{part}.log"
 
 
 def parse_name(text: str) -> ObjectName | None:
-    """The parts of a name; None if this module does not make such names."""
+    """Parse the name of an object of a tier, or return None if the text is not such a name."""
     folder = _FOLDER.match(text)
     matched = None if folder is None else _NAME.fullmatch(text, folder.end())
     if folder is None or matched is None:

@@ -76,7 +76,8 @@ class TierPages:
         download.finish(now, out)
 
     def keep(self, name: str, content: Any, size: int) -> None:
-        """Remember the content of an object of `size` bytes."""
+        """Cache the decoded content of an object of `size` bytes, and evict the oldest entries if the memory limit is
+        exceeded."""
         self.forget(name)
         self._kept[name] = (content, DECODED_FACTOR * size + DECODED_EXTRA)
         self.bytes += self._kept[name][1]
@@ -138,7 +139,7 @@ class TierPages:
         return ChunkLocation(segment.name(folder_in(tier), names.part_kind(chunk.part)), chunk, index)
 
     def producers(self, tier: Tier) -> ProducerTable:
-        """The producers at the tiered end.  The caller may change the table."""
+        """Return the producer state at the end offset of the tier. The caller may modify the returned table."""
         segment = self.first(tier, tier.end - 1) if tier.producer_max >= 0 else None
         if segment is None:
             return ProducerTable()

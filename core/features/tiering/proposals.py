@@ -66,7 +66,7 @@ class TierProposals:
             self._broker.timers.set(self, now.mono)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Send the next request."""
+        """Send up to `PROPOSALS_MAX` queued proposals to the controller in one AlterTiers request."""
         broker, tiers = self._broker, []
         for led in list(islice(self._waiting, PROPOSALS_MAX)):
             del self._waiting[led]

@@ -35,7 +35,7 @@ its position."""
 
 
 class WaitingReaders(NamedTuple):
-    """The readers of one log, as an `ObjectWaiter`."""
+    """An `ObjectWaiter` that stands for all readers of one log that wait for a download."""
 
     tiering: Tiering
     log: str
@@ -56,7 +56,7 @@ class RemoteReader:
         self._tiering = tiering
 
     def chunk_at(self, log: Log, offset: Offset, ahead: int = 1) -> CachedChunk:
-        """The chunk that holds an offset.  Raises `Awaited`."""
+        """Return the cached chunk that holds `offset`. Raises `Awaited` if it must be downloaded first."""
         assert log.tier is not None
         tiering = self._tiering
         return tiering.cache.get(tiering.pages.chunk_at(log.tier, offset), tiering.traffic_of(log), ahead)

@@ -49,12 +49,13 @@ class Seeder:
         self._tiering = tiering
 
     def want(self, log: Log) -> None:
-        """Call `seed` at the node's next wake-up, if the log needs it."""
+        """Schedule `seed` for the node's next wake-up, if the log's producer state is incomplete."""
         if log.producers.partial:
             self._tiering.broker.timers.set(Unseeded(self, log), 0)
 
     def seed(self, log: Log, now: Now, out: Out) -> None:
-        """Add the producers of the tier to those of the log.  After a failure it must be called again."""
+        """Merge the producer snapshot of the tier into the log's producer state. After a failure, the caller must call
+        it again."""
         broker, tier = self._tiering.broker, log.tier
         replica = broker.replicas.by_log.get(log.name)
         if replica is None or replica.log is not log or log in broker.scheduler.lanes or not self._is_open(log):

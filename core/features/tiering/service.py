@@ -90,7 +90,7 @@ class Tiering:
 
     @property
     def is_disputed(self) -> bool:
-        """Whether a copy of this cluster has written to its folder (see `rivals`)."""
+        """Whether a clone of this cluster has written to this cluster's folder in the bucket (see `rivals`)."""
         return self.describer is not None and bool(self.describer.rivals.evidence)
 
     def traffic_of(self, log: Log) -> TierTraffic:
@@ -204,7 +204,9 @@ class Tiering:
         self.calls.completed(event, now, out)
 
     def lookup(self, log: Log, target: WallMs | None, upto: Offset) -> TieredLookup:
-        """As `Log.by_time`, or without a `target` as `Log.by_max_time`."""
+        """Create a search, over remote and local records below `upto`, for the first record with a timestamp of at
+        least `target` (like `Log.by_time`). If `target` is None, it finds the record with the largest timestamp (like
+        `Log.by_max_time`)."""
         return TieredLookup(self, log, target, upto)
 
     def end_of_epoch(self, log: Log, epoch: int) -> tuple[int, Offset]:
@@ -223,7 +225,8 @@ class Tiering:
         return known, max(end, tier.start)
 
     def live_size(self, tier: Tier) -> tuple[int, int]:
-        """Bytes and number of the segments that end after the tier's start.  Raises `Awaited`."""
+        """Return the total bytes and the number of the segments that end after the tier's start offset. Raises
+        `Awaited` if a manifest page must be downloaded first."""
         size = count = 0
         for entries, at in self.pages.path(tier, tier.start):
             whole = not entries[at].level or entries[at].base >= tier.start

@@ -30,7 +30,7 @@ class ObjectTicket(NamedTuple):
 
 
 class NoStore(NamedTuple):
-    """A timer that fails a request on a node that has tiered topics, and no store."""
+    """A timer that fails a request to the object store, on a node that has tiered topics but no store configured."""
 
     calls: StoreCalls
     token: ObjectTicket

@@ -105,7 +105,8 @@ class SegmentDraft:
         self.next = after
 
     def close_chunk(self, closes_part: bool) -> None:
-        """Begin another chunk, and perhaps another part."""
+        """Finish the current chunk and start a new one. If `closes_part` is true, also start a new part, which is a
+        separate object."""
         if self.chunk.size:
             self.chunks.append(self.chunk)
         if closes_part:
@@ -141,7 +142,8 @@ class TierUpload:
         self.tier = tier
         """The decided tier on which this upload builds."""
         self.new = tier._replace(number=tier.number + 1, manifest="")
-        """The tier to propose.  It has a manifest when nothing more is to be put."""
+        """The tier that will be proposed to the controller. Its `manifest` is set once nothing remains to be
+        uploaded."""
         self.uploaded = 0
         """The number of segments that this upload has added."""
         self.partial: Sliced[Any] | None = None
@@ -279,7 +281,8 @@ class TierUpload:
         self.schedule(now, out)
 
     def _walk(self, draft: SegmentDraft) -> None:
-        """Take the times and the producers of the batches that were read last, while the turn lasts."""
+        """Scan the batches that were read last for their timestamps and producer state, until the work budget of the
+        turn is used up."""
         turns, producers = self.led.tiering.broker.scheduler, self._producers
         assert producers is not None
         data, at, time, left = self._unwalked, self._walked, draft.chunk.max_time, turns.left

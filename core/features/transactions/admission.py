@@ -149,7 +149,8 @@ class Admissions:
         self._by_producer.setdefault(admission.producer_id, {})[admission] = None
 
     def unwatch(self, admission: Admission) -> None:
-        """Undo `watch`; an admission that is not watched is ignored."""
+        """Remove an admission from the index by producer id, to which `watch` added it. An admission that is not in the
+        index is ignored."""
         others = self._by_producer.get(admission.producer_id)
         if others is not None:
             others.pop(admission, None)

@@ -52,7 +52,8 @@ BATCHES_SINCE, ABORTABLE_SINCE = 4, 5
 """Versions of AddPartitionsToTxn."""
 
 BUMPS_SINCE: Final = 5
-"""The first version of EndTxn that belongs to version 2 of the protocol."""
+"""The first version of EndTxn that uses transaction version 2, in which ending a transaction bumps the producer
+epoch."""
 
 BROKER_MARKER_WAIT_MS: Final = 100
 """How long a broker's request waits for the markers of the last transaction. It is less than for a client, because the
@@ -152,8 +153,8 @@ def end(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def _may_add(broker: Broker, call: Call, txn_id: str, producer: tuple[int, int], out: Out) -> bool:
-    """Whether to serve a client's request that may begin a transaction.  From now on, an EndTxn on an older connection
-    belongs to an earlier transaction."""
+    """Return whether to serve a client's request that may begin a transaction. It also records the request's
+    connection, so that a later EndTxn on an older connection is treated as part of an earlier transaction."""
     newest, sender = TRANSACTIONS.of(broker).newest, sender_of(txn_id, *producer)
     newest.saw((END, sender), call.session.conn)
     return newest.admits(call, sender, out)

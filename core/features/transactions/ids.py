@@ -41,7 +41,7 @@ class IdFamily:
         self.bytes = 0
 
     def updated(self, txn_id: str) -> WallMs | None:
-        """When the id changed last; None if it is not idle any more."""
+        """Return when the transactional id was last updated, or None if it is no longer idle."""
         packed = self.packed.get(txn_id)
         return None if packed is None else _updated(packed)[0]
 
@@ -81,7 +81,7 @@ class TxnIds(Mapping[str, TxnEntry]):
         return repr(dict(self))
 
     def put(self, txn_id: str, entry: TxnEntry | None) -> None:
-        """Give the id this state, or remove it."""
+        """Set the state of a transactional id, or remove the id if `entry` is None."""
         before = self.active.pop(txn_id, None)
         if before is not None:
             self._open_budget.take(-open_weight(txn_id, before))

@@ -53,7 +53,8 @@ class TxnListing:
                  "count", "shards", "then")  # fmt: skip
 
     def __init__(self, broker: TransactionServices, call: Call, then: Callable[[TxnListing, Now, Out], None]) -> None:
-        """Raises `Refused(INVALID_REGULAR_EXPRESSION)`."""
+        """Prepare the listing for a ListTransactions call. Raises `Refused(INVALID_REGULAR_EXPRESSION)` if its pattern
+        of transactional ids is invalid."""
         body = call.body
         self.broker = broker
         self.call = call
@@ -66,7 +67,7 @@ class TxnListing:
         self._next = 0
         """The index of the next shard to read."""
         self._left: list[str] = []
-        """The ids of the shard before `_next` that are not read yet."""
+        """The unread transactional ids of the current shard, which is the one at index `_next - 1`."""
         self.chunks: list[bytes] = []
         """The encoded entries of the response so far."""
         self.count = 0
@@ -128,7 +129,8 @@ class TxnListing:
 
 
 class TxnListings:
-    """The listings of one node, in the order of their requests.  The bounds on requests in flight bound them too."""
+    """The queue of one node's ListTransactions calls, in order of arrival. Its length is bounded by the limits on
+    requests in flight."""
 
     __slots__ = ("_broker", "_queue")
 

@@ -32,10 +32,11 @@ from odradek.core.wire.transactions import (
 COMMIT_MS: Final = 5_000
 """The longest wait for the markers of a request to be committed."""
 MARKERS_MAX: Final = 1_000
-"""Markers that one request appends.  The others get REQUEST_TIMED_OUT, and their coordinator sends them again."""
+"""The maximum number of markers that one request appends. Further markers get REQUEST_TIMED_OUT, and their coordinator
+resends them."""
 
 OF_BROKER: Final = re.compile(r"node-[0-9]{1,10}")
-"""The client id of another broker."""
+"""Matches the client id that another broker uses in its requests."""
 
 
 class MarkersCall:

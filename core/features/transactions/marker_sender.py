@@ -103,7 +103,8 @@ class MarkerSender:
                 self._finish(delivery.marking, now, out)
 
     def send(self, marking: Marking, partitions: list[TxnPartition], pause_ms: int, now: Now, out: Out) -> None:
-        """Begin an attempt for each leader.  A partition that was deleted needs no marker."""
+        """Start an attempt to send the transaction's marker to each leader of these partitions. A deleted partition
+        needs no marker."""
         if not marking.shard.serving:
             return
         broker = self._broker

@@ -62,7 +62,7 @@ class MarkerWait:
         self._until = 0
 
     def begin(self, now: Now, out: Out) -> None:
-        """Serve the call, at once if nothing is awaited."""
+        """Serve the call at once if it has no markers to wait for, and otherwise park it for up to `COMMIT_WAIT_MS`."""
         self._until = now.mono + COMMIT_WAIT_MS * MS
         if self._is_over() or not self.broker.park(self.call, self, None):
             self.then(self.broker, self.call, now, out)

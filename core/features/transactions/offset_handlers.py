@@ -33,12 +33,12 @@ from odradek.core.wire.transactions import (
 )
 
 LOADING_SINCE: Final = 2
-"""Clients of earlier versions do not retry COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296)."""
+"""The first version of TxnOffsetCommit whose clients retry COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296)."""
 
 ABORTABLE_SINCE, ADDS_SINCE = 4, 5
 
 TOPIC_IDS_SINCE: Final = 6
-"""This version names topics by id, and knows GROUP_ID_NOT_FOUND (KIP-1319)."""
+"""The first version of TxnOffsetCommit that identifies topics by id and supports GROUP_ID_NOT_FOUND (KIP-1319)."""
 
 
 def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:

@@ -98,7 +98,8 @@ def decide(entry: TxnEntry | None, request: TxnRequest, wall: WallMs, epoch_max:
 
 
 def init(entry: TxnEntry | None, request: TxnInitRequest, wall: WallMs, epoch_max: int) -> TxnDecision:
-    """Give the producer a new epoch, which fences all others.  An open transaction is aborted first."""
+    """Decide InitProducerId: give the producer a new epoch, which fences all other producers with this transactional
+    id. An open transaction is aborted first."""
     if entry is None:
         first = TxnEntry(request.fresh_id, 0, request.timeout_ms, updated=wall)
         return NEEDS_ID if request.fresh_id == NO_PRODUCER else _granted(first)
@@ -191,7 +192,8 @@ def completed(entry: TxnEntry, wall: WallMs) -> TxnEntry:
 
 
 def is_retry(entry: TxnEntry, request: TxnRequest) -> bool:
-    """Whether the request comes from the current producer, which has not learned its new epoch."""
+    """Return whether the request is a retry by the current producer, which still uses its previous epoch because it has
+    not received the new one."""
     before = entry.previous_id if entry.epoch == 0 else entry.producer_id
     return entry.last_epoch != NO_EPOCH and (request.producer_id, request.epoch) == (before, entry.last_epoch)
 

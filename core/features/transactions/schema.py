@@ -25,7 +25,7 @@ BUMPING: Final = 2
 
 
 class TxnState(IntEnum):
-    """The states that are written, with their numbers in a record."""
+    """The states of a transaction that are stored in `__transaction_state`. The values are their codes in a record."""
 
     EMPTY = 0
     ONGOING = 1
@@ -53,13 +53,14 @@ class TxnEntry(NamedTuple):
     updated: WallMs = NO_TIMESTAMP
     started: WallMs = NO_TIMESTAMP
     previous_id: int = NO_PRODUCER
-    """The producer id whose epochs ran out."""
+    """The previous producer id, which was replaced because its epochs were exhausted."""
     next_id: int = NO_PRODUCER
     """The producer id that takes over when the markers are written."""
     version: int = 0
     """`BUMPING` if the end of the last transaction raised the epoch."""
     last_epoch: int = NO_EPOCH
-    """The epoch that the current producer still has if it has not learned the new one; -1 if it was replaced."""
+    """The previous epoch, which the current producer still uses if it has not received the new one. It is -1 if the
+    producer was replaced."""
 
 
 @record(versions=(0, 0))
@@ -100,7 +101,7 @@ _key, _value, _topic = maker(TransactionLogKey), maker(TransactionLogValue), mak
 
 
 def by_topic(partitions: Iterable[TxnPartition]) -> list[tuple[str, tuple[int, ...]]]:
-    """Each topic with its partitions, as messages and records have them."""
+    """Group partitions by topic, as (topic name, partition indexes), which is the layout of messages and records."""
     topics: dict[str, list[int]] = {}
     for name, index in partitions:
         topics.setdefault(name, []).append(index)

@@ -62,7 +62,8 @@ class Transactions:
         self._warn_at: Instant = 0
         self.newest = NewestConnections(limits.txn_senders_max)
         self._first_epochs: dict[int, int] = {}
-        """By partition: the first epoch in which this process coordinated it."""
+        """For each partition of `__transaction_state`, the first leader epoch in which this process was its
+        coordinator."""
 
     def _shard(self, leader: Leader, rng: Random) -> TxnShard:
         self._first_epochs.setdefault(leader.partition.partition, leader.epoch)

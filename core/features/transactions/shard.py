@@ -38,7 +38,8 @@ from odradek.core.records.read import Record as LogRecord
 from odradek.core.types import MS, Instant, Now, WallMs
 
 COMPLETE_MS: Final = 20
-"""How long the record of a complete transaction waits for the producer's next request, to share its batch and sync."""
+"""How long the record that completes a transaction is held back, so that it can share a batch and an fsync with the
+producer's next request."""
 
 RETRY_MS: Final = 500
 """The pause after the log has rejected a record."""
@@ -47,7 +48,7 @@ WAITING_MAX: Final = 64
 """The most requests of one transactional id that may wait for its transaction to end."""
 
 TIMER_WORK: Final = 5
-"""The work of a timer (see `Budget`)."""
+"""The amount of `Budget` that handling one timer costs."""
 
 BATCH_RECORDS_MAX: Final = 2
 
@@ -58,10 +59,11 @@ SLICE_CHARS: Final = 100_000
 """A slice of ids ends earlier when their names have this many characters."""
 
 SWEEP_PAUSE_MS: Final = 10
-"""After a family was checked for expiry, the next check is at least this much later for each of its ids."""
+"""The minimum pause between two expiry checks of an `IdFamily`, per transactional id in that family."""
 
 SMALL_PARTITIONS: Final = 32
-"""Transactions up to this size go on when larger ones have used up the memory for transactions."""
+"""Transactions with at most this many partitions may proceed even when larger ones have used up the memory for
+transactions."""
 
 
 class IdSweep:
@@ -151,7 +153,8 @@ class TxnShard:
         self.uncommitted: dict[str, list[TxnWritten]] = {}
         """For each id with records that are not committed yet: its committed state, and then those records."""
         self.inherited: set[str] = set()
-        """The ids whose transactions an earlier coordinator began, and this one has not changed."""
+        """The transactional ids whose open transaction was begun under an earlier coordinator, and has not been changed
+        by this one."""
         self.marking: dict[str, Marking] = {}
         """The prepared transactions whose markers were sent and whose completion is not written yet, by id."""
         self.waiting: dict[str, list[Deferred]] = {}
@@ -338,7 +341,8 @@ class TxnShard:
         return min(span, updated + span - now.wall)
 
     def _sweep(self, number: int, budget: Budget, now: Now, out: ShardOut) -> None:
-        """Check the next slice of a family, and remove the ids that have expired."""
+        """Check the next slice of the idle transactional ids in the `IdFamily` `number`, and remove those that have
+        expired."""
         family = self.entries.families.get(number)
         if family is None:
             self.sweeps.pop(number, None)
@@ -366,7 +370,7 @@ class TxnShard:
             self.timers.set(number, now.mono + max(sweep.wait_ms, SWEEP_PAUSE_MS * len(family.packed)) * MS)
 
     def forget(self, idle: list[str], now: Now, out: ShardOut) -> None:
-        """Remove idle ids, with one batch."""
+        """Remove idle transactional ids, and append their tombstones as one batch."""
         for txn_id in idle:
             self._change(txn_id, self.entries[txn_id], None, out)
 
@@ -427,8 +431,9 @@ class TxnShard:
         return True
 
     def _open(self, now: Now, out: ShardOut) -> None:
-        """Begin to serve.  A prepared transaction is written again before its markers are sent: until a record of this
-        epoch is committed, a replica that holds its completion could take over and let the next one begin."""
+        """Start serving requests. The record of each prepared transaction is written again before its markers are sent.
+        Until a record of this leader epoch is committed, a replica that holds the transaction's completion could become
+        the coordinator and let the next transaction begin."""
         self.serving = True
         for number in self.entries.families:
             self.timers.set(number, now.mono)
@@ -468,7 +473,7 @@ class TxnShard:
 
 
 def next_slice(names: list[str]) -> list[str]:
-    """Take the ids for one step from the end of a list."""
+    """Remove and return as many transactional ids from the end of `names` as one step may process."""
     taken: list[str] = []
     chars = 0
     while names and len(taken) < SLICE_IDS and chars < SLICE_CHARS:

@@ -16,7 +16,8 @@ from odradek.core.replica.leader import Leader
 from odradek.core.types import Offset, WallMs
 
 HORIZON_MAX: Final = 2**53 - 1
-"""Clients in JavaScript add timestamp deltas to the horizon as doubles, which are exact up to here."""
+"""The largest delete horizon. JavaScript clients add timestamp deltas to the horizon as doubles, which are exact only
+up to this value."""
 
 
 class Dirtiness(NamedTuple):

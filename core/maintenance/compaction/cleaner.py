@@ -34,11 +34,12 @@ LOG_WORK: Final = 10
 
 BACKOFF_MS_MIN: Final = 10
 DOUBLINGS_MAX: Final = 5
-"""The pause after a failed pass is `log.cleaner.backoff.ms`, doubled for each failure in a row, at most this often."""
+"""The maximum number of times that the pause after a failed pass is doubled. The pause starts at
+`log.cleaner.backoff.ms`, and doubles with each consecutive failure."""
 
 
 class PassInFlight(NamedTuple):
-    """A job, and its log as it was when the job was made."""
+    """A running compaction job, with the generation and settings that its log had when the job was created."""
 
     job: CleaningJob
     log: Log
@@ -87,7 +88,7 @@ class Cleaner:
         return max(BACKOFF_MS_MIN, self._broker.config.log_cleaner_backoff_ms) * MS
 
     def poke(self, now: Now) -> None:
-        """Look at the logs within the backoff, because topics or settings may have changed."""
+        """Schedule a check of the logs within `log.cleaner.backoff.ms`, because topics or settings may have changed."""
         if self._due is None or now.mono + self._backoff < self._due:
             self._due = now.mono + self._backoff
             self._broker.timers.set(self, self._due)

@@ -23,7 +23,7 @@ from odradek.core.types import NO_TIMESTAMP, Offset, WallMs
 
 
 def clean(job: CleaningJob, files: CleaningFiles) -> CleaningResult:
-    """Perform a job.  This is all that a driver has to call."""
+    """Run one compaction job and return its result. This is the only function that a driver needs to call."""
     try:
         return CleaningPass(job, files).run()
     except DamagedInput as damage:
@@ -85,7 +85,8 @@ class CleaningPass:
     # The first walk ----------------------------------------------------------------------------------------------
 
     def _map_keys(self) -> Offset:
-        """Map whole batches, as many as fit.  Returns the offset after them."""
+        """Add the keys of the dirty batches to the key map, for as many whole batches as fit. Returns the offset after
+        the last batch that was added."""
         job = self.job
         for file, summary in job.inputs:
             if summary.next <= job.dirty:
@@ -139,7 +140,8 @@ class CleaningPass:
             self.outputs.put(batch)
 
     def _thin(self, header: Header, batch: memoryview, body: bytes | None, fates: bytearray) -> None:
-        """Keep the records that `fates` keeps.  The batch is unpacked only if it changes and does not vanish."""
+        """Copy a batch to the output without the records that `fates` marks as `GONE`. The batch is unpacked only if it
+        changes and is not dropped entirely."""
         if self._is_last(header) and fates[-1] == GONE:
             fates[-1] = VALUE
         horizon = header.delete_horizon
@@ -167,8 +169,8 @@ class CleaningPass:
             self.outputs.skip(header, purged)
 
     def _carries_sequence(self, header: Header) -> bool:
-        """Whether a new replica needs this header, to check the producer's next batch or to recognise a retry.  After
-        the end of a transaction there are no retries."""
+        """Return whether a new replica needs this batch header to validate the producer's next sequence number, or to
+        recognise a retry. There are no retries after a transaction has ended."""
         producer = self.producers.find(header.producer_id)
         if producer is None:
             return False
@@ -176,7 +178,8 @@ class CleaningPass:
         return any(seen.last_offset == header.last_offset for seen in needed)
 
     def _marker(self, header: Header, batch: memoryview) -> None:
-        """The key of a marker is never compared with those of records (KAFKA-14055)."""
+        """Copy a transaction marker to the output, or drop it if it is no longer needed and has expired. A marker's key
+        is never compared with the keys of data records (KAFKA-14055)."""
         has_data = header.producer_id in self.in_transaction
         self.in_transaction.discard(header.producer_id)
         needed = has_data or header.producer_id == ALL_PRODUCERS or self._carries_epoch(header)
@@ -189,7 +192,8 @@ class CleaningPass:
             self.outputs.put(thin.thinned(header, self._body(header, batch), (VALUE,), self._horizon_for(header)))
 
     def _carries_epoch(self, header: Header) -> bool:
-        """Whether a new replica learns the epoch of a live producer only from this marker, its last one."""
+        """Return whether this is the last marker of a live producer, and the only batch from which a new replica can
+        learn that producer's epoch."""
         producer = self.producers.find(header.producer_id)
         if producer is None or producer.batches:
             return False

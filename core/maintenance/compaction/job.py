@@ -12,7 +12,8 @@ from odradek.core.types import FileName, Offset, WallMs
 
 
 class CleaningJob(NamedTuple):
-    """Copy `inputs`, consecutive closed segments of the log `name`, into files of this `revision`."""
+    """The job of one compaction pass: compact `inputs`, which are consecutive closed segments of the log `name`, into
+    new files with this `revision`."""
 
     name: str
     revision: int
@@ -34,7 +35,8 @@ class CleaningJob(NamedTuple):
     """The delete horizon for batches that get one in this pass."""
     segment_bytes: int
     merge_ms: int
-    """Time is divided into periods of this length.  A segment is not merged with one of a later period."""
+    """The length of the periods into which time is divided for merging. A segment is not merged with a segment of a
+    later period."""
     index_interval_bytes: int
     map_bytes: int
     map_load: float
@@ -50,9 +52,10 @@ class CleaningResult(NamedTuple):
     """The new segments, whose files and index files are durable.  They cover the same offsets as the first inputs: as
     all inputs, unless the key map became full."""
     clean_end: Offset = 0
-    """The next pass maps keys from here on."""
+    """The first dirty offset after this pass, at which the next pass starts to build its key map."""
     horizon: WallMs = -1
-    """When all remaining tombstones and markers that can expire have done so; -1 if there are none."""
+    """The time by which all remaining tombstones and markers that can expire will have expired, or -1 if there are
+    none."""
     records: int = 0
     removed: int = 0
     map_percent: int = 0

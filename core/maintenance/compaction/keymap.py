@@ -82,7 +82,8 @@ class KeyMap:
         return True
 
     def fates_of_older(self, keys: list[bytes | None], tombstones: list[int]) -> bytearray:
-        """The fates of records that are older than all that were added."""
+        """Return the fate (`VALUE`, `TOMBSTONE` or `GONE`) of each of these records, which are older than all records
+        in the map. A record is `GONE` if the map has its key, or if it has no key."""
         fates = bytearray((VALUE,)) * len(keys)
         for index in tombstones:
             fates[index] = TOMBSTONE

@@ -22,7 +22,7 @@ class CleaningFiles(Protocol):
     """What a pass needs from its driver.  Any method may raise an exception, which ends the pass."""
 
     def read(self, file: FileName, at: int, size: int) -> bytes:
-        """At most `size` bytes, fewer only where the file ends."""
+        """Read `size` bytes from position `at`. Fewer bytes are returned only at the end of the file."""
 
     def write(self, file: FileName, data: Buffer) -> None:
         """Add bytes to a new file, which is not visible yet.  Only one file is unfinished at a time."""
@@ -32,13 +32,14 @@ class CleaningFiles(Protocol):
 
 
 class DamagedInput(Exception):
-    """A file does not hold what was written to it."""
+    """Raised when an input segment of a compaction pass is corrupt or too short."""
 
 
 def batches(
     files: CleaningFiles, job: CleaningJob, file: FileName, summary: Summary
 ) -> Iterator[tuple[Header, memoryview]]:
-    """All batches of one input.  Raises DamagedInput: a copy would give damaged records a valid CRC."""
+    """Yield all batches of one input segment. Raises `DamagedInput` for a corrupt batch, because copying it would give
+    the damaged records a valid CRC."""
     epochs = Epochs(job.epochs)
     position, offset, wanted = 0, summary.base, job.read_bytes
     while position < summary.size:
@@ -65,7 +66,8 @@ def batches(
 
 
 def _belongs(header: Header, offset: Offset, start: Offset, epochs: Epochs) -> bool:
-    """Check the fields that no CRC covers.  Offsets before the log start may be missing."""
+    """Return whether the batch has the expected base offset and leader epoch, which its CRC does not cover. Gaps are
+    allowed below the log start offset."""
     first = header.base_offset
     if first < start:
         return first >= offset

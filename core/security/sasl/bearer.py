@@ -17,7 +17,7 @@ from odradek.core.security.sasl.exchange import OTHER_USER, AuthenticatedIdentit
 UNSIGNED_S: Final = 3600
 
 KEY_WANTED: Final = "a token names an unknown key"
-"""The note after which the driver reads the issuer's keys again."""
+"""The text of the note that makes the driver reload the signing keys of the token issuer."""
 
 _MESSAGE: Final = re.compile(r"n,(?:a=([^,]*+))?,(\x01(?:[A-Za-z]++=[^\x01]*+\x01){1,64})\x01")
 _TOKEN: Final = re.compile(r"\x01auth=(?i:bearer) ++([\w.~+/=-]++)\x01", re.ASCII)
@@ -66,6 +66,6 @@ class BearerProver:
 
 
 def unsigned_token(user: str, wall: int) -> str:
-    """A token for brokers in tests, valid for an hour."""
+    """Return an unsigned JWT for `user` that is valid for an hour. Brokers use it to log in during tests."""
     parts = ({"alg": "none"}, {"sub": user, "iat": wall // 1000, "exp": wall // 1000 + UNSIGNED_S})
     return "".join(urlsafe_b64encode(json.dumps(part).encode()).decode().rstrip("=") + "." for part in parts)

@@ -6,7 +6,7 @@ Invariant: no result and no error contains a secret.
 from typing import Final, NamedTuple, Protocol
 
 MESSAGE_BYTES_MAX: Final = 64 * 1024
-"""The largest message of any mechanism; tokens with many claims have some kilobytes."""
+"""The maximum size of a SASL message in any mechanism. A token with many claims takes a few kilobytes."""
 
 OTHER_USER: Final = "the authorization id differs from the user name: leave it empty"
 
@@ -42,14 +42,15 @@ class Prover(Protocol):
     """The client's side of one exchange."""
 
     def first(self) -> bytes:
-        """The first message."""
+        """Return the client's first message of the exchange."""
 
     def step(self, response: bytes) -> bytes | None:
-        """The next message; None when the login is complete.  Raises `LoginFailed`."""
+        """Process the server's response, and return the client's next message, or None when the login is complete.
+        Raises `LoginFailed`."""
 
 
 def text_of(message: bytes) -> str:
-    """A message as text.  Raises `LoginFailed`."""
+    """Decode a SASL message as UTF-8. Raises `LoginFailed` if it is too large or not valid UTF-8."""
     if len(message) > MESSAGE_BYTES_MAX:
         raise LoginFailed(f"a SASL message has {len(message)} bytes, at most {MESSAGE_BYTES_MAX} are allowed")
     try:
@@ -59,7 +60,7 @@ def text_of(message: bytes) -> str:
 
 
 def escaped(name: str) -> str:
-    """A user name as it is written between commas (RFC 5802 §5.1)."""
+    """Escape ',' and '=' in a user name, so that it can stand in a comma-separated SASL message (RFC 5802 §5.1)."""
     return name.replace("=", "=3D").replace(",", "=2C")
 
 

@@ -22,7 +22,7 @@ from odradek.core.security.sasl.scram import SCRAMS, ScramProver
 from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest, SaslHandshakeResponse
 
 RENEW_PERCENT: Final = 80
-"""A client logs in again after this part of its session (KIP-368)."""
+"""A client re-authenticates after this percentage of its session lifetime has passed (KIP-368)."""
 
 
 class LoginAttempt:

@@ -34,7 +34,7 @@ class RemoveUserScramCredentialRecord:
 
 @record(versions=(0, 0), flexible=0)
 class DelegationTokenRecord:
-    """A token was created, or has another time of expiry."""
+    """A delegation token was created, or its expiry time was changed."""
 
     owner: str = string()
     requester: str = string()
@@ -82,7 +82,8 @@ class Credentials:
             del self.tokens[change.token_id]
 
     def records(self) -> Iterator[CredentialRecord]:
-        """All of it as records, in an order that depends on the content only."""
+        """Yield all SCRAM credentials and delegation tokens as metadata records, in an order that depends only on their
+        content."""
         yield from (self.users[key] for key in sorted(self.users))
         yield from (self.tokens[key] for key in sorted(self.tokens))
 

@@ -27,8 +27,10 @@ from odradek.core.security.sasl.exchange import (
 ITERATIONS_MIN: Final = 4096
 ITERATIONS_MAX: Final = 16384
 STORED_KEYS: Final = b"odradek-stored-keys:"
-"""In place of a salted password, Odradek also takes these bytes followed by the stored key and the server key: a
-restore has nothing else."""
+"""A prefix that marks a `salted_password` field as holding the stored key and the server key instead.
+
+Odradek accepts this form because a restore has only these keys, and not the salted password.
+"""
 
 SALT_BYTES: Final = 32
 
@@ -41,7 +43,7 @@ _CLIENT_FINAL: Final = re.compile(rf"(c=([^,]++),r=([^,]++){_MORE}),p=([^,]++)")
 
 @attrs.frozen(repr=False)
 class ScramKeys:
-    """What a server keeps of a password.  It is not enough to log in."""
+    """The values that a server stores in place of a password. Knowing them is not enough to log in."""
 
     salt: bytes
     stored_key: bytes
@@ -50,7 +52,8 @@ class ScramKeys:
 
 
 class Scram(NamedTuple):
-    """One of the mechanisms: its name, its number in the protocol, its hash function and the bytes of a hash."""
+    """One SCRAM mechanism: its name, its code in the Kafka protocol, its hash function, and the size of a hash in
+    bytes."""
 
     name: str
     code: int
@@ -58,7 +61,8 @@ class Scram(NamedTuple):
     size: int
 
     def salted(self, password: str, salt: bytes, iterations: int) -> bytes:
-        """The slow hash of a password: some milliseconds.  As in Kafka, the password is not normalised."""
+        """Return the salted password (PBKDF2), which takes a few milliseconds. As in Kafka, the password is not
+        normalised."""
         return hashlib.pbkdf2_hmac(self.digest, password.encode(errors="surrogatepass"), salt, iterations)
 
     def keys(self, salted: bytes, salt: bytes, iterations: int) -> ScramKeys:
@@ -77,7 +81,8 @@ SCRAMS: Final = {one.name: one for one in (Scram(SCRAM_256, 1, "sha256", 32), Sc
 BY_CODE: Final = {one.code: one for one in SCRAMS.values()}
 
 Account = tuple[ScramKeys, AuthenticatedIdentity | None]
-"""The keys of a name, and the identity that they prove.  An unknown name has keys too, and no identity."""
+"""The SCRAM keys of a user name, and the identity that a successful login proves. An unknown user name also gets keys,
+but its identity is None."""
 
 
 class ScramVerifier:

@@ -39,11 +39,11 @@ _REASONS: Final[dict[type, str]] = {
 _INVALID: Final = (jwt.PyJWTError, ValueError, TypeError, LookupError, AttributeError, RecursionError)
 
 SigningKeys = dict[str | None, tuple[Any, list[str]]]
-"""By id: a public key, and the algorithms that it may be used with."""
+"""Maps a key id to the public key and the signature algorithms that it may be used with."""
 
 
 def signing_keys(text: str) -> SigningKeys:
-    """The keys for signatures in a JSON Web Key Set.  Raises ValueError if there is none."""
+    """Parse a JSON Web Key Set, and return its public signing keys. Raises ValueError if it has none."""
     keys: SigningKeys = {}
     with suppress(*_INVALID):
         for jwk in json.loads(text)["keys"][:KEYS_MAX]:
@@ -57,7 +57,8 @@ def signing_keys(text: str) -> SigningKeys:
 
 
 class WebTokens:
-    """The rules of one listener.  Before `trust`, no signed token is valid."""
+    """Validates JSON Web Tokens by the settings of one listener. No signed token is valid until `trust` has supplied
+    the issuer's keys."""
 
     def __init__(self, settings: ListenerSettings) -> None:
         self.keys: SigningKeys = {}
@@ -74,7 +75,7 @@ class WebTokens:
         self.keys = signing_keys(key_set)
 
     def check(self, token: str, wall: int) -> AuthenticatedIdentity:
-        """The identity in a token.  Raises `LoginFailed`."""
+        """Validate a token, and return the identity that it proves. Raises `LoginFailed`."""
         try:
             claims = self._claims(token)
         except _INVALID as error:

@@ -121,7 +121,7 @@ def _load_key_pair(context: ssl.SSLContext, own: KeyPair) -> None:
 
 
 def reason(error: OSError) -> str:
-    """An error of OpenSSL or of a socket as a sentence."""
+    """Describe an error of OpenSSL or of a socket in a sentence for the user."""
     if isinstance(error, ssl.SSLCertVerificationError):
         text = error.verify_message.rstrip(".")
         advice = f": add its issuer to {TRUST_STORE}" if "issuer" in text or "signed" in text else ""

@@ -58,7 +58,8 @@ def _is_authority(certificate: x509.Certificate) -> bool:
 
 @cache
 def _openssl() -> Any:
-    """The library that the module `ssl` uses; None if its functions cannot be called."""
+    """Load the OpenSSL library that the module `ssl` uses, through ctypes. Returns None if its functions cannot be
+    called."""
     if sys.implementation.name != "cpython" or sys.version_info[:2] > NEWEST_PYTHON:
         return None
     try:

@@ -121,7 +121,8 @@ def _values(data: bytes) -> list[bytes]:
 
 
 def _at(data: bytes, *path: int) -> bytes:
-    """The content of the value that is reached by taking the n-th value at each depth."""
+    """Return the content of a nested DER value. Each number in `path` is the index of the value to descend into at that
+    depth."""
     for index in path:
         data = _values(data)[index]
     return data

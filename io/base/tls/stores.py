@@ -25,7 +25,8 @@ _BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 ]{1,40})-----((?:[^-]|-(?!-))*)-----EN
 
 
 class KeyPair(NamedTuple):
-    """A private key, and its certificate followed by those of its issuers.  `setting` names the certificates."""
+    """A private key and its certificate chain, which begins with the key's own certificate. `setting` is the name of
+    the setting that supplied the certificates."""
 
     key: Any
     chain: list[x509.Certificate]
@@ -89,7 +90,8 @@ def trusted(settings: ListenerSettings) -> list[x509.Certificate]:
 
 
 def content(settings: ListenerSettings, name: str) -> bytes:
-    """The text of a setting, or the file that it names.  Raises `ConfigError`."""
+    """Return the bytes that a setting stands for: the contents of the named file for a `.location` or `.file` setting,
+    and otherwise its value. Raises `ConfigError`."""
     value: str = settings[name]
     if not name.endswith((".location", ".file")):
         return value.encode(errors="replace")
@@ -116,7 +118,8 @@ def _is_der(data: bytes) -> bool:
 
 
 def _blocks(data: bytes, kind: str) -> list[bytes]:
-    """The PEM blocks whose label ends with `kind`.  In a properties file they have lost their line ends."""
+    """Return the PEM blocks in `data` whose label ends with `kind`. The line ends around each body are restored,
+    because a value in a properties file has lost them."""
     try:
         blocks = _BLOCK.findall(text_of(data))
     except UnicodeError:

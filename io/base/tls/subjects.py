@@ -14,7 +14,7 @@ _BLANK = " \r"
 
 
 def subject_of(certificate: bytes) -> str:
-    """The subject in a certificate in DER.  Raises ValueError."""
+    """Return the subject of a DER-encoded certificate as a distinguished name. Raises ValueError."""
     try:
         parts = x509.load_der_x509_certificate(certificate).subject.rdns
     except (x509.InvalidVersion, TypeError, KeyError) as error:

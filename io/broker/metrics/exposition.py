@@ -57,7 +57,8 @@ class Exposition:
         form = "{" + ",".join(f'{name}="%s"' for name in names) + "}" if names else ""
 
         def spelled(keys: list[Key]) -> list[str]:
-            """Values seldom need an escape, so all are checked at once."""
+            """Format the labels of each key. Label values seldom need escaping, so all of them are checked for that in
+            one pass."""
             labels = [form % key for key in keys]
             joined = "".join(labels)
             if joined.count('"') == 2 * len(names) * len(keys) and "\\" not in joined and "\n" not in joined:
@@ -67,7 +68,8 @@ class Exposition:
         return spelled
 
     def _rates(self, counters: Family, now: Instant) -> Family:
-        """The growth per second since the newest reading that is at least a minute old, else since the oldest."""
+        """Return the per-second rate of each counter. It is measured from the newest reading that is at least a minute
+        old or, if there is none, from the oldest reading."""
         rates, name = Family(counters.metric), counters.metric.name
         before = self._histories.get(name, {})
         histories = self._histories[name] = {labels: before.get(labels, deque()) for labels in counters.labels}

@@ -81,13 +81,15 @@ class Meter:
             self.requests[name].total.add(now - received)
 
     def mark(self) -> Instant:
-        """Begin a scrape, and return its instant.  The idle time is read at this instant, so its rate is at most 1."""
+        """Begin a scrape, and return its time. The idle time is sampled at that same time, so that its rate cannot
+        exceed 1."""
         now = monotonic_ns()
         self.idle_s = (now - self.rounds.total) / 1e9
         return now
 
     async def run(self) -> None:
-        """Measure how late a timer fires, and end the periods of percentiles, until the task is cancelled."""
+        """Measure how late timers fire, and periodically close the windows over which percentiles are computed. Runs
+        until the task is cancelled."""
         for tick in count(1):
             due = trio.current_time() + TICK_S
             await trio.sleep_until(due)

@@ -21,8 +21,10 @@ from odradek.io.broker.notes import Notes
 TABLES = (*metric_tables.TABLES, *meter.TABLES, *process.TABLES)
 
 SLICE_NS = 400_000
-"""A slice ends with the first step after this time.  Trio runs ready tasks in any order, so the hub may wait for two
-slices in a row."""
+"""How long the rendering of a page runs before it yields to other tasks. The step in progress is finished first.
+
+Trio runs ready tasks in any order, so the hub may have to wait for two such slices in a row.
+"""
 
 CHUNK_BYTES = 128 * 1024
 

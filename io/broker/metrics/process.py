@@ -32,7 +32,8 @@ def _peak_bytes(_: object) -> int:
 
 
 def _descriptors(_: object) -> Iterator[int]:
-    """Numbers whose sum is the number of open descriptors.  Since Linux 6.2 that is the size of their directory."""
+    """Yield numbers that add up to the count of open file descriptors. Since Linux 6.2 that count is the size of the
+    process's `fd` directory; otherwise the entries are counted one by one."""
     with suppress(OSError):
         if size := os.stat(f"{PROC}/fd").st_size:
             yield size

@@ -24,7 +24,7 @@ REQUEST_S_MAX = 120.0
 """How long a connection may take to send its next request. It is longer than the usual intervals between scrapes."""
 
 RESPONSE_S_MAX = 30.0
-"""Time to make and send a response."""
+"""The time limit for building and sending one response."""
 
 
 class Page(NamedTuple):
@@ -54,7 +54,7 @@ class Server:
         self.trees = trees or {}
         self.tell = tell
         self.busy: dict[trio.CancelScope, bool] = {}
-        """For each connection, the oldest first: whether a response is in progress."""
+        """Maps the cancel scope of each connection, oldest first, to whether a response is in progress on it."""
 
     async def run(self, sock: socket.socket) -> None:
         """Accept connections on a listening socket until the task is cancelled; then close it."""

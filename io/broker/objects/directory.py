@@ -22,7 +22,7 @@ DRAFTS = ".drafts"
 """The folder of files that are being written."""
 
 ABANDONED_S = 3600
-"""A draft that has not changed for so long was left by a process that died."""
+"""A temporary file in DRAFTS that has not changed for this long is taken to be left over from a process that died."""
 
 RENAMES_MAX = 5
 

@@ -14,8 +14,10 @@ from odradek.io.broker.objects.store import ObjectStore
 
 
 def open_store(properties: Mapping[str, str], timeout_ms: int, data_dir: str = "") -> ObjectStore:
-    """The store that the settings name.  For a node, which names its `data_dir`, a missing directory is made.  Raises
-    `ConfigError`."""
+    """Open the object store that the settings name. Raises `ConfigError`.
+
+    A node passes its `data_dir`. In that case the directory of a `file://` store is created if it is missing.
+    """
     check_store(properties)
     address = bucket_address(properties[URL])
     if address.scheme == "file":

@@ -132,7 +132,7 @@ class Transfers:
             yield ObjectFailed(transfer.effect.then, LOCAL, "the file was cut") if transfer.spoiled else event
 
     def close(self) -> None:
-        """Abandon what is in flight.  `wake` is not called any more."""
+        """Abandon all queued and running transfers. The callback `wake` is not called after this."""
         with self._lock:
             self._in_flight.clear()
             self._put_pool.queue.clear()

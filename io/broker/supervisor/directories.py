@@ -64,7 +64,7 @@ def _check_first(claim: DataDir, nodes: Sequence[NodeSettings]) -> None:
 
 
 def _write_settings(path: str, node: NodeSettings) -> None:
-    """Only the owner may read the file: settings can hold passwords."""
+    """Write the properties file of a node. Only its owner may read it, because settings can hold passwords."""
     with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="utf-8") as file:
         file.write("# Written by odradek cluster serve at each start.\n")
         file.writelines(f"{escaped(name)}={escaped(value)}\n" for name, value in node.properties.items())

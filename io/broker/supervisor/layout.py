@@ -38,8 +38,10 @@ class NodeSettings(NamedTuple):
 
 
 def layout(properties: Mapping[str, str], count: int, port_step: int, free_port: FreePort) -> list[NodeSettings]:
-    """The settings of `count` nodes.  `free_port` replaces each port 0: a node keeps its address when it is started
-    again.  Raises `ConfigError`."""
+    """Derive the settings of `count` nodes from the properties of the first node. Raises `ConfigError`.
+
+    Each port 0 is replaced by a port from `free_port`, so that a node keeps its address when it is restarted.
+    """
     config = parse_broker(properties)
     if BROKER_ROLE not in config.process_roles:
         raise ConfigError("process.roles", "a node that is only a controller needs one core: run it with odradek serve")

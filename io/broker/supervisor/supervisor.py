@@ -25,7 +25,8 @@ STEADY_S = 60.0
 doubles."""
 
 REPEAT_S = 0.5
-"""Signals within this time count as one: `timeout` signals the process, and then its group."""
+"""Signals that arrive within this time count as one, because the `timeout` command signals first the process and then
+its process group."""
 
 LINE_BYTES_MAX = 1 << 20
 NOT_INHERITED = ("ODRADEK_", "NOTIFY_SOCKET", "WATCHDOG_")
@@ -43,7 +44,7 @@ class Supervisor:
         self._on_ready = on_ready
         self._running: dict[int, trio.Process] = {}
         self._awaited = set(commands)
-        """Nodes that were never ready."""
+        """The nodes that have not yet become ready for the first time."""
         self._stopping = trio.Event()
         self._failure = ""
 
@@ -104,7 +105,8 @@ class Supervisor:
                     await self._stopping.wait()
 
     async def _run_process(self, node: int) -> str:
-        """Run one process.  Returns how it failed, '' if it stopped in order."""
+        """Run the process of one node until it ends. Returns a description of its failure, or '' if it stopped
+        cleanly."""
         process = self._running[node] = await trio.lowlevel.open_process(
             self._commands[node],
             stdin=subprocess.PIPE,
@@ -134,7 +136,8 @@ class Supervisor:
 
 
 def next_pause(last_s: float, ran_s: float) -> float:
-    """The pause before a node is started again."""
+    """Return how long to wait before restarting a node that ran for `ran_s` seconds. The previous pause `last_s` is
+    doubled, up to PAUSE_S_MAX, unless the node ran for at least STEADY_S."""
     return PAUSE_S_FIRST if ran_s >= STEADY_S else min(PAUSE_S_MAX, max(PAUSE_S_FIRST, 2 * last_s))
 
 

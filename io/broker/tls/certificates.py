@@ -67,7 +67,8 @@ class Certificates:
 
     @property
     def validity(self) -> tuple[int, int] | None:
-        """When the certificate begins and expires, in seconds since 1970."""
+        """The start and the end of the certificate's validity period, in seconds since 1970, or None if the listener
+        has no certificate."""
         if self._own is None:
             return None
         own = self._own.chain[0]

@@ -58,7 +58,7 @@ class Handshake:
         self.ended = ended
         self.began = now
         self.engine: Engine | None = None
-        """None until the client has sent something."""
+        """The OpenSSL state of the connection, or None until the client has sent its first bytes."""
         self.interest = 0
         """The poller events that the socket is registered for; 0 while the thread computes."""
         self.received = 0

@@ -25,7 +25,8 @@ ALERT_BYTES_MAX = 1024
 
 
 class Engine:
-    """OpenSSL's state of one connection.  `host` is the name of the server, on the client's side."""
+    """OpenSSL's state for one connection. `host` is the server's name if this is the client's side, and otherwise
+    None."""
 
     __slots__ = ("incoming", "outgoing", "tls")
 

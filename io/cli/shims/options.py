@@ -46,7 +46,8 @@ PREFERRED = {
     "kafka-reassign-partitions": ("--disable-rack-aware",),
     "kafka-transactions": ("--command-config", "--partition"),
 }
-"""Options that keep the abbreviations that scripts for earlier releases use, although other options begin alike."""
+"""For each tool, the options that win when an abbreviation is ambiguous, so that scripts written for earlier releases
+keep working."""
 
 
 class Options(argparse.ArgumentParser):
@@ -163,13 +164,14 @@ def _refuse(reason: str, text: str) -> NoReturn:
 
 
 def completions(start: str, names: Collection[str]) -> list[str]:
-    """The names that `start` abbreviates.  If one of them begins all others, only that one."""
+    """Return the names that begin with the abbreviation `start`. If one of them is a prefix of all the others, only
+    that one is returned."""
     matches = sorted(name for name in names if name.startswith(start))
     return matches[:1] if all(name.startswith(matches[0]) for name in matches) else matches
 
 
 def required(args: argparse.Namespace, name: str) -> Any:
-    """The value of an option that the chosen action needs."""
+    """Return the value of an option that the chosen action needs. Raises `Usage` if the option is missing."""
     value = getattr(args, name.replace("-", "_"))
     if value is None or value == []:
         raise Usage(f'Missing required argument "[{name}]"')

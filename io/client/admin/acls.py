@@ -60,7 +60,7 @@ def create_acls(client: Client, acls: Sequence[Acl]) -> None:
 
 
 def delete_acls(client: Client, filters: Iterable[AclFilter]) -> list[Acl]:
-    """Delete the entries that any of the filters finds; returns them."""
+    """Delete the ACLs that match any of the filters, and return them."""
     filters = tuple(filters)
     request = DeleteAclsRequest(
         filters=tuple(DeleteAclsFilter(**as_fields(acl_filter, FILTER)) for acl_filter in filters)

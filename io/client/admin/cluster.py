@@ -37,7 +37,11 @@ UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE = 1, 2, 3
 
 
 class Node(NamedTuple):
-    """A broker.  `fenced`: the controller has no heartbeats from it, so it leads no partition; None if not reported."""
+    """A broker of the cluster.
+
+    `fenced` is true if the controller gets no heartbeats from the broker, which then leads no partition. It is None if
+    the cluster does not report this.
+    """
 
     id: int
     address: Address
@@ -57,7 +61,7 @@ class Replica(NamedTuple):
 
 
 class Quorum(NamedTuple):
-    """The controllers, as their leader reports them."""
+    """The state of the metadata quorum, as its leader reports it."""
 
     leader: int
     epoch: int
@@ -76,8 +80,8 @@ class Feature(NamedTuple):
 
 
 class Described(NamedTuple):
-    """The description of a cluster.  `quorum` is None if the broker does not report it, `nodes` if a controller was
-    queried."""
+    """The description of a cluster. `quorum` is None if the broker does not report the quorum. `nodes` is None if the
+    request went to a controller."""
 
     id: str
     controller: int
@@ -182,7 +186,8 @@ def _features(link: Link) -> tuple[Feature, ...]:
 
 
 def features_at(link: Link) -> tuple[tuple[Feature, ...], int]:
-    """The features as one node knows them, and the epoch of their levels (-1: unknown).  Nothing is retried."""
+    """Return the features as one node reports them, and the epoch of their finalized levels, or -1 if that is unknown.
+    The request is not retried."""
     response = link.ask(ApiVersionsRequest(client_software_name=SOFTWARE[0], client_software_version=SOFTWARE[1]))
     check(response.error_code, "the features")
     levels = {feature.name: feature.max_version_level for feature in response.finalized_features}

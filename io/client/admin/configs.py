@@ -23,7 +23,7 @@ from odradek.io.client.retries import Results
 
 TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP = 2, 4, 8, 16, 32
 ALL_BROKERS = ""
-"""The name of the resource with the defaults of all brokers."""
+"""The name of the broker config resource that holds the cluster-wide defaults."""
 
 SET, DELETE = 0, 1
 
@@ -61,7 +61,8 @@ class ConfigEntry(NamedTuple):
 def read_configs(
     client: Client, kind: int, names: Iterable[str], *, synonyms: bool = False, keys: tuple[str, ...] | None = None
 ) -> Results[str, list[ConfigEntry]]:
-    """All settings of each resource, or only `keys`, sorted by name.  A broker's name is its id."""
+    """Return the settings of each named resource of the type `kind`, sorted by setting name. `keys` limits the result
+    to those settings. The resource name of a broker is its id."""
     step = 100 if kind == TOPIC else 1
 
     def attempt(pending: list[str]) -> Results[str, list[ConfigEntry]]:
@@ -127,7 +128,7 @@ def config_resources(client: Client, kind: int) -> list[str]:
 
 
 def change_configs(client: Client, kind: int, name: str, values: Mapping[str, str | None]) -> None:
-    """Set single settings; None removes one.  Raises `ClientError`."""
+    """Change individual settings of a resource. A value of None removes the setting. Raises `ClientError`."""
 
     def act() -> None:
         link = _link_to_broker(client, kind, name) or client.controller()

@@ -35,8 +35,8 @@ from odradek.io.client.link import Link
 from odradek.io.client.retries import Results
 
 BY_NAME = 9
-"""The last version of OffsetCommit and OffsetFetch that identifies topics by name: offsets may remain of deleted
-topics."""
+"""The last version of OffsetCommit and OffsetFetch that identifies topics by name. Names are needed because a group may
+still have offsets for deleted topics."""
 
 EMPTY = "Empty"
 
@@ -77,7 +77,8 @@ class Position(NamedTuple):
 
 
 class GroupState(NamedTuple):
-    """A group with its type and its positions.  `caveat` says why its members are not known, if they are not."""
+    """A group with its type and its offset in each partition. If the members of the group could not be described,
+    `caveat` says why."""
 
     group: Group
     type: str
@@ -118,8 +119,11 @@ def listed_at(link: Link, what: str = "") -> list[Listed]:
 
 
 def states_at(link: Link, only: Collection[str] | None = None) -> Results[str, GroupState]:
-    """The groups that one broker coordinates, or `only` these among them, with their offsets.  Groups that were
-    deleted meanwhile are left out.  Nothing is retried."""
+    """Return the state and offsets of the groups that one broker coordinates, limited to the names in `only` if that is
+    given.
+
+    Groups that are deleted during the call are left out. No request is retried.
+    """
     listed = {entry.name: entry for entry in listed_at(link) if only is None or entry.name in only}
     described = describe_at(link, {name: entry.type for name, entry in listed.items()})
     for kind in (CLASSIC, CONSUMER):  # A group that is not found may have changed its type since it was listed.
@@ -260,8 +264,8 @@ def _describe_any_type(link: Link, name: str) -> tuple[Group, str, str]:
 def committed_offsets(
     client: Client, group: str, places: Iterable[TopicPartition] | None = None
 ) -> dict[TopicPartition, int]:
-    """The committed offsets of the named partitions (None: of all that have one).  Partitions without one are left
-    out."""
+    """Return a group's committed offsets for the given partitions, or for all partitions if none are given (None).
+    Partitions without a committed offset are left out."""
     topics = None if places is None else by_topic(places)
     commits = client.retry(lambda: _commits(group, _fetch_offsets(client, group, topics)))
     return {partition: committed.offset for partition, committed in commits.items()}

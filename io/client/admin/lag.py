@@ -67,7 +67,8 @@ def offsets_in(
 
 
 def group_lags(client: Client, names: Iterable[str], stable: bool = False) -> Results[str, ConsumerLag]:
-    """The lag of each group now.  Offsets are read before the ends of the logs."""
+    """Return the current lag of each group. A group's committed offsets are read before the log end offsets. With
+    `stable`, lag is measured to the last stable offset."""
     lags: Results[str, ConsumerLag] = Results()
     for name in names:
         try:
@@ -82,8 +83,10 @@ def group_lags(client: Client, names: Iterable[str], stable: bool = False) -> Re
 def log_ends(
     client: Client, group: Group, committed: Iterable[TopicPartition], stable: bool = False
 ) -> Results[TopicPartition, int]:
-    """The ends of the logs that a group reads; partitions of deleted topics are left out.  It does not wait for a
-    partition without a leader.  With `stable`, a log ends at its first open transaction."""
+    """Return the end offsets of the partitions that a group reads, or their last stable offsets if `stable` is true.
+
+    Partitions of deleted topics are left out. The call does not wait for a partition that has no leader.
+    """
     partitions = sorted({*committed, *(partition for member in group.members for partition in member.assigned or ())})
     names = dict.fromkeys(partition.topic for partition in partitions)
     topics = client.retry(lambda: client.cluster(names)).topics if partitions else {}

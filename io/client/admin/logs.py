@@ -74,8 +74,11 @@ def replica_sizes(dirs: Mapping[int, Iterable[LogDir]]) -> dict[TopicPartition, 
 
 
 def delete_records(client: Client, before: Mapping[TopicPartition, int]) -> Results[TopicPartition, int]:
-    """Delete the records below these offsets (-1: all).  Returns the new start of each log.  -1 is resolved first: a
-    retry must not delete records that arrived after the first attempt."""
+    """Delete the records below the given offsets, and return the new log start offset of each partition.
+
+    The offset -1 deletes all records. It is first resolved to the current end offset, because a retry must not delete
+    records that arrived after the first attempt.
+    """
     ends = list_offsets(client, {partition: LATEST for partition, offset in before.items() if offset == LATEST})
     offsets = {**before, **ends.succeeded}
 

@@ -35,7 +35,7 @@ from odradek.io.client.retries import Results
 CHANGES_PER_REQUEST = 100
 
 WITH_POSITION = (ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.OFFSET_OUT_OF_RANGE)
-"""The errors of an append that come with the position of the partition."""
+"""The errors of AppendMirrors for which the response still reports the position of the partition."""
 
 
 class MirroredTopic(NamedTuple):
@@ -97,8 +97,12 @@ def append_request(
 def append_mirrors(
     client: Client, generations: Mapping[str, int], appends: Mapping[TopicPartition, MirrorAppend]
 ) -> Results[TopicPartition, MirrorPosition]:
-    """Append at the leaders, and wait for the commit.  A position may have an error code of `WITH_POSITION`: after a
-    retry, OUT_OF_ORDER_SEQUENCE_NUMBER usually means that the first attempt arrived."""
+    """Append batches to mirrored partitions at their leaders, wait for the commit, and return the position of each
+    partition.
+
+    A returned position may carry one of the error codes in `WITH_POSITION`. After a retry, OUT_OF_ORDER_SEQUENCE_NUMBER
+    usually means that the first attempt arrived.
+    """
 
     def attempt(link: Link, places: list[TopicPartition]) -> dict[TopicPartition, MirrorPosition | ClientError]:
         results: dict[TopicPartition, MirrorPosition | ClientError] = {}
@@ -159,7 +163,10 @@ def _describe_pages(link: Link, names: tuple[str, ...] | None, partitions: bool)
 
 
 def promote_mirrors(client: Client, generations: Mapping[str, int | None]) -> Results[str, None]:
-    """Promote topics, each if it has this generation (None: any), and wait until they take records of producers."""
+    """Promote mirrored topics, and wait until they accept records from producers.
+
+    `generations` maps each topic to the generation that it must have, or to None if any generation will do.
+    """
     changes = [
         MirrorChange(name=name, operation=PROMOTE, generation=ANY if generation is None else generation)
         for name, generation in generations.items()
@@ -169,7 +176,8 @@ def promote_mirrors(client: Client, generations: Mapping[str, int | None]) -> Re
 
 
 def await_promotion(client: Client, names: Iterable[str]) -> Results[str, None]:
-    """Wait until promotions that have begun are complete.  After a timeout the cluster still goes on with them."""
+    """Wait until the promotions of these topics, which have already begun, are complete. If the wait times out, the
+    cluster still continues the promotions."""
 
     def attempt(pending: list[str]) -> dict[str, ClientError | None]:
         topics = describe_mirrors(client, pending, partitions=False)

@@ -18,9 +18,10 @@ LATEST = -1
 def list_offsets(
     client: Client, wanted: Mapping[TopicPartition, int], *, committed: bool = False
 ) -> Results[TopicPartition, int]:
-    """The offset of each partition at a timestamp in milliseconds, EARLIEST or LATEST; -1 if no record is that late.
+    """Return the offset of each partition for a timestamp in milliseconds, or for EARLIEST or LATEST. The offset is -1
+    if no record is as late as the timestamp.
 
-    `committed`: the end is where the oldest open transaction begins.
+    With `committed`, LATEST gives the last stable offset, where the oldest open transaction begins.
     """
 
     def attempt(link: Link, places: list[TopicPartition]) -> dict[TopicPartition, int | ClientError]:

@@ -43,9 +43,10 @@ class Move(NamedTuple):
 def reassign(
     client: Client, targets: Mapping[TopicPartition, Sequence[int] | None], *, same_factor: bool = False
 ) -> Outcomes:
-    """Give partitions other replicas, the preferred leader first; None cancels a reassignment (KIP-455).
+    """Start reassigning each partition to its target replicas, of which the first is the preferred leader. A target of
+    None cancels the partition's reassignment (KIP-455).
 
-    With `same_factor`, a change of the number of replicas is refused (KIP-860).
+    With `same_factor`, a change of the replication factor is refused (KIP-860).
     """
 
     def attempt(pending: list[TopicPartition]) -> dict[TopicPartition, ClientError | None]:
@@ -82,7 +83,8 @@ def _tuple(replicas: Sequence[int] | None) -> tuple[int, ...] | None:
 
 
 def reassignments(client: Client, through: Link | None = None) -> dict[TopicPartition, Move]:
-    """All reassignments in progress, by partition.  `through`: the broker that is to forward the request."""
+    """Return all reassignments in progress, by partition. If `through` is given, the request is sent on that
+    connection, and its broker forwards it to the controller."""
     request = ListPartitionReassignmentsRequest(topics=None, timeout_ms=TIMEOUT_MS)
 
     def act() -> dict[TopicPartition, Move]:
@@ -101,9 +103,10 @@ def reassignments(client: Client, through: Link | None = None) -> dict[TopicPart
 
 
 def elect(client: Client, places: Iterable[TopicPartition] | None, kind: int = PREFERRED) -> Outcomes:
-    """Elect leaders of these partitions, None: of all.  ELECTION_NOT_NEEDED is only reported for named partitions.
+    """Elect leaders for the given partitions, or for all partitions if the argument is None. ELECTION_NOT_NEEDED is
+    reported only for partitions that were named.
 
-    `UNCLEAN` also elects a replica that is not in sync; records that it lacks are lost.
+    If `kind` is `UNCLEAN`, a replica that is not in sync may be elected, and the records that it lacks are lost.
     """
 
     def attempt(pending: Iterable[TopicPartition] | None) -> Outcomes:

@@ -20,7 +20,8 @@ def list_quotas(client: Client, having: Entity = ()) -> dict[Entity, dict[str, f
 
 
 def alter_quotas(client: Client, entity: Entity, values: Mapping[str, float | None], *, dry: bool = False) -> None:
-    """Set quotas of one entity, and remove those with the value None.  `dry`: only check them."""
+    """Set the quotas of one entity, and remove those whose value is None. With `dry`, the changes are only
+    validated."""
     named = wire.AlterClientQuotasRequestEntityData
     entry = wire.AlterClientQuotasRequestEntryData(
         entity=tuple(named(entity_type=kind, entity_name=name) for kind, name in entity),

@@ -51,13 +51,15 @@ def share_offsets_at(link: Link, groups: Sequence[str]) -> Results[str, dict[Top
 
 
 def share_offsets(client: Client, group: str) -> dict[TopicPartition, ShareOffset]:
-    """The offsets of a share group, in order; none if it does not exist."""
+    """Return the offsets of a share group, in partition order. The result is empty if the group does not exist."""
     return client.retry(lambda: share_offsets_at(client.coordinator(group), [group]).checked().get(group, {}))
 
 
 def set_share_offsets(client: Client, group: str, offsets: Mapping[TopicPartition, int]) -> None:
-    """Set the start offsets of a share group without members, and create it if necessary.  The group forgets which
-    later records it has finished, and their delivery counts.  Raises the first error."""
+    """Set the start offsets of a share group that has no members. The group is created if it does not exist.
+
+    The group loses its record of which later offsets were completed, and their delivery counts. Raises the first error.
+    """
     topics: dict[str, list[wire.AlterShareGroupOffsetsRequestPartition]] = {}
     for partition, offset in sorted(offsets.items()):
         entry = wire.AlterShareGroupOffsetsRequestPartition(partition_index=partition.partition, start_offset=offset)

@@ -62,10 +62,11 @@ def unthrottle(client: Client, topics: Iterable[str], nodes: Iterable[int]) -> N
 
 
 def _alter_broker(client: Client, node: int, values: Mapping[str, str | None]) -> None:
-    """Set settings of a broker; None removes one.
+    """Change settings of one broker. A value of None removes the setting.
 
-    Apache Kafka accepts them only on that broker.  If the broker is not running, it copies nothing, so the settings do
-    not matter: another broker is asked, and may reject the request.
+    Apache Kafka accepts the request only on that same broker. If the broker is not running, the request goes to another
+    broker, and a rejection for that reason is ignored: a stopped broker replicates nothing, so its throttle does not
+    matter.
     """
 
     def act() -> None:

@@ -75,7 +75,7 @@ def tokens(client: Client) -> list[Token]:
 
 
 def renew_token(client: Client, token_id: str, period_ms: int = -1) -> int:
-    """Renew a token for a period (-1: the broker's); returns when it expires."""
+    """Renew a token for `period_ms`, or for the broker's default period if that is -1. Returns the new expiry time."""
     request = w.RenewDelegationTokenRequest(hmac=_hmac(client, token_id), renew_period_ms=period_ms)
     return _new_expiry(client, request, token_id)
 

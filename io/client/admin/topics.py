@@ -48,7 +48,8 @@ Eligible = dict[tuple[str, int], tuple[Sequence[int], Sequence[int]]]
 
 
 class Setting(NamedTuple):
-    """One setting of a topic.  `value` is None for a sensitive one; `default`: it has its default value."""
+    """One setting of a topic. `value` is None if the setting is sensitive, and `default` is true if it has its default
+    value."""
 
     name: str
     value: str | None
@@ -65,8 +66,11 @@ def create_topics(
     dry: bool = False,
     assignment: Sequence[Sequence[int]] = (),
 ) -> Outcomes:
-    """Create topics; -1 means the broker's default.  `dry`: only check whether they can be created.
-    `assignment` has the replicas of each partition, instead of the two numbers."""
+    """Create topics, and return the outcome for each. With `dry`, only check whether they can be created.
+
+    A value of -1 for `partitions` or `replicas` means the broker's default. Instead of these two numbers, `assignment`
+    may list the replicas of each partition.
+    """
     assignments = tuple(
         CreatableReplicaAssignment(partition_index=index, broker_ids=tuple(nodes))
         for index, nodes in enumerate(assignment)

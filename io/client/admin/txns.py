@@ -51,7 +51,8 @@ class Transaction(NamedTuple):
 
 
 class PartitionProducer(NamedTuple):
-    """A producer as one partition knows it.  `start_offset`: where its open transaction begins, None without one."""
+    """The state that one partition holds for a producer. `start_offset` is the first offset of the producer's open
+    transaction, or None if it has none."""
 
     place: TopicPartition
     producer_id: int
@@ -192,8 +193,11 @@ def _coordinators(client: Client) -> list[int]:
 
 
 def abort_hanging(client: Client, place: TopicPartition, start_offset: int) -> PartitionProducer:
-    """Abort the hanging transaction that begins at this offset, and return it.  Raises `ClientError` if there is none:
-    aborting one partition of a live transaction would let the rest of it commit."""
+    """Abort the hanging transaction that begins at `start_offset` in this partition, and return it.
+
+    Raises `ClientError` if no hanging transaction begins there. A live transaction is never aborted this way, because
+    its other partitions could still commit.
+    """
     if all(txn.start_offset != start_offset for txn in describe_producers(client, [place])):
         raise ClientError(f"no open transaction of {place} begins at offset {start_offset}")
     hanging = next((txn for txn in find_hanging(client, [place]) if txn.start_offset == start_offset), None)

@@ -47,7 +47,8 @@ def upsertion(
 def set_password(
     client: Client, name: str, password: str, mechanisms: Iterable[str] = SCRAMS, iterations: int = ITERATIONS_MIN
 ) -> None:
-    """Create a user, or change its password.  Kafka takes one mechanism of a user in each request."""
+    """Create a user, or change its password. One request is sent for each mechanism, because Kafka accepts only one
+    change of a user in a request."""
     for mechanism in mechanisms:
         request = w.AlterUserScramCredentialsRequest(upsertions=(upsertion(name, password, mechanism, iterations),))
         client.retry(partial(_alter, client, request))

@@ -25,7 +25,8 @@ FORMAT, WITH_PARTS = 1, 2
 """The second is written only where it is needed: earlier releases read the first."""
 
 RECORD_BYTES_MAX = 1 << 31
-"""Above the limit of other readers: no record that Kafka can store may make a backup useless."""
+"""The maximum size of a record that is read from a backup. It is above the limit of other readers, so that no record
+that Kafka can store makes a backup unusable."""
 
 
 class SavedPart(NamedTuple):
@@ -102,18 +103,19 @@ def log_path(home: Path, folder: str, partition: int) -> Path:
 
 
 def part_path(path: Path, part: SavedPart) -> Path:
-    """The file of a part, beside the log's own file."""
+    """Return the path of a part's file, which is in the same directory as the log's main file `path`."""
     return path.with_name(f"{path.stem}.{part.start}.log")
 
 
 def files_of(path: Path, log: SavedLog) -> list[tuple[Path, SavedPart]]:
-    """All files of a log in order; `path` is its own."""
+    """Return all files of a saved log in offset order, each with its description: the parts, followed by the log's main
+    file `path`."""
     own = [(path, SavedPart(log.own_start, log.end, log.bytes, log.sha256))] if log.bytes else []
     return [*((part_path(path, part), part) for part in log.parts), *own]
 
 
 def write_manifest(home: Path, manifest: Manifest) -> None:
-    """Complete a backup whose files are synced."""
+    """Write the manifest, which completes a backup. All other files of the backup must already be synced."""
     groups = {
         name: [{**partition._asdict(), **committed._asdict()} for partition, committed in sorted(offsets.items())]
         for name, offsets in manifest.groups.items()
@@ -162,7 +164,7 @@ def _sync(*directories: Path) -> None:
 
 
 def read_manifest(home: Path) -> Manifest:
-    """Raises `Failed`."""
+    """Read the manifest of the backup in the directory `home`. Raises `Failed` if it is missing or invalid."""
     path = home / MANIFEST
     if not path.is_file():
         raise Failed(f"{home} has no {MANIFEST}: it is not a backup, or the backup did not finish")

@@ -22,7 +22,7 @@ from odradek.io.tools.backup.damage import BadObject, DamageReport
 
 PAGE_NAMES = 1000
 AT_ONCE = 4
-"""Objects that are read ahead."""
+"""The number of objects that are read from the bucket concurrently."""
 
 PAUSE_S_MAX = 2.0
 
@@ -108,7 +108,7 @@ class Bucket:
 
 
 def in_order(tasks: Iterable[Callable[[], T]]) -> Iterator[T]:
-    """The results of the tasks, of which the next few run in threads."""
+    """Run the tasks in threads, up to AT_ONCE at a time, and yield their results in the order of the tasks."""
     with ThreadPoolExecutor(AT_ONCE, "bucket") as threads:
         running: deque[Future[T]] = deque()
         for task in tasks:
@@ -168,7 +168,10 @@ class Remains:
         return None
 
     def ends(self) -> list[LeaderEnds]:
-        """All reports of all brokers, the oldest first: a partition that has just moved may be in no newer one."""
+        """Return all reports of log end offsets that the brokers left in the bucket, oldest first.
+
+        Older reports are needed too, because a partition that had just moved may appear in no newer one.
+        """
         reports = []
         for name in sorted(name for names in self.sizes.values() for name in names if name.kind == description.ENDS):
             try:

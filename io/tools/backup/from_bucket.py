@@ -100,7 +100,7 @@ def _incarnation_of(connected: Client) -> str:
 
 
 def planned(lost: LostCluster, choice: Choice, acls: bool, reporter: Reporter) -> Restoration:
-    """Read all but the records.  Raises `Failed`."""
+    """Build the plan of a restore by reading everything from the bucket except the topics' records. Raises `Failed`."""
     reporter.show("reading the offsets of groups")
     is_whole = not (choice.topics or choice.prefix)
     manifest, logs = wanted(lost.manifest(choice.groups, is_whole), choice), {}
@@ -130,7 +130,7 @@ def check_sizes(plan: Restoration) -> None:
 
 
 def check(connected: Client, plan: Restoration, resume: bool) -> None:
-    """Raises `Failed` or `ClientError` if the cluster cannot take all of it."""
+    """Check that the new cluster can accept everything in the plan. Raises `Failed` or `ClientError` if it cannot."""
     if not has_mirrors(connected):
         raise Failed("this cluster cannot keep offsets: it must be Odradek, after `odradek cluster upgrade`")
     try:
@@ -159,7 +159,8 @@ def _fits_without_tiering(connected: Client, manifest: Manifest, resume: bool) -
 
 
 def apply(connected: Client, plan: Restoration, progress: Tally, reporter: Reporter) -> None:
-    """Make the changes.  Quotas and ACLs come last, so that they do not hold up this client."""
+    """Carry out the restore in the new cluster. Quotas and ACLs are restored last, so that they do not throttle or
+    block this client."""
     for (kind, name), values in plan.settings.items():
         try:
             change_configs(connected, kind, name, values)
@@ -194,7 +195,10 @@ def _to_place(log: LostLog) -> LogToPlace:
 
 
 def _add_users(connected: Client, credentials: Collection[UserScramCredentialRecord], reporter: Reporter) -> None:
-    """No password of the new cluster is replaced: this client may log in with it, and so may the brokers."""
+    """Import the SCRAM credentials that the new cluster does not have yet.
+
+    An existing password is never replaced, because this client or the brokers may log in with it.
+    """
     present, kept = users(connected) if credentials else {}, set()
     for credential in credentials:
         if BY_CODE[credential.mechanism].name in present.get(credential.name, ()):

@@ -32,8 +32,10 @@ def take_over(
     path: Path,
     reporter: Reporter,
 ) -> SavedLog:
-    """The planned log of a partition, with the parts of the earlier backup that it can use.  They are linked beside
-    `path`, its own file."""
+    """Return the planned log of a partition, extended by the files of the earlier backup that it can reuse.
+
+    Those files are hard-linked into the directory of `path`, which is the log's main file.
+    """
     log, topic = planned.logs[place.partition], earlier.manifest.topics.get(place.topic)
     if topic is None or place.partition >= len(topic.logs) or not planned.id or topic.id != planned.id:
         return log

@@ -45,7 +45,10 @@ def keepable(connected: Client, manifest: Manifest, missing: list[str], wish: bo
 
 
 def _require_unwritten(connected: Client, name: str, logs: list[SavedLog]) -> None:
-    """A topic that is in use must not get the old offsets of its groups again."""
+    """Raise `Failed` if a partition of the topic has records beyond the end of the backup.
+
+    Such a topic is in use, so the offsets of its groups must not be set back to those in the backup.
+    """
     ends = {TopicPartition(name, number): log.end for number, log in enumerate(logs)}
     for partition, end in offsets_at(connected, dict.fromkeys(ends, LATEST)).items():
         if end > ends[partition]:
@@ -53,7 +56,7 @@ def _require_unwritten(connected: Client, name: str, logs: list[SavedLog]) -> No
 
 
 def foreign(place: TopicPartition) -> Failed:
-    """The error for a partition that others have written to."""
+    """Return the error for a partition that has records which did not come from this backup."""
     return Failed(f"{place} has records that are not from this backup: stop its producers, and delete it")
 
 

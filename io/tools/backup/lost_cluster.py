@@ -39,7 +39,8 @@ TIERED, COPIED, NOTHING = "tiered", "compacted", "none"
 """Where the records of a log come from."""
 
 AHEAD_MAX = 1 << 32
-"""A client may commit any number: an offset that is further beyond a log's known end says nothing about it."""
+"""A committed offset that is more than this beyond the known end of a log is not taken as evidence of where the log
+ended, because a client may commit any number."""
 
 POLICY = "cleanup.policy"
 KEPT_BY = (*ALWAYS_COPIED, "local.retention.ms", "local.retention.bytes")
@@ -65,7 +66,7 @@ class LostLog(NamedTuple):
 
     @property
     def new_start(self) -> int:
-        """A log without records begins at its end."""
+        """The start offset of the restored log. If the log has no records to restore, this is its end offset."""
         return self.start if self.start < self.saved else self.end
 
 
@@ -84,8 +85,11 @@ class LostCluster:
         self._committed: dict[TopicPartition, list[int]] = {}
 
     def manifest(self, with_groups: bool, with_shared: bool = True) -> Manifest:
-        """The topics and groups.  Its logs are empty: see `logs`.  `with_shared`: the settings for all brokers are
-        restored too."""
+        """Return a manifest of the lost cluster's topics and, if `with_groups` is true, of its groups. The manifest
+        lists no logs; the method `logs` reads those.
+
+        `with_shared` means that the cluster-wide broker settings are restored too.
+        """
         inherited, topics = _inherited(self._described, with_shared), {}
         compacts = "compact" in _vital(self._described.defaults, self.image.settings(BROKER_RESOURCE, ""))[POLICY]
         for name, topic in sorted(self.image.topics.items()):
@@ -160,7 +164,8 @@ class LostCluster:
         return offsets | shared, {group: dict(self.image.settings(GROUP_RESOURCE, group)) for group in shared}
 
     def _copies(self, name: str, times: list[WallMs]) -> Iterator[Iterable[Buffer]]:
-        """The batches of each partition of an internal topic.  Adds to `times` when each was complete."""
+        """Yield the batches of each partition of an internal topic, from its copy in the bucket. For each partition,
+        append to `times` the last time at which the copy was complete."""
         topic = self.image.topics.get(name)
         partitions = [ById(topic.topic_id, number) for number in range(len(topic.partitions))] if topic else []
 
@@ -181,7 +186,8 @@ class LostCluster:
 
 
 def _complete_at(ends: Iterable[LeaderEnds], partition: ById, copy: CopiedLog | None) -> WallMs:
-    """The last time at which the log had nothing that the copy lacks; 0 if there is none."""
+    """Return the last time at which the copy in the bucket had all records of the partition's log, or 0 if no such time
+    is known."""
     at, saved = (0, 0) if copy is None else (copy.at, copy.end)
     return max(
         [at, *(report.at for report in ends if partition in report.spans and report.spans[partition][1] <= saved)]
@@ -189,7 +195,8 @@ def _complete_at(ends: Iterable[LeaderEnds], partition: ById, copy: CopiedLog | 
 
 
 def _inherited(described: DescribedCluster, with_shared: bool) -> dict[str, str]:
-    """The settings that topics had from the brokers, and without which they would lose or change records."""
+    """Return the topic settings that the lost cluster's topics inherited from its brokers, and that must be set
+    explicitly because the restored topics would otherwise lose or change records."""
     shared = described.image.settings(BROKER_RESOURCE, "")
     old, usual = _vital(described.defaults, shared), _vital({}, shared if with_shared else {})
     return {name: text for name, text in old.items() if text != usual[name]}
@@ -226,8 +233,8 @@ def committed_offsets(chunks: Iterable[Buffer]) -> dict[schema.OffsetKey, schema
 
 
 def share_starts(chunks: Iterable[Buffer]) -> dict[ShareKey, int]:
-    """The start offsets in a partition of `__share_group_state`, as far as leaders have chosen them.  Raises
-    `Refused`."""
+    """Replay a partition of `__share_group_state`, and return the start offset of each share partition whose leader has
+    chosen one. Raises `Refused`."""
     states: dict[ShareKey, StoredShare | None] = {}
     for batch in _batches(chunks):
         for record in () if parse(batch).is_control else records(batch):

@@ -28,8 +28,11 @@ TRIES_MAX = 20
 
 
 class LogToPlace(NamedTuple):
-    """The offsets from `start` to before `end`.  `batches(offset)` yields whole batches in order, one or several at a
-    time, at least from the one that holds `offset` on.  Gaps and markers may be among them."""
+    """A stored log that is to be written at its original offsets, from `start` up to but not including `end`.
+
+    `batches(offset)` yields whole batches in order, one or several at a time, and begins no later than the batch that
+    holds `offset`. The batches may have gaps between their offsets, and may include transaction markers.
+    """
 
     start: int
     end: int
@@ -63,7 +66,7 @@ def place_topic(client: Client, topic: NewTopic, origin: str, progress: Tally) -
 
 
 def id_of(origin: str) -> bytes:
-    """The `source_topic_id` of a topic that was placed from this origin."""
+    """Return the `source_topic_id` that marks a topic as restored from this origin."""
     return hashlib.sha256(origin.encode()).digest()[:16]
 
 
@@ -95,8 +98,8 @@ def _fill(
     position: w.MirrorPosition,
     progress: Tally,
 ) -> None:
-    """Append until the log is committed up to its end.  Where it ends elsewhere than expected, after a retry or an
-    election, the batches are read again from there."""
+    """Append batches until the partition is committed up to the end of `log`. If the partition ends at an unexpected
+    offset, after a retry or a leader election, the batches are read again from that offset."""
     counted = max(log.start, position.end_offset)
     furthest, tries = position.end_offset, 0
     while position.error_code or position.high_watermark < log.end or position.log_start_offset < log.start:
@@ -127,8 +130,8 @@ def _fill(
 
 
 def _requests(log: LogToPlace, offset: int) -> Iterator[tuple[bytearray, list[Header]]]:
-    """The batches from `offset` on, for one request at a time; the last request has none.  They lose their leader
-    epochs, which mean nothing here."""
+    """Yield the batches from `offset` on, with their headers, grouped into one request at a time. The last request has
+    no batches. The leader epochs are removed, because they have no meaning in the target cluster."""
     records, headers = bytearray(), list[Header]()
     for header, batch in batches_from(log, offset):
         if records and len(records) + len(batch) > REQUEST_BYTES:

@@ -49,7 +49,8 @@ BATCH_BYTES_DEFAULT = 1_048_588
 
 
 class Choice(NamedTuple):
-    """What is restored, and how it is changed.  `topics` are patterns; `replicas` None keeps the saved number."""
+    """The user's choice of what is restored and how it is changed. `topics` are name patterns. If `replicas` is None,
+    each topic keeps its saved replication factor."""
 
     topics: list[str]
     prefix: str
@@ -144,8 +145,8 @@ def _create(connected: Client, name: str, topic: SavedTopic, configs: Mapping[st
 
 
 def _loading(name: str, topic: SavedTopic, checked: Mapping[TopicPartition, BackupLog]) -> dict[str, str]:
-    """The settings until all records are written.  The largest record must fit even if it does not shrink as it did
-    for its producer, whose codec and level may have been others."""
+    """Return the settings that a topic has until all its records are written. The largest record must fit into a batch
+    even if it compresses less than it did for its producer, which may have used another codec or level."""
     largest = max(
         (checked[TopicPartition(name, number)].contents.largest_record for number in range(len(topic.logs))), default=0
     )
@@ -171,8 +172,8 @@ def load(
     reporter: Reporter,
     kept: Collection[str] = (),
 ) -> None:
-    """Create the `missing` topics, write all records, and commit the offsets of the groups.  `checked` is the result
-    of `check_files`.  The topics of `kept` keep their offsets."""
+    """Create the `missing` topics, write all records, and commit the offsets of the groups. `checked` is the result of
+    `check_files`. In the topics of `kept`, the records keep their original offsets."""
     loading = {name: _loading(name, topic, checked) for name, topic in manifest.topics.items() if name not in kept}
     marks: dict[TopicPartition, set[int]] = {}
     for offsets in manifest.groups.values():
@@ -262,7 +263,8 @@ class _Load:
         self.translated |= dict.fromkeys(waiting, self.count)
 
     def _compare(self, expected: Record) -> None:
-        """The last record of an interrupted restore shows that the topic came from this backup."""
+        """Check that the topic came from this backup: the last record that an interrupted restore wrote must equal
+        `expected`. Raises an error if it differs."""
         partition, connected = self._place, self._client
         if offsets_at(connected, {partition: EARLIEST})[partition] <= expected.offset:
             link = connected.node(connected.leader(partition))

@@ -64,7 +64,7 @@ def write_rules(connected: Client, rules: SavedRules) -> None:
 
 
 def as_rows(rules: SavedRules) -> dict[str, list[Any]]:
-    """The entries of a manifest; none that would be empty."""
+    """Convert the ACLs and quotas to the entries "acls" and "quotas" of a manifest. An empty entry is left out."""
     rows: dict[str, list[Any]] = {
         "acls": [acl._asdict() for acl in rules.acls],
         "quotas": [{"entity": dict(entity), "values": dict(values)} for entity, values in rules.quotas.items()],
@@ -73,7 +73,8 @@ def as_rows(rules: SavedRules) -> dict[str, list[Any]]:
 
 
 def of_rows(content: Any) -> SavedRules:
-    """The rules in a manifest.  Raises AttributeError, LookupError, TypeError or ValueError."""
+    """Parse the ACLs and quotas of a manifest. Raises AttributeError, LookupError, TypeError or ValueError if they are
+    malformed."""
     acls = tuple(Acl(**entry) for entry in content.get("acls", ()))
     for acl in acls:
         if any(type(value) is not kind for value, kind in zip(acl, (int, str, int, str, str, int, int), strict=True)):

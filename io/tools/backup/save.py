@@ -118,14 +118,17 @@ def save(
 
 
 def _share_settings(connected: Client, names: list[str], omitted: list[str]) -> dict[str, dict[str, str]]:
-    """The settings of a share group say where it begins, what it reads, and when it gives a record up."""
+    """Return the settings of each share group. They are saved because they determine where the group begins, what it
+    reads, and when it stops delivering a record. A message is added to `omitted` for each group whose settings cannot
+    be read."""
     configs = read_configs(connected, GROUP, names)
     omitted += [f"the settings of group {name} were not saved: {error}" for name, error in configs.errors.items()]
     return {name: {} if isinstance(entries, ClientError) else _settings(entries) for name, entries in configs.items()}
 
 
 def _spans(connected: Client, partitions: list[TopicPartition], errors: list[str]) -> dict[TopicPartition, SavedLog]:
-    """The start and the end of each partition that is served.  Adds a sentence to `errors` for each of the others."""
+    """Return the start offset and the end offset of each available partition. A message is added to `errors` for each
+    unavailable one."""
     starts = list_offsets(connected, dict.fromkeys(partitions, EARLIEST))
     ends = list_offsets(connected, dict.fromkeys(starts.succeeded, LATEST), committed=True)
     errors += [f"partition {at} was not saved: {error}" for at, error in (starts.errors | ends.errors).items()]
@@ -156,8 +159,11 @@ def _copy_topic(
 
 
 def _all_offsets(connected: Client) -> tuple[Offsets, set[str], list[str], list[str]]:
-    """The offsets of groups of any type; the share groups among them; a sentence for each group that is left out; and
-    one for each cause of failure that lasted until the time for retries was over."""
+    """Read the offsets of the groups of all types, with retries.
+
+    Returns the offsets, the names of the share groups among them, a message for each group that is left out, and a
+    message for each cause of failure that outlasted the retries.
+    """
     backoff = connected.backoff()
     while True:
         offsets, shares, omitted, failures = connected.retry(lambda: _offsets_now(connected))
@@ -217,8 +223,8 @@ def _check_identity(connected: Client, topic: Topic) -> None:
 
 
 class _Copy:
-    """Writes the batches of one partition into a file.  If the partition stops being served, the file keeps what was
-    read, and `errors` gets a sentence."""
+    """This class writes the batches of one partition into a file. If the partition becomes unavailable, the file keeps
+    what was read, and a message is added to `errors`."""
 
     def __init__(self, file: BinaryIO, log: SavedLog, errors: list[str], progress: Tally, reporter: Reporter) -> None:
         self._errors = errors
@@ -230,8 +236,11 @@ class _Copy:
         self._last = (log.last_offset, log.last_crc)
 
     def run(self, connected: Client, place: TopicPartition, compacted: bool) -> SavedLog:
-        """Compaction may remove a record because of a newer one beyond the planned end.  So a compacted log is read
-        until the copy has caught up with it; otherwise that key would be missing."""
+        """Copy the partition into the file, and return the description of the saved log.
+
+        Compaction may remove a record because a newer one with the same key lies beyond the planned end. So a compacted
+        log is read until the copy has caught up with it; otherwise that key would be missing.
+        """
         fetcher = Fetcher(connected, {place: self._log.own_start}, committed=True, raw=partial(self._write, compacted))
         end = self._log.end
         for _ in range(CATCH_UPS_MAX):

@@ -26,7 +26,7 @@ from odradek.io.tools.balance.model import (
 
 UNBOUNDED = 2**80
 NEGLIGIBLE = {BYTES_IN: 100_000, BYTES_OUT: 100_000, DISK: 1_000_000}
-"""Differences that are not worth a move."""
+"""For each goal, the deviation from a broker's fair share that is too small to justify moving a replica."""
 
 
 class Board:
@@ -80,27 +80,31 @@ class Board:
     # Measuring
 
     def weight(self, index: int, node: int) -> Weights:
-        """What a partition puts on a broker that holds it."""
+        """Return the load, for each goal, that partition `index` puts on broker `node`, which holds one of its
+        replicas."""
         leads = self.replicas[index][0] == node
         return tuple(map(add, self.copy[index], self.lead[index])) if leads else self.copy[index]
 
     def surplus(self, goal: int, node: int) -> float:
-        """What a broker has above its share; negative below."""
+        """Return by how much a broker's load exceeds its fair share for a goal. The result is negative if the load is
+        below the share."""
         return self.loads[node][goal] - self.shares[node][goal]
 
     def miss(self, goal: int, node: int, more: int = 0) -> int:
-        """How far a broker is outside its bounds, with `more` load."""
+        """Return how far a broker's load would be outside its bounds for a goal if `more` were added; 0 if it is within
+        them."""
         low, high = self.bounds[node][goal]
         load = self.loads[node][goal] + more
         return load - high if load > high else low - load if load < low else 0
 
     def gain(self, goal: int, amount: int, source: int, target: int) -> int:
-        """By how much a goal improves if load moves."""
+        """Return by how much a goal improves if `amount` of load moves from broker `source` to broker `target`."""
         miss = self.miss
         return miss(goal, source) + miss(goal, target) - miss(goal, source, -amount) - miss(goal, target, amount)
 
     def rack_misses(self, index: int) -> int:
-        """The pairs of a partition's replicas that share a rack, beyond those that the racks make necessary."""
+        """Count the pairs of a partition's replicas that share a rack, without those that the available racks make
+        unavoidable."""
         racks = [self.rack[node] for node in self.replicas[index]]
         pairs = (sum(map(racks.count, racks)) - len(racks)) // 2
         return pairs and max(0, pairs - sum(self._pair_costs[: len(racks)]))
@@ -109,7 +113,8 @@ class Board:
         return [self.rack[node] for node in self.replicas[index] if node != source]
 
     def fits(self, index: int, source: int, target: int) -> bool:
-        """Whether a broker can take a replica at all."""
+        """Return whether broker `target` can take the replica from `source`: it has the disk space, and neither it nor
+        another broker on its machine keeps a replica of the partition."""
         capacity, machine = self.sites[target].room, self.sites[target].machine
         if machine is not None:
             staying = (node for node in self.replicas[index] if node != source and node in self.sites)
@@ -119,7 +124,8 @@ class Board:
         return spacious and index not in self.held[target]
 
     def may_move(self, index: int, source: int, target: int) -> bool:
-        """Whether the replica fits, and leaves the racks as they are or better."""
+        """Return whether the replica fits on `target`, and the move does not worsen the partition's spread over the
+        racks."""
         if not self.fits(index, source, target):
             return False
         others = self.other_racks(index, source)
@@ -157,7 +163,8 @@ class Board:
 
 
 def _bounds(goal: int, share: float, tolerance: int) -> tuple[int, int]:
-    """The whole numbers on both sides of the share are always within the bounds."""
+    """Return the lowest and the highest acceptable load of a broker with this fair share. `tolerance` is in percent.
+    Except for the capacity goal, the whole numbers on both sides of the share are always within the bounds."""
     if goal == CAPACITY:
         return 0, int(share)
     slack = max(share * tolerance / 100, NEGLIGIBLE.get(goal, 0))

@@ -58,7 +58,8 @@ class Execution:
             self._verify(running)
 
     def run(self, changes: Sequence[Change], per_broker: int, elections: bool = True) -> None:
-        """Make the changes, and remove the throttle.  With `elections`, let all preferred replicas lead."""
+        """Carry out the changes, and then remove the replication throttle. With `elections`, also elect the preferred
+        leaders."""
         done, copied, total = 0, 0, sum(change.copied for change in changes)
         for wave in waves(changes, per_broker):
             existing = self._existing(wave)

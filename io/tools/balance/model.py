@@ -4,12 +4,12 @@ from typing import NamedTuple
 
 REMOVAL, RACKS = "removal", "racks"
 LOADS = ("capacity", "leaders", "bytes in", "bytes out", "disk", "replicas")
-"""The goals that keep a sum for each broker within bounds."""
+"""The names of the goals that keep the total load of each broker within bounds."""
 
 CAPACITY, LEADERS, BYTES_IN, BYTES_OUT, DISK, REPLICAS = range(len(LOADS))
 
 Weights = tuple[int, ...]
-"""A number for each of `LOADS`."""
+"""An amount of load for each goal, in the order of `LOADS`."""
 
 
 class Impossible(Exception):
@@ -30,7 +30,8 @@ class Site(NamedTuple):
 
 
 class Load(NamedTuple):
-    """A partition.  The first replica is its preferred leader.  Rates are bytes per second, from and to clients."""
+    """The replicas, size and traffic of one partition. The first replica is the preferred leader. Rates are in bytes
+    per second, and count the traffic from and to clients."""
 
     topic: str
     partition: int

@@ -33,12 +33,13 @@ PARTNERS = 4
 """With how many brokers of its rack, and of other racks, a broker tries to exchange replicas."""
 
 FAILURES_MAX = 40
-"""After so many useless candidates, a pair of brokers is given up."""
+"""The search gives up on a pair of brokers after this many candidate replicas brought no improvement."""
 
 SWAP_CANDIDATES = 8
 
 Tactic = Callable[[int, int, int], None]
-"""Improves a goal between a source and a target."""
+"""A function that takes a goal, a source broker and a target broker, and improves the goal by shifting load between
+them."""
 
 
 def plan(sites: Sequence[Site], partitions: Sequence[Load], wishes: Wishes) -> Plan:
@@ -84,7 +85,8 @@ class _Search:
         self.steps = 0
 
     def run(self) -> None:
-        """Costly tactics are tried only when the cheap ones find nothing."""
+        """Run the search, which changes the board. Costly tactics are tried only when the cheap ones find no
+        improvement."""
         self._evacuate()
         cheap: list[tuple[int, Tactic]] = [(LEADERS, self._promote), (BYTES_OUT, self._promote)]
         coarse: list[tuple[int, Tactic]] = []
@@ -100,7 +102,7 @@ class _Search:
             pass
 
     def _exhaust(self, tactics: list[tuple[int, Tactic]]) -> bool:
-        """Apply tactics until they find nothing; returns whether they found something."""
+        """Apply the tactics repeatedly until they find no more improvement. Returns whether they changed anything."""
         first, last = self.steps, -1
         while last != self.steps:
             last = self.steps
@@ -152,7 +154,8 @@ class _Search:
     # Loads
 
     def _level(self, goal: int, tactic: Tactic) -> None:
-        """Pair each broker that is out of bounds with those that are furthest on the other side."""
+        """Apply a tactic to each broker that is out of bounds for the goal, paired with the brokers that deviate most
+        in the opposite direction."""
         board = self.board
         for node in board.sites:
             if not board.miss(goal, node):
@@ -167,7 +170,8 @@ class _Search:
                     tactic(goal, source, target)
 
     def _few(self, pairs: list[tuple[int, int]]) -> list[tuple[int, int]]:
-        """If there are as many racks as replicas, a replica can move only within its rack."""
+        """Reduce the pairs of brokers to the first `PARTNERS`, plus the first `PARTNERS` that are in the same rack. The
+        latter are needed because a replica can move only within its rack if there are as many racks as replicas."""
         rack = self.board.rack
         near = [pair for pair in pairs if rack[pair[0]] == rack[pair[1]]]
         return list(dict.fromkeys((*pairs[:PARTNERS], *near[:PARTNERS])))
@@ -194,7 +198,7 @@ class _Search:
         return f"{LOADS[goal]}: broker {source} is above its share"
 
     def _promote(self, goal: int, source: int, target: int) -> None:
-        """Hand over leadership, which copies nothing."""
+        """Move preferred leaderships from `source` to `target` where that helps the goal. No data is copied."""
         board = self.board
         led = [index for index in board.held[source] & board.held[target] if board.replicas[index][0] == source]
         for index in sorted(led, key=lambda index: (-board.lead[index][goal], index)):
@@ -203,8 +207,8 @@ class _Search:
                 board.promote(index, target)
 
     def _fill(self, goal: int, source: int, target: int) -> None:
-        """Give a broker that lacks both replicas and bytes a cross-section of the topics.  The best replicas for one
-        goal would use up the room that the others need."""
+        """Move a cross-section of the topics to a broker that has too few replicas and too few bytes. Choosing the best
+        replicas for one goal would use up the headroom that the other goals need."""
         board, why = self.board, self._why(goal, source, target)
         for index in sorted(board.held[source] - board.held[target]):
             if not (board.miss(DISK, target) and board.surplus(DISK, target) < 0 < board.surplus(goal, source)):
@@ -223,7 +227,8 @@ class _Search:
         return self.board.topics[source][topic] > self.board.topics[target][topic]
 
     def _candidates(self, goal: int, source: int, target: int) -> list[int]:
-        """The replicas that only the source has, those first that bring most for each copied byte."""
+        """Return the partitions that `source` holds and `target` does not, beginning with those that help the goal most
+        per copied byte."""
         board = self.board
         indexes = sorted(board.held[source] - board.held[target])
         if goal in (CAPACITY, DISK):
@@ -234,7 +239,8 @@ class _Search:
         return sorted(indexes, key=lambda index: -weights[index][goal] / (board.copy[index][DISK] + 1))
 
     def _move(self, goal: int, source: int, target: int) -> None:
-        """Move replicas: first those that also spread their topic and take no broker past its share."""
+        """Move replicas from `source` to `target` to improve the goal. Moves that also spread their topic, and that
+        take no broker past its fair share, come first."""
         board, why = self.board, self._why(goal, source, target)
         candidates = self._candidates(goal, source, target)
         weights = board.lead if goal in (LEADERS, BYTES_OUT) else board.copy

@@ -17,7 +17,8 @@ from odradek.io.tools.lag.reading import read
 
 
 def survey(client: Client, sample_s: float) -> tuple[list[Site], list[Load]]:
-    """Traffic is watched for `sample_s` seconds; with 0, all rates are 0."""
+    """Read the brokers and the partitions of the cluster as input for the planner. Traffic is sampled for `sample_s`
+    seconds; with 0, all rates are 0."""
     growth, readers = _traffic(client, sample_s) if sample_s else ({}, Counter())
     nodes = brokers(client)
     dirs = log_dirs(client, [node.id for node in nodes])
@@ -46,7 +47,8 @@ def _site(node: Node, dirs: list[LogDir]) -> Site:
 
 
 def _traffic(client: Client, seconds: float) -> tuple[dict[TopicPartition, float], Counter[TopicPartition]]:
-    """By which share of its records each log grows per second, and how many active groups read it."""
+    """Sample the cluster for `seconds`. Returns, for each partition, its growth per second as a fraction of its
+    records, and the number of active groups that read it."""
     old = read(client)
     sleep(seconds)
     new = read(client)

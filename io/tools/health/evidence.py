@@ -81,7 +81,8 @@ class BucketState(NamedTuple):
 
 
 class NodeState(NamedTuple):
-    """What only Odradek's nodes report.  `leader` is -1 unless the node is in contact with a leader of the quorum."""
+    """The state that an Odradek node reports about itself; other brokers have no such report. `leader` is -1 unless the
+    node is in contact with a leader of the quorum."""
 
     node: int
     directory: bytes

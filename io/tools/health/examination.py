@@ -32,10 +32,10 @@ from odradek.io.tools.health.evidence import Certificate, Disk, Evidence, Gap, N
 from odradek.io.tools.mirror.status import read_standings
 
 PATIENCE_S = 0.5
-"""For how long a request is retried: what fails for longer is a result."""
+"""How long a request is retried. A failure that lasts longer is recorded as a result of the examination."""
 
 GRACE_S = 0.2
-"""How long after its deadline a thread is awaited.  Only the lookup of a host name can take longer."""
+"""How long the examination waits for a thread after its deadline. Only the lookup of a host name can take longer."""
 
 ISR_MIN = "min.insync.replicas"
 OWN_FACTS = "quarantined logs, and certificates of other listeners"
@@ -70,7 +70,8 @@ def examine(client: Client, seconds: float, *, partitions: bool = True, also: It
 def _at_once(
     client: Client, tasks: Mapping[K, tuple[Address, Callable[[Client], T]]], seconds: float
 ) -> Iterator[tuple[K, T | ClientError]]:
-    """Run each task in a thread, with a client that begins at its address.  Yields the results as they come."""
+    """Run each task in its own thread, with a client that bootstraps from the task's address. Yields the key and the
+    result or error of each task as it finishes."""
     done: SimpleQueue[tuple[K, T | Exception]] = SimpleQueue()
 
     def run(key: K, address: Address, task: Callable[[Client], T]) -> None:
@@ -95,7 +96,8 @@ def _at_once(
 
 
 def _members(client: Client) -> tuple[Described, dict[int, Address]]:
-    """The cluster as one node lists it without a controller's help; with the controllers, if the node is one."""
+    """Return the cluster as one node describes it without the help of a controller. If that node is a controller, the
+    second value has the addresses of the controllers; otherwise it is empty."""
     described = describe_cluster(client, with_quorum=False)
     return described, client.nodes() if described.nodes is None else {}
 
@@ -148,7 +150,8 @@ class _Examination:
             )
 
     def _best(self) -> Address:
-        """The node whose view is most likely current.  Of the controllers, only the leader describes the quorum."""
+        """Return the address of the node whose metadata is most likely current. Among the controllers, only the leader
+        can describe the quorum."""
 
         def rank(node: NodeEvidence) -> tuple[bool, ...]:
             leader = None if node.state is None else node.state.leader
@@ -303,7 +306,8 @@ def _disks(link: Link) -> Iterable[Disk]:
 
 @contextmanager
 def _noting(gaps: list[Gap], what: str, always_essential: bool = False) -> Iterator[None]:
-    """An error becomes a gap.  A missing right or API is not essential, except for the main parts."""
+    """Catch a `ClientError` in the block, and record it in `gaps` as a check that could not be made. A missing
+    permission or an unsupported API counts as essential only with `always_essential`."""
     try:
         yield
     except ClientError as error:

@@ -14,7 +14,8 @@ from odradek.io.tools.health.evidence import Gap, NodeEvidence
 
 
 class Status(Enum):
-    """The values are the exit codes of `odradek cluster health`; 2 is that of a wrong command line."""
+    """The overall health of a cluster. The values are the exit codes of `odradek cluster health`; 2 is reserved for an
+    invalid command line."""
 
     HEALTHY = 0
     UNKNOWN = 1
@@ -75,7 +76,7 @@ KINDS = (
         UPGRADE,
     ),
 )
-"""The most urgent first."""
+"""All kinds of findings, the most urgent first."""
 
 
 class Finding(NamedTuple):

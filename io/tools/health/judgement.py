@@ -23,7 +23,8 @@ from odradek.io.tools.mirror.status import STOPPED
 from odradek.io.tools.topic_order import is_internal
 
 FETCH_GAP_MS = 5000
-"""A member of the quorum that has not fetched for so long is not counted.  An idle one fetches twice a second."""
+"""A member of the quorum that has not fetched for this long does not count as alive. An idle member fetches twice a
+second."""
 
 NEARLY_FULL = 0.95
 FULL_BYTES = 1 << 20
@@ -31,7 +32,8 @@ FULL_SHARE = 0.01
 """A disk with less free space than both of these has no room for a batch, even if no write has failed on it yet."""
 
 CERTIFICATE_SHARE = 0.1
-"""A certificate is about to expire in this last share of its life, as in the log of its node."""
+"""A certificate is reported as about to expire during this last fraction of its validity period. A node uses the same
+fraction for the warning in its log."""
 
 NAMED_MAX = 3
 UPGRADED_FEATURES = (FEATURE, "metadata.version")
@@ -57,7 +59,8 @@ def judge(evidence: Evidence) -> Health:
 
 
 def partition_trouble(one: Partition, adding: Collection[int], isr_min: int) -> Kind | None:
-    """What is wrong with a partition.  `adding` are the new replicas of its reassignment."""
+    """Return the kind of finding that applies to a partition, or None if it is healthy. `adding` are the replicas that
+    a reassignment is adding."""
     if one.leader < 0:
         return kinds.OFFLINE
     if not one.is_under_replicated(adding):
@@ -304,7 +307,11 @@ def _all_partitions(evidence: Evidence) -> Iterator[tuple[TopicPartition, Partit
 
 
 def _troubled_partitions(evidence: Evidence) -> dict[TopicPartition, TroubledPartition]:
-    """Without a quorum the metadata does not change, and still lists the nodes that have failed since."""
+    """Return the partitions that are offline or under-replicated.
+
+    Without a quorum the metadata cannot change, so it still lists nodes that have failed since. These nodes, and
+    damaged replicas, are not counted as in sync.
+    """
     failed = {state.id for state in evidence.nodes.values() if state.failure and evidence.leaderless}
     damaged = _damaged_replicas(evidence)
     troubled = {}
@@ -363,7 +370,7 @@ def _mirrors(evidence: Evidence) -> Iterator[Finding]:
 
 
 def _gaps(evidence: Evidence, nodes: Sequence[NodeEvidence]) -> list[Gap]:
-    """A gap that several nodes have is named once."""
+    """Return the checks that could not be made. A check that failed in the same way on several nodes is listed once."""
     shared: dict[Gap, list[int]] = {}
     for node in nodes:
         for gap in node.gaps:

@@ -13,7 +13,7 @@ PREFIX = "odradek_health_"
 
 
 def exposition(health: Health) -> str:
-    """The text of the page."""
+    """Render the health as a page in the text format of Prometheus."""
     counts = Counter[str]()
     for finding in health.findings:
         counts[finding.kind.name] += finding.amount

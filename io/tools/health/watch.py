@@ -16,7 +16,7 @@ from odradek.io.tools.health.findings import Health
 from odradek.io.tools.health.judgement import judge
 
 TIMEOUT_S = 4.0
-"""Well within the 10 s after which Prometheus gives up a scrape."""
+"""The time limit of one examination. It is well within the 10 s after which Prometheus gives up a scrape."""
 
 KEEP_S_MIN = 1.0
 REST = 3
@@ -59,7 +59,8 @@ class HealthWatch:
 
     @property
     def latest(self) -> Health | None:
-        """The last result, without a request; None if the next one of `repeating` is overdue."""
+        """Return the last result without contacting the cluster, or None if the next examination of `repeating` is
+        overdue."""
         return self._last if monotonic() < self._until + self._interval_s + self._timeout_s else None
 
     @contextmanager

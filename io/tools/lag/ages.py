@@ -19,7 +19,7 @@ LOOKUP_BYTES_MAX = 16 * 1024 * 1024
 LOOKUPS_S_MAX = 3.0
 
 Key = tuple[str, TopicPartition]
-"""A group in a partition."""
+"""The name of a group, and a partition that it consumes."""
 
 
 class Age(NamedTuple):
@@ -40,7 +40,8 @@ class _Position(NamedTuple):
 
 
 class _Next(NamedTuple):
-    """The first record from a position on; without a timestamp, there is none before `offset`."""
+    """The first record at or after a position in a log. If `timestamp` is None, no record has been found, and there is
+    none before `offset`."""
 
     offset: int
     timestamp: int | None = None
@@ -54,10 +55,10 @@ class Ages:
     def __init__(self) -> None:
         self._next: dict[_Position, _Next] = {}
         self._ages: dict[Key, Age] = {}
-        """In the order of their turns."""
+        """The last known ages, in the order in which they are due to be refreshed."""
 
     def update(self, client: Client, reading: Reading) -> dict[Key, Age]:
-        """The age of each group in each partition where it has a lag."""
+        """Return the age of the first unread record, for each group and each partition in which the group has a lag."""
         wanted = {
             (group, partition): _Position(
                 partition, reading.cluster.topics[partition.topic].id, max(offset, reading.starts.get(partition, 0))

@@ -97,7 +97,8 @@ def _partition(lag: PartitionLag) -> Json:
 
 
 def _detail(group: GroupLag) -> dict[str, list[Json]]:
-    """The index in a topic's list is the partition."""
+    """Return the commits, the owner and the lag of a group's partitions, by topic. The index in a topic's list is the
+    partition number."""
     by_topic: dict[str, list[Json]] = {}
     unread: Json = {"offsets": [], "owner": "", "client_id": "", "current-lag": 0}
     for partition, lag in group.partitions.items():

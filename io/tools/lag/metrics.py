@@ -45,7 +45,7 @@ _Samples = Iterator[tuple[str, str, float | None]]
 
 
 def exposition(report: Report, cluster: str = "local") -> str:
-    """The page /metrics.  `cluster` is the value of that label in Burrow's metrics."""
+    """Render the report as the page /metrics. `cluster` is the value of the label "cluster" in Burrow's metrics."""
     by_name: dict[str, list[Sample]] = {name: [] for name in GAUGES}
     reading = report.reading
     for samples in (_cluster(reading, cluster), *(_group(group, reading, cluster) for group in report.groups.values())):

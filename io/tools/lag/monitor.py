@@ -78,7 +78,7 @@ class GroupLag(NamedTuple):
 
     @property
     def complete(self) -> float:
-        """The share of the partitions with a full window."""
+        """The fraction of the group's partitions that have enough readings for a verdict."""
         return sum(partition.window.complete == 1 for partition in self.partitions.values()) / max(
             1, len(self.partitions)
         )
@@ -113,7 +113,7 @@ class Monitor:
 
 
 def judged(before: Report | None, reading: Reading, ages: Mapping[Key, Age]) -> Report:
-    """The report after one more reading."""
+    """Return the report that follows from the previous report, `before`, and one more reading."""
     old = {} if before is None else before.groups
     topics = reading.cluster.topics
     known = () if before is None else before.reading.cluster.topics.values()

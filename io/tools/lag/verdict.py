@@ -17,7 +17,7 @@ TREND_COMMITS_MIN = 3
 
 
 class Status(IntEnum):
-    """The numbers are those of Burrow's gauges."""
+    """The verdict on a consumer's progress. The numbers are the values of Burrow's gauges."""
 
     NOTFOUND = 0
     OK = 1
@@ -68,11 +68,12 @@ class Window(NamedTuple):
 
     @property
     def complete(self) -> float:
-        """The share of the readings that a verdict needs, from 0 to 1."""
+        """The readings taken so far, as a fraction (0 to 1) of the number that a verdict needs."""
         return self.readings / WINDOW
 
     def verdict(self, owned: bool) -> Status:
-        """The first rule that matches.  `owned`: a member has the partition."""
+        """Return the status given by the first rule that matches. `owned` is true if the partition is assigned to a
+        member."""
         commits = self.commits
         if not self.waiting:
             return Status.OK
@@ -83,16 +84,20 @@ class Window(NamedTuple):
         return Status.WARN if self.readings >= WINDOW and _falls_behind(commits) else Status.OK
 
     def verdict_without_commit(self, end: int) -> Status:
-        """The verdict where a member has not committed yet; `end` is the end of the log.  A member that begins at the
-        end is right to skip the records that were there, so only a record that has arrived since proves a stall."""
+        """Return the status of a partition whose member has not committed yet; `end` is the log end offset. A member
+        that begins at the end of the log rightly skips the existing records, so only a record that has arrived since
+        then proves a stall."""
         if self.waiting < WINDOW:
             return Status.OK
         return Status.STALL if end > self.commits[-1].offset + self.commits[-1].lag else Status.WARN
 
 
 def _falls_behind(commits: tuple[Commit, ...]) -> bool:
-    """Readings drift against commits, which lets a small lag grow for a while.  So a consumer that has read all that
-    existed at its previous commit keeps up."""
+    """Return whether the lag grows steadily over these commits.
+
+    The times of readings drift against those of commits, so a small lag can appear to grow for a while. Therefore a
+    consumer counts as keeping up if it has read everything that existed at its previous commit.
+    """
     if len(commits) < TREND_COMMITS_MIN or commits[-1].offset >= commits[-2].offset + commits[-2].lag:
         return False
     return 0 < commits[0].lag < commits[-1].lag and all(old.lag <= new.lag for old, new in pairwise(commits))

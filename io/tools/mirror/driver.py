@@ -75,24 +75,24 @@ def _send(
 
 
 def _receive(machine: ScriptMachine, ended: SimpleQueue[Ended], wait_ns: int) -> None:
-    """Pass on all responses that are there, after a wait for the first."""
+    """Wait up to `wait_ns` for a response, and then pass all available responses to the machine."""
     try:
-        ask, response = ended.get(timeout=max(0, wait_ns) / 1e9)
+        request, response = ended.get(timeout=max(0, wait_ns) / 1e9)
         while True:
             if isinstance(response, ClientError):
                 why = response.reason if isinstance(response, Unreachable) else str(response)
-                machine.on_no_response(ask, why, clock(), unsupported=isinstance(response, Unsupported))
+                machine.on_no_response(request, why, clock(), unsupported=isinstance(response, Unsupported))
             elif isinstance(response, Exception):
                 raise response
             else:
-                machine.on_response(ask, response, clock())
-            ask, response = ended.get_nowait()
+                machine.on_response(request, response, clock())
+            request, response = ended.get_nowait()
     except Empty:
         return
 
 
 class _Lane:
-    """One connection and its thread.  Requests that wait are sent before the next response is read."""
+    """One connection and the thread that serves it. Queued requests are sent before the next response is read."""
 
     def __init__(self, client: Client, ended: SimpleQueue[Ended]) -> None:
         self.asks: SimpleQueue[ScriptRequest | None] = SimpleQueue()

@@ -15,7 +15,8 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.mirrors import MirroredTopic, describe_mirrors
 
 SILENT_MS = 30_000
-"""A mirror reports each partition at least every ten seconds."""
+"""A mirror that has not reported a partition for this long counts as silent. A running mirror reports each partition at
+least every ten seconds."""
 
 NO_MIRROR = "no mirror reports: start odradek mirror run"
 NO_RESTORE = "a restore has not ended: if none runs, continue it with odradek restore --resume"

@@ -27,7 +27,8 @@ from odradek.io.client.unpack import unpacked
 from odradek.io.tools.reporting import Tally
 
 KEYS_MAX = 1_000_000
-"""A compacted partition with more keys is read several times, each time for a part of them."""
+"""The most keys that are compared in one pass. A compacted partition with more keys is read several times, each time
+for a subset of them."""
 
 SOURCE, TARGET = 0, 1
 SIDES = ("the source", "the copy")
@@ -110,15 +111,16 @@ def extents(client: Client, places: list[TopicPartition]) -> dict[TopicPartition
 
 
 class Differs(Exception):
-    """The first difference of a partition."""
+    """The copy of a partition differs from its source. The message describes the first difference."""
 
 
 class _TooManyKeys(Exception):
-    """More than `KEYS_MAX`."""
+    """One pass over a compacted partition has found more than `KEYS_MAX` keys."""
 
 
 class _Reader:
-    """The batches with records of one side, from `start` on.  `cut` is where it went on after retention overtook it."""
+    """A reader of the batches that hold records, in the source or in the copy, from offset `start` on. If retention
+    deletes records before they are read, `cut` is the offset at which reading resumed."""
 
     def __init__(self, client: Client, place: TopicPartition, start: int, end: int, committed: bool) -> None:
         self.cut = start
@@ -171,8 +173,8 @@ class Comparison:
     def _pairs(
         self, ends: tuple[int, int], committed: bool, counted: bool
     ) -> Iterator[tuple[Record | None, Record | None]]:
-        """The records of both sides, offset by offset.  A record that both have in the same batch is left out, unless
-        the topic is compacted."""
+        """Yield the record of the source and that of the copy for each offset, with None for a missing one. A record
+        that both sides have in the same batch is skipped, unless the topic is compacted."""
         start = self._sides[SOURCE].start
         self._readers = source, target = [
             _Reader(client, self._place, max(start, side.start), end, committed)
@@ -222,8 +224,11 @@ class Comparison:
                 self._compare_keys(end, 2 * parts, half)
 
     def _compare_part(self, end: int, parts: int, part: int) -> None:
-        """Each side compacts at its own time, so only the last committed record of each key must be on both.  A side
-        may have removed one for a record beyond `end`, so each is read to its own end."""
+        """Compare subset number `part`, out of `parts`, of the keys of a compacted partition.
+
+        Each side compacts at its own time, so only the last committed record of each key must exist on both. A side may
+        have removed a record because of a newer one beyond `end`, so each side is read to its own end.
+        """
         last: dict[bytes, tuple[int, int]] = {}
         counted = part == 0
         self.records = 0 if counted else self.records
@@ -254,8 +259,11 @@ class Comparison:
             )
 
     def _require_markers(self) -> None:
-        """Nothing after an open transaction is compared by key.  If the source has ended it, the marker is before the
-        source's high watermark."""
+        """Raise `Differs` if the copy lacks the marker of a transaction that the source has ended.
+
+        This needs its own check, because records after an open transaction are not compared by key. If the source has
+        ended the transaction, the marker is before the source's high watermark.
+        """
         there, here = self._sides
         if here.stable >= min(here.high, there.stable) or there.stable <= there.start:
             return
@@ -270,7 +278,8 @@ class Comparison:
         return extents(self._clients[side], [self._place])[self._place]
 
     def _newcomers(self) -> Iterator[Record]:
-        """What both sides got during the comparison: compaction may have used it already."""
+        """Yield the records that either side received during the comparison. Compaction may already have removed older
+        records because of them."""
         for client, side in zip(self._clients, self._sides, strict=True):
             reader = _Reader(client, self._place, side.stable, extents(client, [self._place])[self._place].stable, True)
             while reader.peek() is not None:
@@ -282,7 +291,7 @@ def _digest(record: Record) -> bytes:
 
 
 def _only(one: Record | None, other: Record | None) -> tuple[Record, int]:
-    """The record of a pair, and the side that may lack it."""
+    """Return the record of a pair in which one may be None, and the side that may lack this record."""
     record = other if one is None else one
     assert record is not None
     return record, SOURCE if one is None else TARGET

@@ -15,7 +15,8 @@ BATCH_BYTES_MAX = 256 << 20
 
 
 class StoredBatch(NamedTuple):
-    """The batch at byte `at`.  `damage` is empty if it is intact and in its place."""
+    """The batch at byte `at` of a segment file. `damage` says what is wrong, and is empty if the batch is intact and in
+    the right order."""
 
     at: int
     header: Header
@@ -24,8 +25,8 @@ class StoredBatch(NamedTuple):
 
 
 class Remainder(NamedTuple):
-    """The `size` bytes from `at` on are no batch.  Without `damage` they are the beginning of one: an append may be in
-    progress."""
+    """The `size` bytes from position `at` on, which do not form a batch. If `damage` is empty, they are the beginning
+    of a batch, whose append may be in progress."""
 
     at: int
     size: int

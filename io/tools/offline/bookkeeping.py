@@ -31,7 +31,8 @@ def reader_of(path: Path) -> Reader | None:
 
 
 def rows(read: Reader, path: Path) -> Iterator[Row]:
-    """The rows of a file; damage is the last one.  Raises OSError."""
+    """Yield the rows of output that `read` decodes from a file. If the file is damaged, the last row describes the
+    damage. Raises OSError."""
     try:
         yield from read(path)
     except Refused as error:

@@ -62,7 +62,8 @@ def internal_content(topic: str, key: bytes | None, value: bytes | None) -> Row 
 
 
 def metadata_content(body: object) -> Row:
-    """A record of the metadata log, or of its quorum."""
+    """Convert a record of the metadata log, or of its quorum, to a row of output. The values of sensitive and unknown
+    settings are hidden."""
     fields = _fields(body, secret=True)
     if isinstance(body, metadata.ConfigRecord) and body.value is not None:
         setting = BROKER.get(body.name) or ACCEPTED.get(body.name)
@@ -145,7 +146,7 @@ _DECODERS: dict[str | None, Callable[[Record], Row]] = {
 
 
 def _fields(body: object, secret: bool = False) -> Row:
-    """The fields of a struct of the wire."""
+    """Convert the fields of a struct of the wire protocol to plain values, by name."""
     declared = shape(type(body)).fields
     return {
         field.name: _plain(getattr(body, field.name), field.kind == "uuid" or field.of is uuid, secret)

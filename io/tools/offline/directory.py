@@ -32,14 +32,14 @@ class SegmentFile(NamedTuple):
 
 
 def segment_file(path: Path) -> SegmentFile | None:
-    """None if the name is not that of a segment."""
+    """Parse the base offset and the revision from the name of a segment file. Returns None for any other name."""
     name = f"log/{path.name}"
     match = FILE_NAME.fullmatch(name)
     return SegmentFile(int(match[2]), revision_of(name), path) if match and match[3] == "log" else None
 
 
 def segments(log: Path) -> list[SegmentFile]:
-    """The newest revision at each base offset, ascending."""
+    """Return the segment files of a log in the order of their base offsets, with only the newest revision of each."""
     try:
         files = sorted(filter(None, map(segment_file, log.iterdir())))
     except FileNotFoundError:

@@ -17,7 +17,7 @@ from odradek.io.tools.offline.directory import StoredLogs, is_data_directory, se
 
 
 class NothingToDump(Exception):
-    """The message says what the path is not."""
+    """The path holds nothing that can be dumped. The message says what was expected there."""
 
 
 class Selection(NamedTuple):
@@ -70,7 +70,8 @@ class Dump:
             yield from self._log(root / name)
 
     def _log(self, directory: Path) -> Iterator[Row]:
-        """A revised segment replaces all that it covers; these stay on the disk for a while."""
+        """Yield the rows of the segments of one log. Segments that a revised segment covers are skipped: it has
+        replaced them, but they stay on the disk for a while."""
         files, covered = segments(directory), 0
         while files and files[0].base <= self._wanted.last:
             file = files.pop(0)
@@ -84,7 +85,7 @@ class Dump:
                 covered = end if file.revision else 0
 
     def _segment(self, path: Path) -> Generator[Row, None, int]:
-        """Returns the offset after the last intact batch that was read."""
+        """Yield the rows of one segment file. Returns the offset after the last intact batch that was read."""
         wanted, directory, file, end = self._wanted, path.resolve().parent, segment_file(path), 0
         logs = self._logs(directory.parent)
         topic = logs.topic(directory.name) or DECODED_TOPICS.get(wanted.decoder or "")
@@ -117,7 +118,7 @@ class Dump:
 
 
 def _batch_row(batch: StoredBatch) -> Row:
-    """Fields that do not apply are left out."""
+    """Return the row of output that describes a batch. Fields that do not apply to the batch are left out."""
     header = batch.header
     row: Row = {
         "kind": "batch",

@@ -34,7 +34,8 @@ def owner(root: Path) -> tuple[NodeId, Identity]:
 
 @contextmanager
 def claimed(root: Path) -> Iterator["DurableFiles"]:
-    """Keep nodes from starting on the directory.  Raises `Unusable`."""
+    """Lock the data directory while the block runs, so that no node can start on it, and yield its files. Raises
+    `Unusable`."""
     used = root / LOCK if (root / LOCK).exists() else root / MARKER
     if used.stat().st_uid != os.geteuid():
         raise Unusable(f"{root} belongs to another user: run this as that user, or the node cannot use the new files")
@@ -60,7 +61,7 @@ class DurableFiles:
             return b""
 
     def replace(self, file: FileName, chunks: Iterable[Buffer]) -> None:
-        """Give the file this content."""
+        """Replace the content of the file with `chunks`, atomically and durably."""
         path, draft = self._placed(file), self.root / DRAFT
         with draft.open("wb") as opened:
             opened.writelines(chunks)
@@ -83,7 +84,8 @@ class DurableFiles:
             self._sync_folders(path)
 
     def keep(self, file: FileName, folder: str) -> None:
-        """Keep the file in `folder` too.  A second name takes no space, and works if the disk cannot read the file."""
+        """Preserve the file in `folder`, as a hard link if possible and otherwise as a copy. A hard link takes no
+        space, and works even if the disk cannot read the file."""
         source, path = self.root / file, self._placed(f"{folder}/{file}")
         if source.exists() and not path.exists():
             try:

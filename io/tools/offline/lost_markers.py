@@ -28,8 +28,8 @@ class Ending(NamedTuple):
 
 
 def endings(lost: LostRange, producers: Producers, commit: bool) -> list[Ending]:
-    """What ends the transactions whose markers may be in this range, by offset.  `commit`: the outcome of those that
-    stay in doubt."""
+    """Return the markers, in offset order, that end the transactions whose original markers may have been in the lost
+    range. `commit` is the outcome for transactions whose real outcome cannot be determined."""
     if not producers.txns.open:
         return []
     suspects = _suspects(lost)
@@ -57,7 +57,8 @@ def may_hold_markers(lost: LostRange) -> bool:
 
 
 def _suspects(lost: LostRange) -> list[tuple[bytes, Header]] | None:
-    """The damaged batches that look like markers; None if the headers do not explain the range."""
+    """Return the damaged batches that look like transaction markers, or None if the batch headers do not account for
+    the whole lost range."""
     if lost.first == lost.end or (lost.end - lost.first == 1 and lost.size > MARKER_BYTES_MAX):
         return []
     suspects = []
@@ -76,7 +77,8 @@ def _suspects(lost: LostRange) -> list[tuple[bytes, Header]] | None:
 
 
 def _restored(data: bytes, header: Header, producers: Producers, waiting: dict[int, Offset]) -> bytearray | None:
-    """The marker that has the stored CRC, or all the stored bytes that the CRC covers."""
+    """Try to rebuild a damaged marker from the open transactions. Returns a candidate that matches either the stored
+    CRC or all the stored bytes that the CRC covers, or None."""
     stored = read_marker(data) if len(data) == MARKER_BYTES else None
     stored_epoch = int.from_bytes(data[-5:-1], "big", signed=True) if stored is None else stored.coordinator_epoch
     for producer_id in waiting:
@@ -94,7 +96,8 @@ def _restored(data: bytes, header: Header, producers: Producers, waiting: dict[i
 
 
 def _same_but_for_the_crc(batch: bytearray, data: bytes, header: Header) -> bool:
-    """One byte of the CRC differs.  After a change of the content, all four would."""
+    """Return whether the rebuilt batch has the stored content, and its CRC differs in exactly one byte. That points to
+    damage in the CRC itself: changed content would alter all four bytes."""
     difference = (parse(batch).crc ^ header.crc).to_bytes(4, "big")
     return batch[ATTRIBUTES_AT:] == data[ATTRIBUTES_AT:] and difference.count(0) == 3
 

@@ -13,7 +13,7 @@ from odradek.io.broker.files import DRIVERS_OWN
 
 
 class Overlay:
-    """The data directory `root` as it is now.  Raises OSError."""
+    """A view of the data directory `root` whose changes stay in memory. Raises OSError."""
 
     def __init__(self, root: Path) -> None:
         self._root = root

@@ -20,7 +20,7 @@ from odradek.io.tools.offline.salvage import IntactBatch, LostRange, SegmentByte
 
 
 class CopiedBytes(NamedTuple):
-    """Bytes of the old file."""
+    """A range of the old file that is copied unchanged into the new file."""
 
     at: int
     size: int
@@ -48,7 +48,7 @@ class LogPatch:
         self.fills = False
         """Whether new batches without records are written."""
         self.filled_end: Offset = -1
-        """The offset after the last batch that stands for missing ones."""
+        """The offset after the last empty batch that replaces lost batches, or -1 if there is none."""
         self._epoch, self._epoch_max, self._commit = 0, epoch_max, commit
         self._producers = Producers(0)
         for item in found:
@@ -83,8 +83,8 @@ class LogPatch:
         self.end = header.next_offset
 
     def _has_its_epoch(self, batch: IntactBatch) -> bool:
-        """The CRC does not cover the epoch.  It is wrong if it falls, never began, or is above that of the next
-        batch."""
+        """Return whether the leader epoch of a batch is plausible; the CRC does not cover it. The epoch is wrong if it
+        is lower than the previous one, has never begun, or is higher than that of the next batch."""
         epoch = batch.header.leader_epoch
         if epoch <= self._epoch or epoch > self._epoch_max:
             return epoch == self._epoch
@@ -134,7 +134,7 @@ def _row_of(ending: Ending) -> Row:
 
 
 def content(pieces: Pieces, old: SegmentBytes) -> Iterator[Buffer]:
-    """The bytes of a new file."""
+    """Yield the bytes of a new segment file, from its new pieces and the ranges copied from the old file."""
     for piece in pieces:
         if isinstance(piece, bytes):
             yield piece

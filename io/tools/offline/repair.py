@@ -76,7 +76,8 @@ class _LogOwner(NamedTuple):
 
 
 class Repair:
-    """The plan for one data directory: `rows` describe it.  Raises `Unusable` or OSError."""
+    """The plan to repair one data directory. `rows` describes the plan as rows of output. Raises `Unusable` or
+    OSError."""
 
     def __init__(self, survey: Survey, choice: RepairChoice) -> None:
         self._survey = survey
@@ -85,7 +86,7 @@ class Repair:
         self.rows: list[Row] = []
         self.selected = 0
         self.refused = 0
-        """Damaged logs that cannot be repaired, and have no other copy."""
+        """The number of damaged logs that cannot be repaired and have no other replica."""
         for name, log in survey.store.logs.items():
             owner = self._owner_of(name)
             if choice.topic in (None, owner.topic) and choice.partition in (None, owner.partition):
@@ -193,7 +194,7 @@ class Repair:
 
 
 def new_folder(files: DurableFiles, now: Now) -> str:
-    """A name for the files that one run keeps aside."""
+    """Return an unused name for the folder in which one run keeps the files that it replaces."""
     stem = f"{ASIDE}/{strftime('%Y%m%dT%H%M%SZ', gmtime(now.wall // 1000))}"
     names = (f"{stem}-{number}" if number else stem for number in count())
     return next(name for name in names if not (files.root / name).exists())
@@ -250,8 +251,12 @@ def _scanned(directory: Directory, name: str, disk: Overlay, now: Now) -> Log:
 
 
 def _forget_producers(log: Log, patch: LogPatch) -> None:
-    """The last batch of a producer may be lost, and then its next sequence number would be refused.  An unknown
-    producer may go on with any (KIP-360).  One in a transaction stays known, so that it has to abort."""
+    """Drop the state of the producers whose last batch may have been lost, because their next sequence number would be
+    refused.
+
+    An unknown producer may continue with any sequence number (KIP-360). A producer with an open transaction is kept, so
+    that it has to abort.
+    """
     for producer_id, known in log.producers.by_id.items():
         last = known.batches[-1].last_offset if known.batches else -1
         if last < patch.filled_end and producer_id not in log.producers.txns.open:

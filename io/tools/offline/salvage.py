@@ -19,10 +19,11 @@ from odradek.io.tools.offline.batches import BATCH_BYTES_MAX, disk_fault
 BLOCK_BYTES = 4096
 RECORD_BYTES_MIN = 7
 SKIP_MAX = 1 << 40
-"""A batch that is further ahead of the last intact one has a damaged base offset."""
+"""The largest plausible jump in offsets. If a batch is further ahead of the last intact one, its base offset is taken
+to be damaged."""
 
 _MAY_BEGIN = re.compile(rb"(?=\x00.{7}[\x00-\x0f].{3}[\x00-\x7f].{3}\x02)", re.DOTALL)
-"""Base offset, length, leader epoch and magic of a batch."""
+"""Matches bytes that could begin a batch: a plausible base offset, length, leader epoch and magic byte."""
 
 
 class ReadableFiles(Protocol):
@@ -33,7 +34,7 @@ class ReadableFiles(Protocol):
 
 
 class SegmentBytes:
-    """A file of `size` bytes.  Blocks that the disk cannot read are zeros."""
+    """A reader of one segment file of `size` bytes. Blocks that the disk cannot read are returned as zeros."""
 
     def __init__(self, disk: ReadableFiles, file: FileName, size: int) -> None:
         self.file = file
@@ -75,7 +76,7 @@ class SegmentBytes:
 
 
 class IntactBatch(NamedTuple):
-    """The batch at byte `at`."""
+    """A batch with a valid CRC, at byte `at` of the file `source`."""
 
     source: SegmentBytes
     at: int
@@ -97,8 +98,9 @@ class LostRange(NamedTuple):
 def salvage(
     disk: ReadableFiles, name: str, sizes: dict[FileName, int], extent: tuple[Offset, Offset]
 ) -> Iterator[IntactBatch | LostRange]:
-    """The content of the log whose segments have these `sizes`, and which is known to have had the offsets `extent`.
-    Files that compaction or retention has replaced do not appear."""
+    """Yield the intact batches and the lost ranges of a log. `sizes` has the size of each segment file, and `extent`
+    the start and end offsets that the log is known to have had. Files that compaction or retention has replaced are
+    skipped."""
     start, known_end = extent
     newest = {base_of(file): file for file in sorted(sizes, key=lambda file: (base_of(file), revision_of(file)))}
     below = [base for base in newest if base <= start]
@@ -129,8 +131,8 @@ def salvage(
 
 
 def claimed_batches(source: SegmentBytes, at: int, first: Offset) -> Iterator[tuple[int, Header]]:
-    """Position and header of the batches from `at` on, as long as their headers are plausible, with their offsets
-    counted from `first`.  Nothing proves them."""
+    """Yield the position and the header of each batch from byte `at` on, as long as the headers are plausible. Base
+    offsets are recomputed, beginning with `first`. No CRC is checked, so the headers may be wrong."""
     while (header := source.header(at)) is not None:
         if header.length < LENGTH_MIN or not 0 < header.count == header.last_offset_delta + 1:
             return
@@ -139,7 +141,8 @@ def claimed_batches(source: SegmentBytes, at: int, first: Offset) -> Iterator[tu
 
 
 def _last(rest: LostRange, known_end: Offset) -> LostRange:
-    """The range at the end of the log."""
+    """Complete a lost range at the end of the log with its end offset. If neither the headers nor `known_end` account
+    for the remaining bytes, the end is estimated from their size."""
     at, end = rest.at, rest.first
     for began, header in claimed_batches(rest.source, rest.at, rest.first):
         at, end = began + header.size, header.next_offset
@@ -181,8 +184,11 @@ def _follows_gap(source: SegmentBytes, at: int, offset: Offset, limit: Offset) -
 
 
 def _after_damage(source: SegmentBytes, damaged: int, offset: Offset, gaps: bool) -> Iterable[IntactBatch]:
-    """Batches that may be the next.  The value of a record may look like a batch, and the CRC does not cover the base
-    offset: so a batch counts only if the damaged headers lead to it, or if the file goes on as it should after it."""
+    """Yield the candidates for the first intact batch after the damaged position.
+
+    The value of a record may look like a batch, and the CRC does not cover the base offset. So a batch is a candidate
+    only if the damaged headers lead to it, or if the file continues correctly after it.
+    """
     for began, claimed in claimed_batches(source, damaged, offset):
         header = source.intact(began + claimed.size)
         skipped = -1 if header is None else header.base_offset - claimed.next_offset

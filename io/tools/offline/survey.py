@@ -32,7 +32,8 @@ from odradek.io.tools.offline.recovering import OfflineDisk, is_in_use, perform_
 from odradek.io.tools.offline.salvage import IntactBatch, salvage
 
 LIMITS = Limits(disk_reserve_bytes=0, producers_max=1 << 62)
-"""The node's settings are not known here: the reserve stays as it is, and no producer is forgotten."""
+"""The limits for an offline recovery. The node's settings are not known here, so the disk reserve is left unchanged and
+no producer state is evicted."""
 
 
 class KnownMetadata(NamedTuple):
@@ -53,7 +54,8 @@ def require_stopped(root: Path) -> None:
 
 
 def recovered(disk: OfflineDisk, now: Now) -> Store:
-    """A store with every log open, which does not serve yet.  Raises `Unusable`."""
+    """Run the recovery on `disk`, and return a store that has every log open but does not serve yet. Raises
+    `Unusable`."""
     store, out = Store(LIMITS, Random(), lambda file: True), Out()
     store.begin(now, out, system.boot_id())
     drain(store, disk, now, out)

@@ -33,7 +33,8 @@ RUNNING = "a node runs on this directory: each file is checked by itself, so mis
 
 
 def verify(root: Path) -> Iterator[Row]:
-    """A row for each log, and for everything else that is worth a line.  Raises OSError or `Unusable`."""
+    """Check the data directory, and yield a row of output for each log and for each other finding. Raises OSError or
+    `Unusable`."""
     logs = StoredLogs(root)
     if is_in_use(root):
         yield {"kind": "note", "text": RUNNING}

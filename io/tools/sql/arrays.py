@@ -28,7 +28,7 @@ RUN_BYTES_MAX = 16 * 1024 * 1024
 
 VARINT_BITS_MAX = 56
 BASE_MAX = 1 << 62
-"""With these bounds no sum leaves 64 bits."""
+"""The largest magnitude of a base offset or timestamp that is decoded with NumPy, so that no sum overflows 64 bits."""
 
 STEPS = [
     [0] * 256
@@ -38,13 +38,14 @@ STEPS = [
     else [*range(first // 2 - 62, 8194, 64), *[0] * 128]
     for first in range(256)
 ]
-"""The size of a record, by its first two bytes.  0: the length is negative, or has more bytes."""
+"""A table of the size of a record, indexed by its first two bytes. An entry is 0 if the record's length is negative, or
+is encoded in more than two bytes."""
 
 Headers = tuple[RecordHeader, ...]
 
 
 class RecordArrays(NamedTuple):
-    """Records of one partition, in order."""
+    """The records of one partition in offset order, with one array for each field."""
 
     offsets: Numbers
     timestamps: Numbers
@@ -83,7 +84,8 @@ class _Opened(NamedTuple):
 
 
 def read_batches(place: TopicPartition, batches: Iterable[Buffer], span: range) -> Iterator[RecordArrays]:
-    """The records in `span`, at least one at a time.  Raises `ClientError`, after the records before the flaw."""
+    """Decode the batches, and yield the records whose offsets are in `span` as non-empty arrays. For a damaged batch,
+    raises `ClientError` after the records before the damage were yielded."""
     for run in _runs(batch for batch in batches if int.from_bytes(batch[:8], signed=True) < span.stop):
         decoded = _at_once(run) if isinstance(run, list) else None
         unusual = [opened.batch for opened in run] if isinstance(run, list) else [run]
@@ -93,7 +95,8 @@ def read_batches(place: TopicPartition, batches: Iterable[Buffer], span: range) 
 
 
 def _runs(batches: Iterable[Buffer]) -> Iterator[list[_Opened] | Buffer]:
-    """Unpacked batches that are small enough together; or one batch that is too large, or cannot be unpacked."""
+    """Yield lists of decompressed batches that together fit into `RUN_BYTES_MAX`. A batch that is too large, or cannot
+    be decompressed, is yielded alone and unchanged."""
     run: list[_Opened] = []
     budget = RUN_BYTES_MAX
     for batch in batches:
@@ -173,7 +176,7 @@ def _long_step(data: bytes, at: int) -> int:
 
 
 def _varints(view: NDArray[np.uint8], at: Numbers) -> tuple[Numbers, Numbers]:
-    """The number at each position, and the position after it."""
+    """Decode the varint at each position in `at`. Returns the values, and the position after each."""
     byte = view.take(at)
     raw: NDArray[np.signedinteger] = (byte & 0x7F).astype(np.int16)
     sizes, shift = np.ones(len(at), np.uint8), 7
@@ -195,7 +198,7 @@ def _blobs(data: bytes, view: NDArray[np.uint8], at: Numbers) -> tuple[Blobs, Nu
 
 
 def _headers(data: bytes, view: NDArray[np.uint8], at: Numbers, ends: Numbers) -> list[Headers]:
-    """Records often have the same headers: these are read once."""
+    """Return the headers of each record. Records often have identical headers, and these are decoded only once."""
     some: Flags = (view.take(at) != 0) | (at + 1 != ends)
     if not some.any():
         return [()] * len(at)
@@ -207,7 +210,7 @@ def _headers(data: bytes, view: NDArray[np.uint8], at: Numbers, ends: Numbers) -
 
 
 def _absolute(headers: list[Header], deltas: Numbers, times: Numbers) -> tuple[Numbers, Numbers]:
-    """The offsets and the timestamps."""
+    """Convert the offset deltas and timestamp deltas of the records to absolute offsets and timestamps."""
     rows = [
         (header.base_offset, header.base_timestamp, header.max_timestamp, header.attributes, header.count)
         for header in headers

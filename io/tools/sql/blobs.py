@@ -72,8 +72,8 @@ def _nothing(bits: int) -> Array:
 
 @contextmanager
 def content(strings: Array) -> Iterator[tuple[Numbers, NDArray[np.uint8]]]:
-    """Where each string of a result of `as_arrow` begins and the last one ends, and the bytes of all.  Both are the
-    array's own memory: do not keep them."""
+    """Expose the buffers of an array that `as_arrow` returned: the positions at which each string begins and the last
+    one ends, and the bytes of all strings. Both are the array's own memory, so do not keep them after the block."""
     _, capsule = strings.__arrow_c_array__()
     exported = _opened(capsule, _CAPSULE_NAME).contents
     assert (strings.type, exported.offset) == (BYTES, 0)
@@ -99,11 +99,13 @@ _opened = PYFUNCTYPE(POINTER(_ArrowArray), py_object, c_char_p)(("PyCapsule_GetP
 _view = PYFUNCTYPE(py_object, c_void_p, c_ssize_t, c_int)(("PyMemoryView_FromMemory", pythonapi))
 _WRITABLE = 0x200
 _NO_RELEASE = ctypes.cast(pythonapi.Py_IsInitialized, c_void_p)
-"""A function of C without effect: Python owns the buffers.  A callback in Python could swallow a KeyboardInterrupt."""
+"""The release callback for Arrow: a C function that has no effect, because Python owns the buffers. A callback written
+in Python could swallow a KeyboardInterrupt."""
 
 
 def _gathered(data: bytes, starts: Numbers, ends: Numbers, present: Flags) -> Array:
-    """Arrow's strings have no gaps.  So the gaps are strings too at first, and `take` copies every second one."""
+    """Build an Arrow array of the slices of `data` from `starts` to `ends`. Arrow allows no gaps between strings, so
+    the gaps first become strings too, and `take` then copies every second string."""
     count = len(starts)
     cuts = np.empty(2 * count + 1, np.int64)
     cuts[:-1:2], cuts[1::2], cuts[-1] = starts, ends, len(data)

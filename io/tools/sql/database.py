@@ -13,7 +13,8 @@ class QueryError(Failed):
 
 
 def connect(**settings: str | int | bool) -> duckdb.DuckDBPyConnection:
-    """Times are shown in UTC.  Nothing is spilled to disk without a `temp_directory`."""
+    """Open an in-memory DuckDB database with these settings. Times are shown in UTC. Nothing is spilled to disk unless
+    `temp_directory` is set."""
     off = ("autoinstall_known_extensions", "autoload_known_extensions", "python_enable_replacements")
     database = duckdb.connect(config={"temp_directory": "", **dict.fromkeys(off, False), **settings})
     database.execute("set TimeZone = 'UTC'; set enable_progress_bar = false")
@@ -22,7 +23,8 @@ def connect(**settings: str | int | bool) -> duckdb.DuckDBPyConnection:
 
 @contextmanager
 def interruptible() -> Iterator[None]:
-    """In the main thread, DuckDB replaces what a signal handler raises by a RuntimeError."""
+    """Turn DuckDB's "Query interrupted" error into a KeyboardInterrupt. In the main thread, DuckDB replaces the
+    exception of a signal handler with that RuntimeError."""
     try:
         yield
     except RuntimeError as error:

@@ -45,7 +45,7 @@ class RecordDecoder(Protocol):
     """What the engine needs of a schema registry. Each method raises `Failed` or `RegistryDown` in an outage."""
 
     def decode(self, part: Part, is_certain: bool) -> Decoded | None:
-        """A `decoders.SchemaDecode`."""
+        """Decode a key or a value with its schema. This method has the interface of `decoders.SchemaDecode`."""
 
     def typed(self, topic: str, decoded: Decoded) -> Typed:
         """The columns of a result of `decode`. Raises `Undecodable`."""

@@ -53,11 +53,12 @@ LATEST = """(select unnest(newest) from (
     from (select arg_max(raw, o) as newest from {} as raw where k is not null group by k, p)
     group by newest.k
 ) where newest.v is not null)"""
-"""In a partition the offset decides.  If a key is in several partitions, the time decides between them."""
+"""The SQL that selects the latest record of each key, unless that is a tombstone. Within a partition, the highest
+offset wins. If a key is in several partitions, the latest timestamp wins among them."""
 
 
 class Rows(NamedTuple):
-    """A page of a result.  A cell is text, or JSON text if that was asked for; None is NULL."""
+    """One page of a query's result. A cell is plain text, or JSON text if JSON was requested; None stands for NULL."""
 
     columns: list[str]
     cells: list[tuple[str | None, ...]]
@@ -78,7 +79,8 @@ class _Stale(Exception):
 
 
 class TopicStream:
-    """What DuckDB scans.  Each scan reads the spans anew; `problems` are those of the last one."""
+    """The records of a topic as a stream that DuckDB scans. Each scan reads the offset ranges again; `problems` has the
+    problems of the last scan."""
 
     def __init__(
         self, session: "Session", table: TopicTable, spans: Spans, columns: set[str] | None, compared: set[str]
@@ -380,7 +382,8 @@ class Session:
                             break
 
     def _wait_for_reader(self) -> None:
-        """A scan that was left, as by a `limit`, may still have a fetch under way."""
+        """Block until the reader thread is idle. A scan that ended early, for example because of a `limit`, may still
+        have a fetch in flight."""
         self.reader.submit(int).result()
 
     def _first_page(self, text: str, as_json: bool) -> Rows:
@@ -392,7 +395,8 @@ class Session:
         return Rows(names, self._awaited(self.database.fetchmany, PAGE_ROWS))
 
     def _awaited(self, call: Callable[..., T], argument: object) -> T:
-        """DuckDB handles signals late or not at all while it computes, so the calling thread only waits."""
+        """Run `call(argument)` in the worker thread, and return its result. DuckDB handles signals late or not at all
+        while it computes, so the calling thread only waits, and interrupts the query if a signal ends the wait."""
         outcome = self._worker.submit(call, argument)
         try:
             return outcome.result()
@@ -498,8 +502,11 @@ def bounded_query(
     memory_bytes: int = 256 << 20,
     rows_max: int = 1000,
 ) -> Answer:
-    """One query without access to files.  SQL sees a record only as `mask` returns it; what has a schema is JSON by
-    then.  `memory_bytes` bounds DuckDB's tables.  Raises `QueryError` and `ClientError`."""
+    """Run one query with limits on time, memory and rows, and without access to files.
+
+    SQL sees a record only as `mask` returns it; keys and values that have a schema are decoded to JSON before the mask
+    is applied. `memory_bytes` bounds DuckDB's tables. Raises `QueryError` and `ClientError`.
+    """
     settings: dict[str, str | int | bool] = {"memory_limit": f"{memory_bytes}B", "threads": 1}
     late = f"the query took more than {seconds:g} s: narrow it by _timestamp, _partition or _offset"
     with closing(Session(client, decode, mask=mask, settings=settings, search=SEARCH_RECORDS // 10)) as session:

@@ -48,7 +48,7 @@ NO_TYPE = '"NULL"'
 
 
 class Written(NamedTuple):
-    """One file, and the warnings since the file before."""
+    """A Parquet file that was written, with the warnings that arose since the previous file."""
 
     path: Path
     records: int
@@ -86,7 +86,8 @@ class Export:
         """The different layouts that the files have, by their text."""
 
     def run(self, interval_s: float | None = None) -> Iterator[Written]:
-        """Write what is there; with `interval_s`, again and again.  Raises `Failed`, `ClientError` and `OSError`."""
+        """Export the available records, and yield each file that is written. With `interval_s`, repeat this at that
+        interval. Raises `Failed`, `ClientError` and `OSError`."""
         self._client.topics([self._topic])
         self._home.mkdir(parents=True, exist_ok=True)
         with interruptible(), _locked(self._home), closing(connect()) as database:
@@ -183,7 +184,8 @@ class Export:
         return spans, hidden
 
     def _check_source(self) -> None:
-        """Offsets mean nothing for another topic, or for one that was created again."""
+        """Record which topic the directory belongs to, or raise `Failed` if it belongs to another. The exported offsets
+        are not valid for another topic, or for one that was deleted and created again."""
         source = {"topic": self._topic, "id": self._client.topics([self._topic])[self._topic].id.hex()}
         text = json.dumps(source).encode() + b"\n"
         if not (self._home / SOURCE).exists():
@@ -263,7 +265,8 @@ class Export:
         self._copy(database, [batch], f"{query} order by kept._offset", path.name, new)
 
     def _publish(self, name: str) -> None:
-        """A later file must not reach the disk before this one: a gap would never be filled."""
+        """Sync the unfinished file, and rename it durably to `name`. A later file must not reach the disk before this
+        one, because the gap would never be filled."""
         with (self._home / UNFINISHED).open("rb+") as file:
             os.fsync(file.fileno())
         (self._home / UNFINISHED).replace(self._home / name)

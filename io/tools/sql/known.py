@@ -71,8 +71,11 @@ class KnownDocuments:
         self._pattern = _compiled(fields)
 
     def accepts(self, documents: Array) -> bool:
-        """Nulls do not count.  The pattern must see where a document begins, so a zero byte stands for its first
-        brace during the match: no other thread may read the array."""
+        """Return whether all documents match the known fields and types; nulls are ignored.
+
+        The pattern must see where each document begins, so its first brace is replaced with a zero byte during the
+        match. No other thread may read the array meanwhile.
+        """
         with content(documents) as (bounds, text):
             starts = bounds[:-1][bounds[:-1] < bounds[1:]]
             if self._pattern is None or len(starts) + documents.null_count < len(documents):
@@ -89,7 +92,8 @@ class KnownDocuments:
 
 
 def _compiled(fields: dict[str, Shape]) -> Any:
-    """None if the fields are too many, or nested too deeply."""
+    """Compile the pattern that matches a sequence of documents with these fields. Returns None if the fields are too
+    many, or nested too deeply."""
     options = re2.Options()
     options.encoding, options.max_mem, options.log_errors = re2.Options.Encoding.LATIN1, MEMORY_BYTES_MAX, False
     try:
@@ -114,7 +118,8 @@ def _value(shape: Shape) -> str:
 
 
 def _members(fields: dict[str, Shape]) -> str:
-    """They come in any order.  Those of one type share the states for their values."""
+    """Return the pattern for the members of an object, in any order. Fields of the same type share the pattern for
+    their value, which saves states."""
     names: dict[str, list[str]] = {}
     for name, shape in fields.items():
         spellings = dict.fromkeys([json.dumps(name), json.dumps(name, ensure_ascii=False)])
@@ -133,7 +138,8 @@ def _any(depth: int) -> str:
 
 
 def _separated(item: str) -> str:
-    """Any number of items, with commas between them.  Each level of nesting doubles the pattern."""
+    """Return the pattern for any number of `item`, separated by commas. Each level of nesting doubles the pattern;
+    raises OverflowError if it becomes too long."""
     if 2 * len(item) > PATTERN_CHARACTERS_MAX:
         raise OverflowError
     return f"{SPACE}(?:(?:(?:{item}){SPACE},{SPACE})*(?:{item}){SPACE})?"

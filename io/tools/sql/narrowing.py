@@ -25,7 +25,8 @@ NUMBERS = {"_partition": "({})::double", "_offset": "({})::double", "_timestamp"
 
 
 class Window:
-    """Inclusive bounds for `_partition`, `_offset` and `_timestamp` (ms).  `partitions`: None for all."""
+    """The records that a query can match, as inclusive bounds for `_partition`, `_offset` and `_timestamp` (ms).
+    `partitions` is None if any partition can match."""
 
     def __init__(self) -> None:
         self.low = dict.fromkeys(NUMBERS, 0)
@@ -119,7 +120,8 @@ def _columns(nodes: list[Node]) -> set[str] | None:
 
 
 def _tree(database: duckdb.DuckDBPyConnection, statement: str) -> Any:
-    """Only a query has a tree: of another statement, this is the tree of the query in it."""
+    """Return DuckDB's syntax tree of a statement. Only a query has a tree, so for another statement the result is the
+    tree of the query inside it."""
     data = statement.encode()
     starts = [at for at, _ in duckdb.tokenize(statement)]
     words = [data[at:end].strip().lower() for at, end in zip(starts, [*starts[1:], len(data)], strict=True)]
@@ -180,7 +182,7 @@ def _narrow(database: duckdb.DuckDBPyConnection, window: Window, condition: Node
 
 
 def _comparisons(condition: Node) -> Iterator[tuple[Node, str, list[Node]]]:
-    """What must be true for the condition to be true."""
+    """Yield the comparisons that must hold for the condition to be true, each as (expression, operator, operands)."""
     kind = condition["type"].removeprefix("COMPARE_")
     if kind == "CONJUNCTION_AND":
         for child in condition["children"]:

@@ -59,7 +59,8 @@ class MapOf(NamedTuple):
 
 
 Shape: TypeAlias = "str | dict[str, Shape] | ListOf | MapOf"
-"""The name of an SQL type, or the fields of a struct.  In a document, a BLOB is base64."""
+"""The type of a field: the name of an SQL type, the fields of a struct, a list or a map. In a document, a BLOB is
+encoded in base64."""
 
 
 def identifier(name: str) -> str:

@@ -61,7 +61,8 @@ SCHEMA = Schema([Field(name, kind) for name, kind in RAW.items()])
 DOCUMENT = "decode(coalesce(d, v))"
 BLOCK_RECORDS = 256
 FRAME_BYTE_MAX = 1
-"""A key or a value names its schema in a header, or begins with 0 or 1."""
+"""The highest first byte of a key or value that begins with a reference to its schema. Otherwise the schema can only be
+named in a header."""
 NO_REGISTRY = "the value begins with the id of a schema, and no registry is named"
 NO_OBJECT = "the value is not a JSON object"
 
@@ -173,7 +174,7 @@ class TopicTable:
                     problems.add_inexact(reason, locations(partition, offsets), len(offsets))
 
     def _is_known(self, values: Array) -> bool:
-        """Whether the values are surely JSON objects from which there is nothing to learn."""
+        """Return whether the values are certainly JSON objects that have no new field or type."""
         if self.fields and (self._known is None or self._known.fields is not self.fields):
             self._known = KnownDocuments(self.fields)
         return self._known is not None and self._known.accepts(values)

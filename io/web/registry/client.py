@@ -152,7 +152,7 @@ class RegistryClient:
         return _version(self.ask(dict, "POST", target, source.fields())).id
 
     def find(self, subject: str, source: Source, *, normalize: bool = False) -> Version | None:
-        """The version of the subject that is this schema."""
+        """Look up the version of the subject that has this schema. Returns None if there is none."""
         target = f"/subjects/{_step(subject)}" + "?normalize=true" * normalize
         try:
             return _version(self.ask(dict, "POST", target, source.fields()))

@@ -42,7 +42,8 @@ PAGE_STEPS = 1_500_000
 STEPS_PER_BYTE = 4
 MISSES_MAX = 50
 MISS_S = 5.0
-"""For this long a failure is remembered, and `MISSES_MAX` of them stop all further requests."""
+"""How long a failed lookup of a schema is remembered. While `MISSES_MAX` failures are remembered, no further request is
+sent to the registry."""
 SUBJECT_S = 60
 """For at most this long it is remembered whether a subject exists, and which subjects a schema has."""
 

@@ -82,7 +82,8 @@ def identity(url: str, eligible: bool) -> bytes:
 
 
 def elect(members: Mapping[str, bytes]) -> dict[str, bytes]:
-    """The assignment of each member, from the metadata of all: the eligible member with the lowest URL leads."""
+    """Choose the leader from the metadata of all group members, and return each member's assignment. The eligible
+    member with the lowest URL becomes the leader."""
     identities = {member: _document(metadata) for member, metadata in members.items()}
     urls = {member: url for member, document in identities.items() if (url := _url(document))}
     eligible = [member for member in urls if identities[member].get("master_eligibility")]

@@ -63,6 +63,6 @@ class InvalidSchema(RegistryError):
 
 
 def brief(value: object, chars_max: int = 80) -> str:
-    """A client's value for a message: one line of bounded length."""
+    """Format a value that a client sent for an error message, as one line of bounded length."""
     text = str(value)
     return " ".join(text[:chars_max].split()) + ("..." if len(text) > chars_max else "")

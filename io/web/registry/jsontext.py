@@ -18,7 +18,8 @@ Document = dict[str, Any]
 
 
 class Digits(float):
-    """A number that is written again as it was read: a float would round 0.10000000000000000001."""
+    """A float that keeps its original text, so that it is written exactly as it was read. A plain float would round
+    0.10000000000000000001."""
 
     def __init__(self, text: str) -> None:
         self.text = text

@@ -19,7 +19,8 @@ T = TypeVar("T")
 
 
 class Lane:
-    """`last` runs in each thread when it ends."""
+    """A queue of blocking jobs, and the threads that run them for the event loop. Each thread calls `last` when it
+    ends."""
 
     def __init__(self, name: str, last: Callable[[], None] = lambda: None, threads: int = 1) -> None:
         self._jobs: SimpleQueue[tuple[Callable[[], Any], Future[Any]] | None] = SimpleQueue()
@@ -27,7 +28,8 @@ class Lane:
             threading.Thread(target=self._work, args=(last,), name=f"registry {name}", daemon=True).start()
 
     def run(self, job: Callable[[], T]) -> asyncio.Future[T]:
-        """The job's result, or its exception."""
+        """Queue a job, and return a future for its result or exception. Raises `RegistryError` if `JOBS_MAX` jobs are
+        already waiting."""
         if self._jobs.qsize() >= JOBS_MAX:
             raise RegistryError(Code.UNAVAILABLE, "Too many requests are waiting: try again")
         future: Future[T] = Future()

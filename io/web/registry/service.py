@@ -31,7 +31,7 @@ from odradek.io.web.server import WebServer
 from odradek.io.web.site import Site, bound
 
 BODY_BYTES_MAX = 2 * SCHEMA_BYTES_MAX
-"""A schema grows when it is quoted in JSON."""
+"""The largest request body. It is twice the largest schema, because a schema grows when it is quoted in JSON."""
 
 RETRY_S = 0.5
 LEAVE_S = 2.0

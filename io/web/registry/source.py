@@ -45,7 +45,7 @@ class Source(NamedTuple):
     references: tuple[Reference, ...] = ()
 
     def fields(self) -> Document:
-        """Its fields in a request or a response."""
+        """Return the JSON fields that represent this source in a request or a response."""
         references = [reference._asdict() for reference in self.references]
         return filled({"schemaType": self.kind, "references": references, "schema": self.text})
 
@@ -66,8 +66,9 @@ def source_of(document: Any) -> Source:
 
 
 def imports_of(source: Source, subject: str, find: Callable[[Reference, str], tuple[str, Source]]) -> Imports:
-    """Follow the references.  `find` gets a reference and the subject that has it, and returns the subject and the
-    schema that it names.  Of two references with one name, the first counts."""
+    """Resolve the references of a schema recursively, and return the schemas that it imports. `find` takes a reference
+    and the subject that holds it, and returns the referenced subject and schema. Of two references with the same name,
+    the first wins."""
     imports: list[tuple[str, str]] = []
     seen: set[str] = set()
 
@@ -105,7 +106,7 @@ def tags_in(element: Document, location: str) -> set[tuple[str, str]]:
 
 
 def has_maps(source: Source) -> bool:
-    """False if no Protobuf map is written as `map<>`."""
+    """Return whether the source is a Protobuf schema whose text may declare a field with `map<>`."""
     return source.kind == PROTOBUF and re.search(r"map\s*+<", source.text) is not None
 
 

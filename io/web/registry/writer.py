@@ -36,7 +36,8 @@ producer that was idle."""
 
 
 class Deposed(Exception):
-    """The broker no longer accepts this producer.  The request can be decided again."""
+    """The broker no longer accepts writes of this producer. The request that caused the write can be handled again from
+    the start."""
 
 
 class Writer:
@@ -52,8 +53,8 @@ class Writer:
         """The offset after the last acknowledged batch, or None if it is not known."""
 
     def is_current(self, generation: int) -> bool:
-        """Whether this instance has written in this generation of the group, and no other has since, as far as is
-        known: then its state lacks nothing."""
+        """Return whether this instance has written in this generation of the group, and no other instance is known to
+        have written since. If so, its state is up to date."""
         announced = self._producer_id in self._tail.state.writers
         return self._producer is not None and self._generation == generation and announced
 

@@ -57,7 +57,8 @@ BACKLOG: Final[ContextVar[Backlog | None]] = ContextVar("backlog", default=None)
 
 @contextmanager
 def batched() -> Iterator[None]:
-    """Walks that begin in this block may put off their checks.  Raises BrokenEarlier."""
+    """Let the walks that begin in this block defer their checks, which run at the latest when the block ends. Raises
+    BrokenEarlier."""
     backlog = Backlog()
     token = BACKLOG.set(backlog)
     try:

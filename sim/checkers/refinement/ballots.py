@@ -133,7 +133,8 @@ class Ballots:
         self.walk.shows(self.me, self.seen)
 
     def _keeps(self, died: bool) -> None:
-        """Explain what is on the disk, and a crash.  The file gets what memory held when the write began."""
+        """Take the actions that explain a change of the voter's election file, and a crash if it `died`. The file gets
+        the vote that was in memory when the write began."""
         me, file = self.me, self.seen["file"]
         if file != self.my("file"):
             if file in self.votes:
@@ -213,7 +214,8 @@ class Ballots:
             self.grants.setdefault(voter, part)
 
     def _polls(self, voters: Iterable[int]) -> None:
-        """Count new votes.  A vote may be sent once its voter's file has it."""
+        """Take the actions that count the new votes of these voters. A vote may be sent once it is in its voter's
+        election file."""
         me = self.me
         cast = (self.my("vote")["epoch"], me)
         for voter in voters:
@@ -237,7 +239,7 @@ class Ballots:
         return self.sender(lambda state: state.role == "leader" and state.vote["epoch"] == epoch)
 
     def _writes(self, now: Part, cut: bool) -> None:
-        """Explain changes of the log."""
+        """Take the actions that explain the changes of the voter's log."""
         me, log = self.me, self.seen["log"]
         if cut:
             leader = self._leader()
@@ -258,7 +260,8 @@ class Ballots:
             self.high_watermark_sender = self._leader()
 
     def _counts(self, now: Part) -> None:
-        """Explain the positions of followers.  A leader that resigns in this step shows only what it committed."""
+        """Take the actions that explain the leader's new fetch positions of its followers. If the leader resigns in
+        this step, only its high watermark can be observed."""
         if self.my("role") != "leader":
             return
         if now.role == "leader":

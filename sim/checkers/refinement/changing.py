@@ -35,28 +35,29 @@ class Changing:
         return self.decisions.spent_ns + sum([part.spent_ns for part in self.parts])
 
     def ends(self) -> None:
-        """The run is over: count the branches that it passed."""
+        """At the end of the run, add the branches of the specifications that it passed to the run's counters."""
         for name, count in self.branches.passed().items():
             self.world.count(name, count)
         self.decisions.ends()
 
     def began(self, host: Host) -> None:
-        """A process started."""
+        """Notify each checker that a process has started."""
         for part in self.parts:
             part.sent_states.began(host)
         self.decisions.began(host)
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        """A node took a step."""
+        """Pass a step of a node to each checker."""
         for part in self.parts:
             part.stepped(host, event, effects)
         self.decisions.stepped(host, event, effects)
 
     def dies(self, host: Host, power: bool) -> None:
-        """A process is about to die: what it leaves is seen when the next one begins."""
+        """Notify the checker of decisions that a process is about to die. The other checkers see what survived when the
+        next process starts."""
         self.decisions.dies(host, power)
 
     def wiped(self, host: Host) -> None:
-        """A machine has an empty disk."""
+        """Notify each checker that a node has lost its disk."""
         for part in self.parts:
             part.wiped(host)

@@ -103,7 +103,7 @@ class ReplicaWalk:
         self.steady = True
         self.first_input = ""
         self.unrecorded: deque[str] = deque()
-        """The first old file of each swap that is not durable."""
+        """For each swap of compacted segments that is not durable yet, the name of the first file that it replaces."""
         first = module().state(module().initial()[0], **self._seen(), history=_values(held), hw=self.high_watermark)
         self.walk = Walk(module(), title, first, world.count)
 

@@ -38,7 +38,7 @@ from odradek.specs.tla.values import Fn, Value, apply, boolean, function, with_v
 NO_ONE: Final = -1
 
 DECISIONS_MAX: Final = 24
-"""When a log has more decisions than this, those that every broker has applied are left out."""
+"""When the walk has more decisions than this, those that every broker has applied are dropped from it."""
 
 
 @lru_cache(maxsize=16)
@@ -127,7 +127,8 @@ class Decided:
         return module(self.brokers, terms.min_insync, terms.unclean)
 
     def decided(self, label: DecisionAction, upto: int, image: Image, partition: PartitionImage) -> None:
-        """A decision was made, and led to this image and this partition."""
+        """Check a decision of the controller, which ends at offset `upto` and led to this image and this partition
+        state."""
         self.ends.append(upto)
         now = shown(image, self.brokers, partition)
         self.walk.take([(label.action, self._witnesses(label, now))], {"log": Fn(now)}, newest)
@@ -155,7 +156,7 @@ class Decided:
         raise Violation("StepAllowed", f"{self.walk.name}: {what}")
 
     def undone(self, upto: int) -> None:
-        """The decisions after offset `upto` were lost."""
+        """Take the action Failover, because the decisions after offset `upto` were lost."""
         count = len([end for end in self.ends if end <= upto])
         if count < len(self.ends):
             del self.ends[count:]
@@ -180,21 +181,22 @@ class Decided:
         return max(1, bisect_right(self.ends, upto))
 
     def ended(self, broker: int, end: End) -> None:
-        """The process of a broker ended.  The controller learns that only when its session expires."""
+        """Ignore the end of a broker's process: the controller learns of it only when the session expires."""
 
     def restarted(self, broker: int) -> None:
-        """Another process of a broker begins."""
+        """Take the action Restart for a broker whose new process starts."""
         if apply(self.walk["life"], broker):
             self.walk.take([("Restart", (broker,))], {})
 
     def leads(self, broker: int, epoch: int, life: int) -> None:
-        """A broker acts as the partition's leader."""
+        """Check that a broker that acts as the partition's leader has applied its election. `life` is its broker
+        epoch."""
         if (epoch, broker, life) not in self.walk["led"]:
             what = f"broker {broker} (broker epoch {life}) leads epoch {epoch} before it has applied its election"
             raise Violation("StepAllowed", f"{self.walk.name}: {what}")
 
     def settings_changed(self, terms: ElectionSettings) -> None:
-        """The settings of the topic changed."""
+        """Switch to the instance of the specification that matches the topic's new election settings."""
         spec = self._module(terms)
         if spec is not self.walk.spec:
             self.walk = Walk(spec, self.walk.name, self.walk.state, self.count)

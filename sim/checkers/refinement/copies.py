@@ -18,7 +18,7 @@ from odradek.sim.world.disk import Disk
 from odradek.specs.tla.values import Fn, Value
 
 BATCHES_MAX: Final = 24
-"""When a log has more batches than this, those that all copies have are left out."""
+"""When a log has more batches than this, those that all copies have are dropped from the state of the specification."""
 
 BATCHES_KEPT: Final = 6
 """The number of shared batches that stay when the others are left out."""
@@ -82,7 +82,7 @@ class Copy:
         return self.batches.at(self.written)
 
     def at(self, offset: int, first: int) -> int:
-        """How many batches lie below an offset, the `first` ones left out."""
+        """Return the number of batches below an offset, not counting the first `first` batches."""
         return max(0, self.batches.at(offset) - first)
 
     def beyond(self, first: int) -> Value:
@@ -116,7 +116,8 @@ class Copy:
 
 
 def shared(copies: Iterable[Copy], most: int) -> int:
-    """How many batches can be left out: those that all copies have, at most `most`, less BATCHES_KEPT."""
+    """Return how many batches can be dropped from the state of the specification: the number that all copies have in
+    common, at most `most`, minus `BATCHES_KEPT`."""
     return max(0, min(most, alike([copy.batches.values[: copy.length] for copy in copies])) - BATCHES_KEPT)
 
 

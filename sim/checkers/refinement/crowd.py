@@ -21,7 +21,7 @@ View = dict[str, Value]
 """One replica's value of each variable."""
 
 Others = Mapping[str, View]
-"""Replicas with the states in which they sent their messages."""
+"""By replica, the view that it had when it sent its message."""
 
 
 class ReplicaViews:
@@ -44,7 +44,7 @@ class ReplicaViews:
         """By replica: its log before each truncation."""
 
     def view(self, state: State, name: str) -> View:
-        """What a state says of one replica."""
+        """Extract one replica's value of each variable from a state of the specification."""
         values: View = {}
         for variable in self.shown:
             value = state[self.spec.index[variable]]
@@ -73,7 +73,8 @@ class ReplicaViews:
         return self.walk[name]
 
     def does(self, name: str, action: str, witnesses: Sequence[Any], others: Others | None = None) -> None:
-        """A replica takes an action of the module.  Raises Violation when that is not allowed."""
+        """Apply an action of the specification for the replica `name`. Raises Violation if the action is not
+        allowed."""
         before = self.among(others or {})
         reached = self.spec.successors(before, action, witnesses)
         if not reached:

@@ -61,22 +61,23 @@ class Case(Protocol):
     walk: Walk
 
     def decided(self, label: DecisionAction, upto: int, image: Image, partition: PartitionImage) -> None:
-        """A decision was made, and led to this image and this partition."""
+        """Check a decision of the controller, which ends at offset `upto` and led to this image and this partition
+        state."""
 
     def undone(self, upto: int) -> None:
-        """The decisions after offset `upto` were lost."""
+        """Handle the loss of the decisions after offset `upto`."""
 
     def learned(self, broker: int, now: Known, high_watermark: int) -> None:
         """A broker has applied more metadata. `high_watermark` is the end of the committed metadata."""
 
     def ended(self, broker: int, end: End) -> None:
-        """The process of a broker ended; or it had ended, and now its machine loses power."""
+        """Handle the end of a broker's process, or a power cut on a machine whose process had already ended."""
 
     def restarted(self, broker: int) -> None:
-        """Another process of a broker begins."""
+        """Handle the start of a new process of a broker."""
 
     def leads(self, broker: int, epoch: int, life: int) -> None:
-        """A broker acts as the partition's leader."""
+        """Check a broker that acts as the partition's leader in this leader epoch. `life` is its broker epoch."""
 
     def settings_changed(self, terms: ElectionSettings) -> None:
         """The settings of the topic changed."""
@@ -121,7 +122,7 @@ class Decisions:
         self.brokers = dict.fromkeys(sorted(brokers), Known())
         self.hosts: dict[str, int] = {}
         self.joined: set[int] = set()
-        """The brokers whose process has come far enough to take records."""
+        """The brokers whose current process has started far enough to accept records."""
         self.high_watermark = 0
         self.epoch = 0
         self.controller: Controller | None = None
@@ -131,12 +132,12 @@ class Decisions:
         self.spent_ns = 0
 
     def ends(self) -> None:
-        """The run is over: count the branches that it passed."""
+        """At the end of the run, add the branches of the specifications that it passed to the run's counters."""
         for name, count in self.branches.passed().items():
             self.world.count(name, count)
 
     def began(self, host: Host) -> None:
-        """A process started."""
+        """Notify the checker of each partition that a broker's process has started."""
         assert host.node is not None
         broker = self.hosts[host.name] = host.node.broker.config.node_id
         self.brokers[broker] = self.brokers[broker]._replace(life=0)
@@ -144,7 +145,8 @@ class Decisions:
             case.restarted(broker)
 
     def dies(self, host: Host, power: bool) -> None:
-        """A process ended.  The metadata that it had applied is committed, and so is not lost."""
+        """Record how a process ended, and notify the checker of each partition. The metadata that the process had
+        applied is committed, and so is not lost."""
         broker = self.hosts[host.name]
         if broker not in self.joined and self.brokers[broker].end is End.STOPPED:
             return  # All that it had is on its disk, which may still say that it has stopped.
@@ -156,7 +158,7 @@ class Decisions:
             case.ended(broker, end)
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        """A node took a step."""
+        """Follow the decisions in a node's metadata log after one of its steps."""
         node = host.node
         if node is None or node.stage not in AMONG_NODES:
             return
@@ -267,12 +269,13 @@ class Decisions:
             del self.ended[partition], self.partitions[partition]
 
     def _cases(self) -> Iterator[Case]:
-        """All cases, including deleted partitions: another controller may bring them back."""
+        """Yield the checkers of all partitions. Those of deleted partitions are included, because a failover of the
+        controller may undo the deletion."""
         for file in self.partitions.values():
             yield from file.cases
 
     def _decide(self, written: WrittenDecision) -> None:
-        """Judge the next decision for each partition that it changes; for all, if it is about a broker."""
+        """Check the next decision for each partition that it changes, or for all partitions if it is about a broker."""
         upto, labels = written.upto, {label.partition: label for label in written.labels}
         touched: dict[TopicPartition, None] = {}
         for record in written.records:
@@ -302,7 +305,7 @@ class Decisions:
                 case.decided(label, upto, self.image, state)
 
     def _begin(self, topic: TopicImage, number: int, upto: int) -> None:
-        """A partition is created."""
+        """Create the checkers for a new partition."""
         partition, terms = topic.partitions[number], self._terms(topic)
         start = Start(f"{topic.name}-{number}", terms, upto, self.image, partition, self.brokers)
         cases = tuple([opens(start) for opens in self.opens])

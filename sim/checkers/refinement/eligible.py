@@ -100,7 +100,8 @@ class Eligible:
         return {"ctl": Fn(ctl), "fenced": brokers["fenced"] | brokers["leaving"]}
 
     def decided(self, label: DecisionAction, upto: int, image: Image, partition: PartitionImage) -> None:
-        """A decision was made, and led to this image and this partition."""
+        """Check a decision of the controller, which ends at offset `upto` and led to this image and this partition
+        state."""
         seen = self._shown(image, partition)
         replicas, self.replicas = self.replicas, frozenset(partition.replicas)
         steps = self._steps(label, seen["ctl"]["leader"]) if replicas == self.replicas else None
@@ -180,7 +181,8 @@ class Eligible:
         return [{End.STOPPED: ("Stop", (broker,)), End.KILLED: ("Kill", (broker,))}.get(self.ends[broker], dark)]
 
     def undone(self, upto: int) -> None:
-        """The decisions after `upto` were lost, with their registrations.  Processes that ended since stay ended."""
+        """Roll back the decisions after offset `upto`, which were lost, including their broker registrations. Processes
+        that have ended since then stay ended."""
         while self.past[-1][0] > upto:
             self.past.pop()
         walk = self.walk
@@ -196,7 +198,8 @@ class Eligible:
             del self.past[0]
 
     def ended(self, broker: int, end: End) -> None:
-        """The process of a broker ended; or it had ended, and now its machine loses power."""
+        """Take the actions for the end of a broker's process, or for a power cut on a machine whose process had already
+        ended."""
         self.ends[broker] = end
         if broker in self.walk["sure"] and broker not in self.walk["up"]:
             self.vouched.add(self.known[broker].ended)

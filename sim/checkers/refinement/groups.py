@@ -284,7 +284,7 @@ class ShardWalk:
         )
 
     def stepped(self, host: ShardHost[Shard]) -> None:
-        """The node took a step."""
+        """Check the groups of the shard against the specification after a step of the node."""
         shard = host.shard
         self.high_watermark = host.leader.high_watermark
         if shard is not self.shard:

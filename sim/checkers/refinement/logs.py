@@ -177,7 +177,7 @@ class LogWalk:
         self.acked |= acked
 
     def recovered(self, log: Log, disk: Disk, clean: bool, new: list[Piece]) -> None:
-        """The next process has read the files: check what the crash left."""
+        """Check what survived a crash, after the next process has read the log's files."""
         walk = self.walk
         assert walk is not None
         if log.quarantined or (any(self.deaths) and not self.sync):
@@ -271,8 +271,8 @@ class LogWalk:
         return value.difference([b for b in value - self.stages.cache if b["seg"] not in self.stages.marks])
 
     def _shorten(self, walk: Walk, log: Log, leader: Leads | None) -> None:
-        """Take old segments out of the walk: up to the last that leaves BATCHES_KEPT, and is wholly committed.  The
-        first segment that stays has a durable batch, so that it exists after any crash."""
+        """Drop old segments from the walk, as far as they are wholly committed and `BATCHES_KEPT` batches remain. The
+        first remaining segment has a durable batch, so that it exists after any crash."""
         stages = self.stages
         most = min(walk["hw"], walk["durable"] - 1, stages.pieces[-BATCHES_KEPT].base)
         floor = max([base for base in stages.marks if base <= most], default=0)
@@ -387,9 +387,8 @@ def _removals(walk: Walk, log: Log, removed: list[int]) -> list[Label]:
 
 
 def begins_anew(known: Value, log: Log, epoch: int) -> bool:
-    """Whether the log has an epoch that the walk lacks: a restart or a truncation left nothing of it, or its leader
-    resigned in the same step.
-    """
+    """Return whether the log's latest epoch is `epoch`, and the walk does not know it. This happens if a restart or a
+    truncation left nothing of that epoch, or if its leader resigned in the same step."""
     return log.epochs.latest == epoch > (known[-1]["epoch"] if known else -1)
 
 

@@ -133,12 +133,13 @@ class MirroredPartition:
         return any(lowest < copy_start <= highest for highest, lowest in self._starts_moved_back.items())
 
     def written(self, header: Header, found: list[Record]) -> None:
-        """The source has committed a batch."""
+        """Take the action Write for a batch that the source cluster has committed."""
         self.source_end = header.next_offset
         self.walk.take([("Write", (frozenset(described(record, header) for record in found), self.source_end))], {})
 
     def decided(self, image: Image, partition: TopicPartition) -> None:
-        """The target has committed more metadata."""
+        """Take the actions for resets and changes of the mirror's state, after the target cluster has committed more
+        metadata."""
         stored, state = image.mirrors.partition(partition), image.mirrors.topics[partition.topic_id].state
         if self.resets < 0:
             self.resets, self.end = 0, stored.start_offset
@@ -155,7 +156,7 @@ class MirroredPartition:
             self.walk.take([("Seal", ())], {})
 
     def committed(self, node: str, header: Header, found: list[Record]) -> None:
-        """A replica of the target has committed a batch."""
+        """Check a batch that a replica in the target cluster has committed."""
         values = {record.offset: described(record, header) for record in found}
         if header.next_offset <= self.end:
             if any(self.stored.get(offset) != value for offset, value in values.items()):
@@ -240,6 +241,6 @@ class Mirrored:
                 mirrored.decided(image, TopicPartition(topic.topic_id, index))
 
     def issued(self, producer_id: int) -> None:
-        """The target has given this id to a producer."""
+        """Record that the target cluster has issued this producer id."""
         for mirrored in self.partitions.values():
             mirrored.walk.stand({"issued": frozenset({producer_id})})

@@ -119,7 +119,7 @@ class PartitionWalk:
         self.isr_requests: dict[int, Value] = {}
         """The last AlterPartition of each leader."""
         self.controls: dict[int, Value] = {}
-        """What the controller decided, by partition epoch."""
+        """By partition epoch, the state of the partition that the controller decided."""
         self.decided: tuple[Committed | None, Value] = None, ()
         """The metadata that was mapped last, and its `reserve`."""
 
@@ -166,8 +166,8 @@ class PartitionWalk:
     # Loss ------------------------------------------------------------------------------------------------------------
 
     def may_lack(self, node: int) -> None:
-        """A machine lost power, or its disk failed.  Where the topic asks for no more than the page cache, its replica
-        may have lost any record."""
+        """Record that a node has lost power or its disk has failed. If the topic's durability does not require a sync,
+        its replica may have lost any record."""
         if not self.terms.sync and self.roles[node].shown is not ABSENT:
             self.lost[node] = apply(self.walk["reg"], node)
             self.unclean |= self._is_excused(self.walk["reg"])
@@ -302,7 +302,8 @@ class PartitionWalk:
 
     @staticmethod
     def _dies(moves: Moves, role: Role, before: Shown, first: int, goal: Part) -> None:
-        """Explain what a crash left.  That may be more than the replica showed, or records that were truncated."""
+        """Take the actions that explain the log that survived a crash. It may have more records than the replica last
+        showed, or records that had been truncated."""
         power, left = any(role.deaths), len(goal.log)
         again = before.uncut if left > len(moves.part.log) else []
         if power and alike([moves.part.log, goal.log]) < left:
@@ -348,7 +349,8 @@ class PartitionWalk:
     # Long logs -------------------------------------------------------------------------------------------------------
 
     def _begin_at(self, first: int, now: Committed) -> None:
-        """Change how many batches are left out.  This is not a step."""
+        """Set the number of leading batches that are dropped from the state of the specification. This is not an action
+        of the specification."""
         if first != self.first:
             self.first = first
             self.walk.stand(self.mapped(now))

@@ -66,7 +66,7 @@ class ProducerWalk:
     # What clients did ------------------------------------------------------------------------------------------------
 
     def sends(self, producer_id: int, epoch: int, sequence: int, count: int) -> None:
-        """A client sends a batch for the first time."""
+        """Take the actions for a batch that a client sends for the first time."""
         walk = self.walk
         if walk is None:
             return
@@ -200,11 +200,12 @@ class ProducerWalk:
     # Restarts --------------------------------------------------------------------------------------------------------
 
     def died(self, power: bool) -> None:
-        """The process is gone."""
+        """Record that the process has died, and whether the power was cut."""
         self.deaths.append(power)
 
     def recovered(self, log: Log, end: int) -> None:
-        """The next process has read the files; `end` is where the log ended before it appended anything."""
+        """Check the state of the producers after the next process has read the files. `end` is the log end offset
+        before that process appended anything."""
         walk = self.walk
         if walk is None:
             return

@@ -77,13 +77,13 @@ class Reconfig:
         self.spent_ns = 0
 
     def wiped(self, host: Host) -> None:
-        """A machine has an empty disk."""
+        """Take the action Lose for the replica of a node that has lost its disk."""
         before, lost = self.crowd.walk.state, self.sent_states.wiped(host)
         self.crowd.does(lost, "Lose", (lost,))
         self.crowd.settle(lost, {}, before)
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        """A node took a step."""
+        """Check a step of a node against the specification."""
         node = host.node
         raft = node.broker.metadata.raft if node is not None and node.stage in AMONG_NODES else None
         if node is None or raft is None:
@@ -135,8 +135,8 @@ class Reconfig:
         }
 
     def _records(self, raft: Raft, log: Log) -> Records:
-        """The first record of each leader, and the voter sets.  The very first set counts as part of its leader's first
-        record."""
+        """Return the records of the log that the specification models: the first record of each leader, and the voter
+        sets. The very first voter set counts as part of its leader's first record."""
         before, *sets = raft.history.entries
         begins = max(log.start, before[0] + 1)  # The log may still have records that a snapshot covers.
         known = self.committed.below(begins)
@@ -213,7 +213,8 @@ class Steps:
             self.quorum.votes(self.me, voted, epoch)
 
     def _writes(self, log: Value) -> None:
-        """Explain changes of its log: its own appends while it leads, otherwise those of its leader."""
+        """Take the actions that explain the changes of the replica's log: its own appends while it leads, and otherwise
+        what it fetched from its leader."""
         same = common(self.replica.here["log"], log)
         if same < len(self.replica.here["log"]):
             if self.failed:
@@ -227,7 +228,8 @@ class Steps:
             self._changes(log[len(self.replica.here["log"])]["voters"])
 
     def _secures(self) -> None:
-        """Explain what became durable and committed, of the records that are explained so far."""
+        """Take the actions that explain which records became durable and committed, among those that earlier actions
+        have appended."""
         here = self.replica.here
         disk, high_watermark = (min(self.shows[name], len(here["log"])) for name in ("disk", "high"))
         if disk > here["disk"]:

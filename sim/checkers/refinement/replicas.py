@@ -139,8 +139,8 @@ class Role:
         """The sender of the response that makes a follower truncate its log, while the follower is still looking for
         the position."""
         self.stale: list[list[Value]] = []
-        """The logs before truncations after which nothing is durable yet.  A power cut may bring them back: a file that
-        grew by lost bytes may hold the truncated ones there."""
+        """The log as it was before each truncation after which nothing is durable yet. A power cut may bring these
+        records back: if the file grew and the new bytes were lost, the truncated bytes may appear in their place."""
         self.kept: Log | None = None
         """The log of this process, once it was read."""
         self._fingerprint: object = None
@@ -168,7 +168,7 @@ class Role:
         return True
 
     def look(self, node: Node, replica: Replica, disk: Disk, new: Sequence[Piece], committed: Batches) -> None:
-        """Map a replica that has changed."""
+        """Map a replica that has changed to the variables of the specification."""
         log = replica.log
         self.kept = log
         self.log.look(log, disk, new, committed)
@@ -218,7 +218,8 @@ class Role:
         return shown
 
     def dies(self, power: bool) -> None:
-        """The process ended.  The replica keeps its last state until the next process has read the files."""
+        """Record that the process has ended. The replica keeps its last state until the next process has read the
+        files."""
         self.log.dies(power)
         if self.shown is not ABSENT:
             self.deaths.append(power)

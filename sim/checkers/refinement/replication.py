@@ -75,12 +75,12 @@ class Replication:
         self.spent_ns = 0
 
     def ends(self) -> None:
-        """The run is over: count the branches that it passed."""
+        """At the end of the run, add the branches of the specification that it passed to the run's counters."""
         for name, count in self.branches.passed().items():
             self.world.count(name, count)
 
     def began(self, host: Host) -> None:
-        """A process started."""
+        """Begin to observe a process that has started."""
         self.applied.pop(host.name, None)
         self.marks[host.name].changes.tied = lambda name: name not in self.walks or self.walks[name] is not None
 
@@ -127,7 +127,8 @@ class Replication:
                 changed[name] = None
 
     def _left(self, host: Host, node: Node) -> dict[str, None]:
-        """Returns the replicas that were moved away from this node."""
+        """Remove the replicas that were reassigned away from this node from their walks, and return the names of their
+        logs."""
         here, known = node.broker.config.node_id, node.broker.replicas.by_log
         gone: dict[str, None] = {}
         for name, walk in self.walks.items():
@@ -168,7 +169,7 @@ class Replication:
         self.partitions[name] = replica.partition
 
     def _look(self, walk: PartitionWalk, here: int, host: Host, replica: Replica, new: Sequence[Piece]) -> None:
-        """Map one replica, and explain how it changed."""
+        """Map one replica to the specification, and find the actions that explain how it changed."""
         assert host.node is not None
         role = walk.roles[here]
         log = replica.log
@@ -234,7 +235,7 @@ class Replication:
         self.controls.setdefault(partition, {})[state.partition_epoch] = control(state)
 
     def dies(self, host: Host, power: bool) -> None:
-        """A process is about to die, or power is cut where none runs."""
+        """Record that a process is about to die, or that the power is cut on a machine without a running process."""
         self.written.dies(host.name)
         self.untaken.dies(host.name)
         node = self.nodes.get(host.name, NO_ONE)

@@ -59,11 +59,11 @@ class SentStates:
         """By candidate and epoch: every replica that voted for it."""
 
     def began(self, host: Host) -> None:
-        """A process started."""
+        """Associate the directory id of a process that has started with the name of its replica."""
         self.names[host.identity.directory_id] = self.here[host.name]
 
     def wiped(self, host: Host) -> str:
-        """A machine has an empty disk.  Returns the name of the lost replica."""
+        """Give a node that has lost its disk a new replica name. Returns the name of the lost replica."""
         lost = self.here[host.name]
         self.here[host.name] = self._disks[host.name].pop(0)
         return lost
@@ -79,7 +79,8 @@ class SentStates:
     # Messages ----------------------------------------------------------------------------------------------------
 
     def hears(self, host: Host, event: ev.Event, raft: Raft, led: bool) -> None:
-        """Record the sender's view for this step's message.  `led`: the receiver was leader before the step."""
+        """Record the view that the sender of this step's message had when it sent it. `led` is true if the receiver was
+        the leader before the step."""
         sent, self._fresh = host.sent, {}
         sender_state = self._past.at(sent.by, sent.step) if sent is not None else None
         if sent is None or sender_state is None:
@@ -119,7 +120,8 @@ class SentStates:
         return self._stood.get((leader, epoch, LEADS))
 
     def ran(self, candidate: str, view: View) -> None:
-        """A replica becomes a candidate.  It may give up in the same step, and still get votes."""
+        """Record the view of a replica that becomes a candidate. It may give up in the same step, and still get
+        votes."""
         self._stood[candidate, view["epoch"], RUNS] = view
 
     def candidate(self, candidate: str, epoch: int) -> View:

@@ -36,7 +36,7 @@ from odradek.specs.tla.values import Fn, Value, boolean
 ACTS: Final = frozenset({"elect", "crash", "power"})
 
 Epochs = tuple[Value, ...]
-"""A log as the module writes it: each epoch with its end."""
+"""A log as the specification represents it: each epoch with its end offset."""
 
 
 @lru_cache(maxsize=16)
@@ -91,7 +91,7 @@ class SnapshotTie:
         self.spent_ns = 0
 
     def wiped(self, host: Host) -> None:
-        """A machine has an empty disk.  The lost replica keeps its last view."""
+        """Handle a node that has lost its disk. The lost replica keeps its last view, but stops leading."""
         lost = self.sent_states.wiped(host)
         if self.crowd.views[lost]["leads"]:
             before = self.crowd.walk.state
@@ -99,7 +99,7 @@ class SnapshotTie:
             self.crowd.settle(lost, {}, before)
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        """A node took a step."""
+        """Check a step of a node against the specification."""
         node = host.node
         raft = node.broker.metadata.raft if node is not None and node.stage in AMONG_NODES else None
         if node is None or raft is None:
@@ -198,7 +198,8 @@ class Steps:
             self.replica.does("Hear", shows["epoch"])
 
     def _downloads(self, end: int) -> None:
-        """Explain a fetched snapshot.  A node that is stopping stores it, and leaves the rest to its next start."""
+        """Take the actions that explain a fetched snapshot. A node that is stopping stores the snapshot, but installs
+        it only at its next start."""
         if end > end_of(self.replica.here["snap"]):
             self._follows("Download", end)
         if end <= end_of(self.shows["image"]):
@@ -225,7 +226,8 @@ class Steps:
         self.tie.leaders[epoch] = self.me
 
     def _writes(self, log: Epochs) -> None:
-        """Explain changes of its log: its own appends while it leads, otherwise those of its leader."""
+        """Take the actions that explain the changes of the replica's log: its own appends while it leads, and otherwise
+        what it fetched from its leader."""
         same = same_end(self.replica.here["log"], log)
         if same < end_of(self.replica.here["log"]):
             if self.failed:

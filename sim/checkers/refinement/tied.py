@@ -67,19 +67,19 @@ class Tied:
         self.spent_ns = 0
 
     def ends(self) -> None:
-        """The run is over: count the branches that it passed."""
+        """At the end of the run, add the branches of the specifications that it passed to the run's counters."""
         for name, count in self.branches.passed().items():
             self.world.count(name, count)
 
     def began(self, host: Host) -> None:
-        """A process started."""
+        """Begin to observe a process that has started."""
         self.serving[host.name] = False
         self.changed_logs[host.name] = ChangedLogs()
         self.logs.setdefault(host.name, {})
         self.producers.setdefault(host.name, {})
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        """A node took a step."""
+        """Check the logs, producers and groups that a step of the node changed against their specifications."""
         node = host.node
         if node is None:
             return
@@ -162,7 +162,7 @@ class Tied:
 
     @clocked
     def dies(self, host: Host, power: bool) -> None:
-        """A process is about to die."""
+        """Notify the walks of the node's logs and producers that its process is about to die."""
         for walk in self.logs.get(host.name, {}).values():
             walk.died(power, self.received_offsets(*walk.partition) if walk.partition is not None else frozenset())
         for writers in self.producers.get(host.name, {}).values():

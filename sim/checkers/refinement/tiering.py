@@ -71,7 +71,7 @@ class Content(NamedTuple):
 
 
 class Sighting(NamedTuple):
-    """A replica after the last step of its node."""
+    """The state of a replica's log after the last step of its node."""
 
     log: Log
     generation: int
@@ -96,7 +96,7 @@ class TierWalk:
         self.last_proposal: tuple[object, ...] = ()
         """What the leader had proposed after its last step."""
         self.proposers: dict[str, int] = {}
-        """The leader epoch by the name of a manifest."""
+        """By the name of a manifest, the leader epoch in which it was proposed."""
         self.segments: dict[str, Content] = {}
         self.sizes: dict[int, int] = {}
         """The size of each batch that a leader has had, by its base offset."""
@@ -117,8 +117,9 @@ class TierWalk:
             self.take("Elect", max(1, leader), epoch + 1)
 
     def _choose(self, tier: Tier) -> None:
-        """Keep only the decided one of the proposals with its number.  A leader that restarts within its epoch uploads
-        the same records again, and `Decide` cannot tell the two apart."""
+        """Of the proposals with this tier's number, keep only the one that the controller accepted. A leader that
+        restarts within its epoch uploads the same records again, and the action `Decide` cannot tell the two proposals
+        apart."""
         proposals, manifest = self.walk["proposals"], _id(tier.manifest)
         rivals = [proposal for proposal in proposals if proposal["number"] == tier.number]
         others = {proposal for proposal in rivals if all(need["id"] != manifest for need in proposal["needs"])}
@@ -135,7 +136,7 @@ class TierWalk:
         self.take("Become", node, Fn(start=start, end=end, recs=records))
 
     def moved(self, node: int, replica: Leader | Follower, disk: Disk) -> None:
-        """A replica has changed."""
+        """Take the actions that explain a change of the replica on `node`."""
         log, before = replica.log, self.sightings.get(node)
         self.sightings[node] = Sighting(log, log.generation, log.start, log.end, log.segments[:])
         leads = isinstance(replica, Leader) and replica.epoch == self.epoch and not self.serving
@@ -155,8 +156,8 @@ class TierWalk:
             self.serving = True
 
     def _has_kept(self, node: int, before: Sighting, log: Log) -> bool:
-        """Whether the log was not emptied.  A leader may restart within its epoch, and apply a new start before it is
-        seen again."""
+        """Return whether the log has kept its records since it was last seen, instead of being emptied. A leader may
+        restart within its epoch, and apply a new log start offset before it is seen again."""
         if before.log is log:
             return before.generation == log.generation
         return self.serving and node == self.leader
@@ -244,7 +245,7 @@ class Tiers:
         """Do nothing: the walks have counted their actions already."""
 
     def changed(self, effect: ef.PutObject | ef.DeleteObject) -> None:
-        """A put or a delete has taken effect."""
+        """Take the action Put or Collect for an object that was written to the bucket or deleted from it."""
         name = names.parse_name(effect.name)
         walk = next(
             (candidate for candidate in self.walks.values() if name is not None and candidate.folder == name.folder),

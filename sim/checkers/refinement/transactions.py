@@ -47,7 +47,8 @@ class Term:
         self.shown: tuple[Any, ...] = ()
 
     def stepped(self, broker: Broker, effects: list[ef.Effect], leads: bool) -> None:
-        """The node took a step.  Unless it still `leads`, its log may already belong to a follower."""
+        """Check the leader's log after a step of its node. If `leads` is false, the log may already belong to a
+        follower."""
         leader, log = self.leader, self.leader.log
         hosts = broker.coordinators.get(leader.name)
         host = hosts.host_at(leader) if hosts is not None else None
@@ -122,19 +123,19 @@ class Transactions:
         self.spent_ns = 0
 
     def ends(self) -> None:
-        """The run is over: count the branches that it passed."""
+        """At the end of the run, add the branches of the specifications that it passed to the run's counters."""
         for name, count in self.branches.passed().items():
             self.world.count(name, count)
 
     def began(self, host: Host) -> None:
-        """A process started."""
+        """Forget the leaders and replicas of the node's previous process, because a new one has started."""
         self.terms[host.name], self.replicas[host.name] = {}, {}
 
     def dies(self, host: Host, power: bool) -> None:
         """Does nothing: what a process has lost becomes visible when the next leader begins."""
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        """A node took a step."""
+        """Check each partition that a node leads after one of its steps."""
         if host.node is None or not hasattr(host.node.broker, "replicas"):  # It has not read its directory yet.
             return
         began = perf_counter_ns()

@@ -63,7 +63,7 @@ class IdWalks:
         """For each uncommitted batch, the transactional id, the label and the new entry of each change."""
 
     def ends(self, producer_id: int, epoch: int, commit: bool, bumps: bool) -> None:
-        """A client sends EndTxn."""
+        """Record an EndTxn request that a client sends."""
         self.end_requests.add((producer_id, epoch, commit, bumps))
 
     def initialized(self, transactional_id: str, producer_id: int, epoch: int) -> None:
@@ -71,7 +71,7 @@ class IdWalks:
         self._walk(transactional_id).take([("Tell", ((producer_id, epoch),))], {})
 
     def appended(self, link: Link) -> None:
-        """A coordinator appended a batch."""
+        """Find the actions for a batch that a coordinator has appended. They are taken when the batch is committed."""
         self.steps[link] = list(self._judged(link))
 
     def _judged(self, link: Link) -> Iterator[tuple[str, Label, Value]]:
@@ -111,7 +111,7 @@ class IdWalks:
         return "Abort", (new.last_epoch < 0,)
 
     def committed(self, partition: NamedPartition, link: Link) -> None:
-        """A batch of any partition is committed."""
+        """Take the actions for a batch that is now committed, in any partition."""
         for name, label, entry in self.steps.pop(link, ()):
             walk = self._walk(name)
             walk.take([label], {"entry": entry})

@@ -44,7 +44,7 @@ class Link:
         return "data" if self.header.is_transactional else "plain"
 
     def at(self, end: int) -> "Link":
-        """The last batch on the way to this one that ends at `end` or before."""
+        """Return the last batch, among this one and its ancestors, that ends at or before offset `end`."""
         later = self.since(end)
         return later[0].before if later else self
 
@@ -80,7 +80,8 @@ class Tree:
         return self.links[end, epoch]
 
     def commit(self, link: Link) -> list[Link]:
-        """A high watermark reached this batch; returns the batches that were not known to be committed."""
+        """Record that a high watermark has reached this batch. Returns the batches that were not yet known to be
+        committed."""
         fresh = link.since(self.committed.end)
         if fresh and fresh[0].before is not self.committed:
             raise Violation("CommittedStable", f"two different batches are committed up to {self.committed.end}")

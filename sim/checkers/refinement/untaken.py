@@ -21,7 +21,8 @@ class Untaken:
         """The sender for each partition of an earlier response that was processed in the last step."""
 
     def stepped(self, name: str, node: Node, sent: Sent | None) -> None:
-        """A node took a step; `sent`: the sender of its response, if it received one."""
+        """Update which fetched data a node has still to process, after one of its steps. `sent` identifies the sender
+        of the response that it received in this step, if any."""
         self.taken = {}
         before = self._waiting.pop(name, None)
         if before is None and sent is None:

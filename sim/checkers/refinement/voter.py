@@ -167,6 +167,6 @@ class Voter:
         return self.part
 
     def dies(self, power: bool) -> None:
-        """The process is gone.  What is left shows when the next one has read it."""
+        """Record that the process has died. What survived is seen when the next process has read the files."""
         self.log.dies(power)
         self.shown = None

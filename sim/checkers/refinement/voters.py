@@ -32,7 +32,7 @@ from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.values import Value, function
 
 VARIABLES: Final = Part()._fields[:10]
-"""The variables with a value for each voter."""
+"""The names of the variables of the specification that have one value for each voter."""
 
 
 @lru_cache(maxsize=16)
@@ -53,7 +53,7 @@ class Voters:
         self.parts: dict[int, Part] = {}
         """The last mapped state of each voter."""
         self.views: dict[str, object] = {}
-        """By host, all that was read of it after its last step."""
+        """By host, the state that this checker read after the host's last step."""
         self.accounts: dict[int, Ballots] = {}
         self.past: Past[Part] = Past()
         self.nodes: dict[str, int] = {}
@@ -68,15 +68,15 @@ class Voters:
         self.spent_ns = 0
 
     def ends(self) -> None:
-        """The run is over: count the branches that it passed."""
+        """At the end of the run, add the branches of the specification that it passed to the run's counters."""
         for name, count in self.branches.passed().items() if self.branches is not None else ():
             self.world.count(name, count)
 
     def began(self, host: Host) -> None:
-        """A process started."""
+        """Do nothing: a new process is mapped when it takes a step."""
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        """A node took a step."""
+        """Check a step of a voter against the specification."""
         node = host.node
         raft = node.broker.metadata.raft if node is not None and node.life.stage in AMONG_NODES else None
         if node is None or raft is None or self.left:
@@ -111,7 +111,7 @@ class Voters:
         self.spent_ns += perf_counter_ns() - began
 
     def dies(self, host: Host, power: bool) -> None:
-        """A process is about to die, or power is cut where none runs."""
+        """Record that a process is about to die, or that the power is cut on a machine without a running process."""
         here = self.nodes.get(host.name, NO_ONE)
         if here in self.voters and not self.left:
             self.voters[here].dies(power)
@@ -158,7 +158,8 @@ class Voters:
         return part.seen(self.first, self.voters, self.committed)
 
     def _leave_out(self) -> None:
-        """Change how many batches are left out, if the logs are long.  This is not a step."""
+        """Adjust the number of leading batches that are dropped from the state of the specification, if the logs are
+        long. This is not an action of the specification."""
         first, lengths = self.first, [part.length for part in self.parts.values()]
         if min(lengths) < first:
             first = 0

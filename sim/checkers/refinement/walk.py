@@ -51,7 +51,7 @@ class Walk:
         self.count = count
         self.steps, self.invariants = _judged_of(spec)
         self.judged: State | None = None
-        """The last state in which every invariant held, or that went into the backlog."""
+        """The last state in which every invariant held, or whose check was deferred to the backlog."""
         self.backlog = BACKLOG.get()
 
     def __getitem__(self, variable: str) -> Value:

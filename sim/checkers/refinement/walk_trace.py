@@ -108,7 +108,8 @@ class WalkTrace:
             _RECORDING.reset(token)
 
     def write(self, path: Path, seed: str, revision: str) -> None:
-        """Write the file, machine after machine.  Raises TraceError, and writes nothing, if TLC could not judge it."""
+        """Write the trace file, one walk after the other. Raises TraceError, and writes nothing, if TLC could not check
+        the trace."""
         lines = list(self.text(seed, revision))
         path.write_text("".join([f"{line}\n" for line in lines]), encoding="utf-8")
 

@@ -23,7 +23,7 @@ class Written:
         id."""
 
     def stepped(self, name: str, node: Node, step: int) -> None:
-        """A node took this step."""
+        """Record which fetch requests a node queued or sent in step number `step`."""
         waiting = self._waiting.get(name)
         if waiting:
             for request in list(waiting):

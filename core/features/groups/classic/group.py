@@ -121,7 +121,7 @@ class Group:
         self._weigh(member.weight)
 
     def remove(self, member: GroupMember) -> None:
-        """Remove a member.  Its parked requests must have been answered."""
+        """Remove a member. Its parked JoinGroup and SyncGroup must already have received their responses."""
         assert member.join is None and member.sync is None
         del self.members[member.id]
         self.unsynced.pop(member.id, None)
@@ -133,7 +133,8 @@ class Group:
             self.leader = next(iter(self.members), None)
 
     def rename(self, member: GroupMember, member_id: str) -> None:
-        """Give a static member that joined again its new id.  It keeps its place, and the leadership (KIP-345)."""
+        """Give a rejoining static member its new member id. It remains in the group, and remains the leader if it was
+        the leader (KIP-345)."""
         assert member.instance_id is not None and member.join is None and member.sync is None
         old = member.id
         del self.members[old]
@@ -198,7 +199,8 @@ class Group:
 
     # Protocols ---------------------------------------------------------------------------------------------------
     def supports(self, protocol_type: str, protocols: Protocols) -> bool:
-        """Whether a client with these protocols can be a member: all members must support at least one of them."""
+        """Return whether a client can join with these protocols: at least one of them must be supported by every
+        member."""
         if self.state is GroupState.EMPTY:
             return bool(protocol_type) and bool(protocols)
         member_count = len(self.members)
@@ -290,7 +292,7 @@ class Group:
         return tuple(sorted(all_topics))
 
     def stored(self) -> GroupMetadataValue:
-        """The group as the value of its record."""
+        """Return the value of the group's record in `__consumer_offsets`."""
         return GroupMetadataValue(
             protocol_type=self.protocol_type or "",
             generation=self.generation,
@@ -302,5 +304,5 @@ class Group:
 
 
 def empty_weight(group_id: str) -> int:
-    """About how many bytes a group without members takes."""
+    """Estimate the memory, in bytes, of a group without members."""
     return GROUP_OVERHEAD + 2 * len(group_id)

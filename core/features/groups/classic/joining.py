@@ -34,15 +34,15 @@ KNOWN_ID_SINCE = 4
 """From this version of JoinGroup on, a dynamic member first requests a member id (KIP-394)."""
 
 SKIP_SINCE = 9
-"""From this version on, the response can tell the leader that no assignment is needed (KIP-814)."""
+"""The first version of JoinGroup whose response can instruct the group leader to skip the assignment (KIP-814)."""
 
 MEMBER_ID_PREFIX_CHARS_MAX = 255
-"""How many characters of the client id a member id contains.  A client id may have 32,767 bytes, the maximum of a
-string: nothing could follow it."""
+"""The maximum number of characters of the client id that go into a member id. A client id may have 32,767 bytes, the
+maximum length of a protocol string, which would leave no space for the UUID."""
 
 
 class Join(NamedTuple):
-    """A JoinGroup, decoded, with everything checked that does not depend on the group."""
+    """A decoded JoinGroup request that has passed all checks that do not depend on the group."""
 
     request: JoinGroupRequest
     version: int
@@ -212,8 +212,8 @@ def _add(ctx: ShardContext, group: Group, attempt: Join, member_id: str) -> None
 
 
 def _replace(ctx: ShardContext, group: Group, attempt: Join, member: GroupMember) -> None:
-    """A static member was restarted: fence the old instance.  The others rebalance only if the protocol or the topics
-    change."""
+    """Replace a restarted static member, and fence its old instance. The group rebalances only if the protocol or the
+    subscribed topics change."""
     old_id, old_leader = member.id, group.leader
     fail_join(ctx, group, member, ErrorCode.FENCED_INSTANCE_ID, old_id)
     fail_sync(ctx, member, ErrorCode.FENCED_INSTANCE_ID)
@@ -285,7 +285,8 @@ def _join_known(ctx: ShardContext, group: Group, attempt: Join, member: GroupMem
 
 
 def _refresh(ctx: ShardContext, group: Group, attempt: Join, member: GroupMember) -> None:
-    """Update the member from the request and park the request, in place of an older one of the same member."""
+    """Update the member from the JoinGroup request, and park the request. An older parked JoinGroup of the member fails
+    with REBALANCE_IN_PROGRESS."""
     fail_join(ctx, group, member, ErrorCode.REBALANCE_IN_PROGRESS, member.id)
     group.revise(member, attempt.client, attempt.protocols)
     member.session_timeout_ms = attempt.request.session_timeout_ms

@@ -93,9 +93,9 @@ class GroupMember:
 
 
 def weight_of(client: Client, instance_id: str | None, protocols: Protocols) -> int:
-    """About how many bytes a member takes: what it sent, and the fixed part of every member.
+    """Estimate the memory of a member in bytes: the data that it sent, plus a fixed overhead.
 
-    Characters count twice: a Python string may take two bytes for each byte that was received.
+    Characters count twice, because a Python string may take two bytes for each byte that was received.
     """
     strings = len(client.id) + len(instance_id or "") + sum([len(name) for name in protocols])
     return MEMBER_OVERHEAD + 2 * strings + sum([len(metadata) for metadata in protocols.values()])
@@ -116,7 +116,7 @@ def restored(stored: MemberMetadata, protocol: str | None) -> GroupMember:
 
 
 def protocols_of(request: JoinGroupRequest) -> Protocols:
-    """The protocols of the request.  If two have the same name, the first one counts, as in Kafka."""
+    """Return the protocols of a JoinGroup request. If two have the same name, the first one is used, as in Kafka."""
     protocols: Protocols = {}
     for protocol in request.protocols:
         protocols.setdefault(protocol.name, bytes(protocol.metadata))

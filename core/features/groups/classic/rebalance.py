@@ -22,11 +22,11 @@ from odradek.core.features.groups.subscription import CONSUMER, assigned_partiti
 from odradek.core.types import MS
 
 NEW_MEMBER_JOIN_MS: Final = 300_000
-"""A member that has not received its id cannot send heartbeats: it gets this time in place of its session timeout
-(KAFKA-7610)."""
+"""The timeout that replaces the session timeout of a new member. Such a member cannot send heartbeats until it has
+received its member id (KAFKA-7610)."""
 
 MOVES_BYTES_MAX: Final = 16_384
-"""Larger assignments of one member are not decoded for the history."""
+"""The maximum size of one member's assignment data that is decoded to record partition moves in the group's history."""
 
 
 def rearm(ctx: ShardContext, group: Group, member: GroupMember) -> None:

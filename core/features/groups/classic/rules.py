@@ -62,7 +62,7 @@ class ClassicRules(GroupRules[Group]):
             ctx.out.reply(ticket, syncing.leave(ctx, group, request, version))
 
     def wake(self, ctx: ShardContext, group: Group, due: Timer, budget: Budget) -> None:
-        """A timer of the group is due."""
+        """Pass an expired timer of the group to the rule for its kind."""
         if due.kind == SESSION:
             rebalance.session_ended(ctx, group, due.member)
         elif due.kind == PENDING:
@@ -102,4 +102,4 @@ class ClassicRules(GroupRules[Group]):
             commits.check_commit(ctx, group, request)
 
     def check_fetch(self, group: Group, request: OffsetFetchRequestGroup) -> None:
-        """Every client may read the offsets of a classic group."""
+        """Accept the OffsetFetch, because a classic group does not check membership for reading offsets."""

@@ -34,7 +34,7 @@ MAY_BECOME: Final[dict[GroupState, tuple[GroupState, ...]]] = {
     GroupState.STABLE: (GroupState.PREPARING, GroupState.DEAD),
     GroupState.DEAD: (),
 }
-"""The transition table."""
+"""Maps each state of a classic group to the states that may follow it."""
 
 REBALANCES: Final = (GroupState.EMPTY, GroupState.COMPLETING, GroupState.STABLE)
 """States in which a change of membership begins a rebalance; in PREPARING one is already in progress."""

@@ -132,7 +132,7 @@ def heartbeat(ctx: ShardContext, group: Group, request: HeartbeatRequest) -> Hea
 
 
 def leave(ctx: ShardContext, group: Group, request: LeaveGroupRequest, version: int) -> LeaveGroupResponse:
-    """Remove members, each with its own error code."""
+    """Handle LeaveGroup: remove the members that it names, and return a response with an error code for each."""
     if version < BATCHED_LEAVE_SINCE:
         code = _remove_member(ctx, group, MemberIdentity(member_id=request.member_id))
         return LeaveGroupResponse(error_code=code)

@@ -46,7 +46,8 @@ class Pool(NamedTuple):
 
 
 def uniform(members: Sequence[Subscriber], topics: Mapping[str, TopicShape]) -> Targets:
-    """Spread all partitions evenly: no partition could go to a subscriber that has two fewer than its owner."""
+    """Assign all partitions evenly. In the result, no partition could be moved to a subscriber that has at least two
+    partitions fewer than its owner."""
     previous, loads = _last_owners(members), [0] * len(members)
     pools = sorted(_pools(members, topics), key=lambda pool: len(pool.members))
     dealt = []
@@ -80,8 +81,9 @@ def uniform(members: Sequence[Subscriber], topics: Mapping[str, TopicShape]) -> 
 
 
 def in_ranges(members: Sequence[Subscriber], topics: Mapping[str, TopicShape]) -> Targets:
-    """Spread each topic evenly.  Topics with the same subscribers and size are co-partitioned: partitions with the same
-    number go to one member.  Without a last target and racks, the members get consecutive ranges."""
+    """Assign the partitions of each topic evenly. Topics with the same subscribers and partition count are
+    co-partitioned: partitions with the same number go to the same member. If there is no previous target assignment and
+    there are no racks, the members get consecutive ranges."""
     previous = _last_owners(members)
     targets: Targets = [[] for _ in members]
     for pool in _pools(members, topics):

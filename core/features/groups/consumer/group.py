@@ -28,10 +28,10 @@ class ConsumerGroupState(Enum):
 
     EMPTY = "Empty"
     ASSIGNING = "Assigning"
-    """The target is older than the group epoch."""
+    """The target assignment was computed for an epoch older than the group epoch."""
 
     RECONCILING = "Reconciling"
-    """A member does not have its target yet."""
+    """At least one member has not reached its target assignment yet."""
 
     STABLE = "Stable"
 
@@ -163,11 +163,12 @@ class ConsumerGroup(EpochGroup[ConsumerMember]):
         return ConsumerGroupState.STABLE if stable else ConsumerGroupState.RECONCILING
 
     def is_reconciled(self, member: ConsumerMember) -> bool:
-        """Whether a member has its part of the current target."""
+        """Return whether the member has reached its current target assignment."""
         return member.epoch == self.target_epoch and member.state == schema.STABLE
 
     def known_topics(self) -> dict[str, None]:
-        """The topics that are subscribed to by name, or by an expression that is resolved."""
+        """Return the topics that members subscribe to by name, or through a regular expression that has been
+        resolved."""
         return dict.fromkeys([*self.names, *[name for names in self.resolved.values() for name in names]])
 
     def topics(self) -> tuple[str, ...] | None:

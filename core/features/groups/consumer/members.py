@@ -17,7 +17,7 @@ from odradek.core.features.groups.membership import ExclusiveMembership, Inherit
 from odradek.core.features.groups.shard_context import ShardContext
 
 RESOLVE: Final = "resolve"
-"""The timer of a group whose expressions must be resolved."""
+"""The kind of the timer that resolves the regular expressions of a group's subscriptions to topic names."""
 
 REGEXES_MAX: Final = 100
 """The most different regular expressions in one group."""

@@ -52,7 +52,7 @@ def wanted_by(ctx: ShardContext, group: ConsumerGroup, member: ConsumerMember) -
 def set_assignment(
     draft: Draft, member: ConsumerMember, epoch: int, state: int, assigned: Held, revoking: Held
 ) -> None:
-    """Give a member this epoch and these partitions, and report those that move."""
+    """Set the member's epoch, state and partitions, and report the partitions that move as group events."""
     if (epoch, state, assigned, revoking) == (member.epoch, member.state, member.assigned, member.revoking):
         return
     released = [partition for partition in (*member.assigned, *member.revoking) if partition not in assigned]

@@ -64,7 +64,8 @@ class ConsumerGroupMemberMetadataValue:
 
 @record(**_RECORD_FORMAT)
 class ConsumerGroupTargetAssignmentMetadataValue:
-    """The group epoch for which the target was computed, and when."""
+    """The record value with the group epoch for which the target assignment was computed, and the time of that
+    computation."""
 
     assignment_epoch: int = int32()
     assignment_timestamp: int = int64(tag=0, tagged=0)

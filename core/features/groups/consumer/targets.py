@@ -19,11 +19,12 @@ from odradek.core.features.groups.drafts import Draft
 from odradek.core.features.groups.shard_context import ShardContext
 
 PARTITION_BYTES: Final = 400
-"""The memory of one partition in a target and in an assignment."""
+"""The estimated memory, in bytes, of one partition in the target assignment and in a member's current assignment."""
 
 
 def is_current(ctx: ShardContext, group: ConsumerGroup) -> bool:
-    """Whether `Membership.refresh` has nothing to do."""
+    """Return whether the group is up to date with the cluster metadata, and its target assignment with the group epoch.
+    `Membership.refresh` then has nothing to do."""
     return group.checked == ctx.cluster.version and group.epoch == group.target_epoch
 
 

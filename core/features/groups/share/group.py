@@ -108,7 +108,7 @@ class ShareGroup(EpochGroup[ShareMember]):
 
     @property
     def stored_topics(self) -> dict[TopicId, None]:
-        """The topics of which share coordinators may have state."""
+        """Return the topics for which share coordinators may hold state of this group."""
         return {topic_id: None for topic_id, _ in (*self.initialized, *self.initializing)} | self.deleting
 
     @property

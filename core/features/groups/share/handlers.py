@@ -34,7 +34,7 @@ from odradek.core.wire.share import DescribedGroup, ShareGroupDescribeResponse, 
 
 
 def check_shares(broker: Broker) -> None:
-    """Raise `Refused(UNSUPPORTED_VERSION)` while not every node of the cluster knows share groups."""
+    """Raise `Refused(UNSUPPORTED_VERSION)` unless every node of the cluster supports share groups."""
     check_feature(broker, "A share group", SHARE_VERSION)
 
 

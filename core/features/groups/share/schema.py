@@ -53,7 +53,7 @@ class SharedPartitions:
 
 @struct
 class SharedTopic:
-    """One topic."""
+    """The id and name of one topic in a share group's record."""
 
     topic_id: bytes = uuid()
     topic_name: str = string()

@@ -18,7 +18,7 @@ from odradek.core.quorum.names import why_invalid
 from odradek.core.types import NO_TOPIC_ID, TopicId, TopicPartition
 
 PARTITION_BYTES: Final = 400
-"""The memory of one partition in a target and in an assignment."""
+"""The estimated memory, in bytes, of one partition in the target assignment and in a member's current assignment."""
 
 AWAITED_TOPICS_MAX: Final = 256
 """The most missing topics that a group remembers, to read them from their start when they are created.

@@ -72,7 +72,8 @@ class TaskPlacement:
         self.threads: dict[str, list[int]] = {}
         """The members of each process."""
         self.preferences: tuple[dict[Task, list[int]], ...] = ({}, {}, {})
-        """For each task: its last owner; its last standbys; the members with its state, the most advanced first."""
+        """Three maps from a task to its preferred members: its previous owner, its previous standbys, and the members
+        that hold its state, the most caught-up first."""
         for index, member in enumerate(members):
             self.threads.setdefault(member.process, []).append(index)
 
@@ -176,7 +177,7 @@ class TaskPlacement:
 
 
 def slices(items: Iterable[T]) -> Iterator[list[T]]:
-    """The items, in their order, in lists of SLICE_TASKS."""
+    """Yield the items in order, in lists of at most `SLICE_TASKS`."""
     rest = iter(items)
     while some := list(islice(rest, SLICE_TASKS)):
         yield some

@@ -15,7 +15,7 @@ CREATE_TIMEOUT_MS: Final = 10_000
 """How long to wait for the controller's response before another attempt may begin."""
 
 RETRY_MS: Final = 3_000
-"""The pause after a failure."""
+"""The delay before a failed creation of internal topics is retried."""
 
 FAILURE_CHARS_MAX: Final = 500
 

@@ -194,9 +194,9 @@ class StreamsGroup(EpochGroup[StreamsMember]):
         return StreamsGroupState.STABLE if stable else StreamsGroupState.RECONCILING
 
     def is_reconciled(self, member: StreamsMember) -> bool:
-        """Whether a member has its part of the current target."""
+        """Return whether the member has reached its current target assignment."""
         return member.epoch == self.target_epoch and member.state == schema.STABLE
 
     def topics(self) -> tuple[str, ...]:
-        """The source and repartition topics, while the group has members."""
+        """Return the source and repartition topics of the topology, or no topics if the group has no members."""
         return tuple(self.readers) if self.members else ()

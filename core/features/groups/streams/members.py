@@ -17,7 +17,7 @@ from odradek.core.features.groups.streams.reconciling import report_moved, set_a
 from odradek.core.features.groups.streams.schema import StreamsGroupMemberMetadataValue
 
 OFFSET_BYTES: Final = 500
-"""The memory of one reported offset, with the longest id of a subtopology."""
+"""The estimated memory, in bytes, of one task offset that a member reports, assuming the longest subtopology id."""
 
 OFFSETS_MAX: Final = 60_000
 """The most reported offsets of all members of a group together."""

@@ -91,7 +91,7 @@ def set_assignment(
     assigned: RoleTasks,
     revoking: RoleTasks,
 ) -> None:
-    """Give a member this epoch and these tasks, and report the partitions that move."""
+    """Set the member's epoch, state and tasks, and report the partitions that move as group events."""
     if (epoch, state, assigned, revoking) == (member.epoch, member.state, member.assigned, member.revoking):
         return
     released = [role_task for role_task in member.assigned if role_task not in assigned and role_task not in revoking]

@@ -32,7 +32,8 @@ RoleTask = tuple[int, Task]
 """A task in one of the `ROLES`."""
 
 RoleTasks = dict[RoleTask, int]
-"""The tasks of a member.  An active task has the member epoch in which it was assigned; the others have 0."""
+"""Maps each task of a member, with its role, to an epoch: for an active task the member epoch in which it was assigned,
+otherwise 0."""
 
 _RECORD_FORMAT: Final[dict[str, Any]] = {"versions": (0, 0), "flexible": 0}
 
@@ -67,7 +68,8 @@ class StreamsGroupMemberMetadataValue:
 
 @record(**_RECORD_FORMAT)
 class StreamsGroupTargetAssignmentMetadataValue:
-    """The group epoch for which the target was computed, and when."""
+    """The record value with the group epoch for which the target assignment was computed, and the time of that
+    computation."""
 
     assignment_epoch: int = int32()
     assignment_timestamp: int = int64(tag=0, tagged=0)
@@ -108,7 +110,8 @@ class StreamsGroupCurrentMemberAssignmentValue:
 
 @record(**_RECORD_FORMAT)
 class StreamsGroupTopologyValue:
-    """The topology of the application.  A subtopology is stored as a heartbeat has it."""
+    """The record value with the application's topology. Subtopologies are stored in the same form as in
+    StreamsGroupHeartbeat."""
 
     epoch: int = int32()
     subtopologies: tuple[Subtopology, ...] = array(Subtopology)

@@ -24,7 +24,7 @@ from odradek.core.quorum import level
 from odradek.core.wire.streams import StreamsGroupHeartbeatRequestKeyValue
 
 TASK_BYTES: Final = 850
-"""The memory of one task in a target and in an assignment."""
+"""The estimated memory, in bytes, of one task in the target assignment and in a member's current assignment."""
 
 AT_ONCE_WORK: Final = 5_000
 """The work that a heartbeat itself spends on computing a target. It is enough for several hundred tasks."""
@@ -33,11 +33,11 @@ WORK_PER_RECORD: Final = 3
 """This many units of the assignor's work cost as much as one unit of a `Budget`."""
 
 ASSIGN: Final = "assign"
-"""The timer that continues the computation."""
+"""The kind of the timer that continues an unfinished computation of the target assignment."""
 
 
 def refresh_layout(cluster: ClusterView, group: StreamsGroup) -> None:
-    """Bring the group's layout up to date."""
+    """Recompute the group's `TopicLayout` if the topics of its topology have changed in the cluster metadata."""
     if group.checked == cluster.version:
         return
     parts = group.topology.subtopologies
@@ -88,7 +88,7 @@ def assign_if_due(draft: Draft, group: StreamsGroup) -> str | None:
 
 
 def keep_computing(ctx: ShardContext, group: StreamsGroup) -> None:
-    """Set the timer, if a computation is unfinished."""
+    """Set the `ASSIGN` timer if the computation of the group's target assignment is unfinished."""
     if group.job is not None and Timer(ASSIGN, group.id) not in ctx.timers:
         ctx.arm(Timer(ASSIGN, group.id), 1)
 

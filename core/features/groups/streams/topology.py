@@ -70,13 +70,13 @@ def topics_of(parts: Sequence[Any]) -> dict[str, None]:
 
 
 def summary(names: Collection[str]) -> str:
-    """A few of the names, for a message."""
+    """Join the first `NAMES_SHOWN` topic names for use in a message, and add how many were left out."""
     more = f" and {len(names) - NAMES_SHOWN} additional topics" if len(names) > NAMES_SHOWN else ""
     return ", ".join([name[:ID_CHARS_MAX] for name in sorted(names)[:NAMES_SHOWN]]) + more
 
 
 def check(parts: Sequence[Subtopology]) -> None:
-    """Raise `Refused` for a topology that cannot run on any topics."""
+    """Raise `Refused` for a topology that is invalid or unsupported, regardless of which topics exist."""
     if len(parts) > ENTRIES_MAX or sum(map(_entries, parts)) > ENTRIES_MAX:
         why: str | None = f"A topology has at most {ENTRIES_MAX} subtopologies, topics and settings of topics."
     elif any(part.source_topic_regex for part in parts):
@@ -176,7 +176,8 @@ def _copartition(part: Subtopology, counts: dict[str, int]) -> str | None:
 
 
 def lay_out(parts: Sequence[Subtopology], partitions_of: Callable[[str], int]) -> TopicLayout:
-    """The layout of an accepted topology.  `partitions_of` returns 0 for a topic that does not exist."""
+    """Compute the numbers of tasks and of internal topic partitions for a validated topology. `partitions_of` must
+    return the partition count of a topic, or 0 if the topic does not exist."""
     sources = {name: partitions_of(name) for part in parts for name in part.source_topics}
     if absent := [name for name, count in sources.items() if not count]:
         return TopicLayout((StatusCode.MISSING_SOURCE_TOPICS, f"Source topics {summary(absent)} are missing."), {}, {})

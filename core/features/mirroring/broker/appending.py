@@ -38,7 +38,7 @@ WITH_POSITION: Final = (ErrorCode.NONE, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, 
 
 
 class AppendStep(Enum):
-    """How a step ended."""
+    """The outcome of one call of `PartitionAppend.step`."""
 
     DONE = "the result is known, but for the commit"
     TURN_OVER = "the turn is over"
@@ -66,7 +66,8 @@ class PartitionAppend:
         """The offset at which the log must end for the next batch."""
 
     def step(self, now: Now, out: Out) -> AppendStep:
-        """Append batches while the turn lasts, at least one batch or filler."""
+        """Append batches until the work budget of the turn is used up, but at least one batch or filler (an empty batch
+        that covers a gap in the offsets)."""
         self.broker.scheduler.left -= STEP_WORK
         try:
             leader = self._admitted()
@@ -135,7 +136,8 @@ class PartitionAppend:
             raise Refused(ErrorCode.NOT_ENOUGH_REPLICAS, why)
 
     def _begins_inside(self, end: Offset) -> bool:
-        """Whether the source begins inside the first batch, and that batch leaves no gap."""
+        """Return whether the source's log start offset lies inside the first batch, and that batch leaves no gap after
+        the log end offset `end`."""
         first = batches.header_at(self.batches, 0)
         return first is not None and first.base_offset <= end and self.request.source_start < first.next_offset
 

@@ -52,7 +52,8 @@ def header_at(batches: memoryview, at: int) -> Header | None:
 
 
 def check(header: Header, batch: memoryview, end: Offset) -> None:
-    """Refuse a batch that cannot follow a log that ends at `end`, which is before the batch's end."""
+    """Raise `Refused` if the batch is corrupt, or cannot be appended at the log end offset `end`. The batch must extend
+    beyond `end`."""
     if not b.check_crc(batch):
         raise _damaged(header, "its checksum is wrong")
     if header.base_offset < end and header.count:
@@ -62,7 +63,8 @@ def check(header: Header, batch: memoryview, end: Offset) -> None:
 
 
 def check_gap(end: Offset, first: Offset) -> None:
-    """Refuse a gap that would take too many fillers."""
+    """Raise `Refused` if the gap from the log end offset `end` to the offset `first` would need too many empty filler
+    batches."""
     if first - end > GAP_MAX:
         raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE, f"the gap from offset {end} to {first} is too large")
 
@@ -72,8 +74,8 @@ def _damaged(header: Header, why: str) -> Refused:
 
 
 def stage(leader: Leader, header: Header, batch: memoryview, now: Now, out: Out) -> None:
-    """Add a checked batch to a steady log, with a filler before it if needed.  Call `Log.write_staged` after the
-    last."""
+    """Stage a validated batch for appending to a steady log, preceded by empty filler batches if it leaves a gap. Call
+    `Log.write_staged` after the last batch."""
     log = leader.log
     if header.base_offset != log.end:
         if header.base_offset < log.end:
@@ -89,7 +91,7 @@ def stage(leader: Leader, header: Header, batch: memoryview, now: Now, out: Out)
 
 
 def fill(leader: Leader, end: Offset, now: Now, out: Out) -> None:
-    """Add fillers to a steady log until it ends at `end`."""
+    """Stage empty filler batches in a steady log until its log end offset is `end`."""
     log = leader.log
     while log.end < end:
         filler = thin.filler(log.end, min(end, log.end + thin.FILLER_OFFSETS_MAX), leader.epoch, purged=False)

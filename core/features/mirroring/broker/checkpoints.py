@@ -51,7 +51,8 @@ class MirrorCheckpoints:
         self._unsent.pop(partition, None)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Send the new checkpoints; after a pause, those that the metadata still lacks."""
+        """Send the unsent checkpoints to the controller. If there are none, resend those that are still missing from
+        the metadata."""
         self._unsent = self._unsent or dict.fromkeys(self.wanted)
         some = list(islice(self._unsent, PARTITIONS_MAX))
         if not some:

@@ -30,7 +30,8 @@ from odradek.core.wire import mirrors as w
 from odradek.core.wire.topics import CreatableTopic, CreatableTopicConfig
 
 ID_RANGES: Final = 1 << 12
-"""Producer ids stay below 2^52, so they are exact in JavaScript and in JSON."""
+"""The number of ranges from which a cluster's range of producer ids is chosen. It keeps producer ids below 2^52, so
+that they are exact in JavaScript and in JSON."""
 
 TOPICS_MAX: Final = 250
 SOURCE_EPOCHS_MAX: Final = 16
@@ -128,7 +129,8 @@ class MirrorDecision:
         self.records.append(made)
 
     def create(self) -> dict[str, Refused]:
-        """Create the missing topics, in the same batch of records that closes them.  Returns the refusals."""
+        """Create the missing topics, in the same batch of metadata records that closes them to producers. Returns the
+        errors by topic name."""
         if not self.missing:
             return {}
         creation = topics.create(self.view, [_creatable(change) for change in self.missing], validate_only=False)
@@ -189,7 +191,8 @@ class MirrorDecision:
         self._change(topic.name, _in_state(known, w.PROMOTING))
 
     def _elect_again(self, topic: TopicImage, numbers: list[int]) -> None:
-        """Raise the leader epochs: every replica takes its role again, and no append of before is acknowledged."""
+        """Bump the leader epochs of the partitions `numbers`, so that every replica takes its role again and no earlier
+        append is acknowledged."""
         if self.elections and self.elections + len(numbers) > self.view.limits.partitions_per_request:
             raise Refused(ErrorCode.THROTTLING_QUOTA_EXCEEDED, "Too many partitions in one request: send it again.")
         self.elections += len(numbers)
@@ -210,7 +213,8 @@ class MirrorDecision:
         return result
 
     def all_records(self) -> tuple[r.Metadata, ...]:
-        """The records of the decision.  With the first generation the producer ids move to their range."""
+        """Return the metadata records of the decision. The cluster's first mirror generation also moves its producer
+        ids to a randomly chosen range."""
         if self.generation == self.first_generation:
             return tuple(self.records)
         cluster, issued = self.image.mirrors.cluster, self.image.producer_ids

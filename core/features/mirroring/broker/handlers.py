@@ -31,17 +31,17 @@ PAUSE_MS_MAX: Final = 100
 
 
 def alter(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an AlterMirrors request."""
+    """Handle an AlterMirrors request."""
     respond(broker, call, lambda controller: controller.decide(mirrors.alter, call.body), now, out, SPREAD_MS)
 
 
 def checkpoint(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a CheckpointMirrors request."""
+    """Handle a CheckpointMirrors request."""
     respond(broker, call, lambda controller: controller.decide(mirrors.checkpoint, call.body), now, out)
 
 
 def append(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer an AppendMirrors request."""
+    """Handle an AppendMirrors request."""
     topics = call.body.topics
     if len(topics) > w.PARTITIONS_MAX or sum(len(topic.partitions) for topic in topics) > w.PARTITIONS_MAX:
         why = f"a request names at most {w.PARTITIONS_MAX} partitions"
@@ -86,7 +86,8 @@ class MirrorAppendCall:
         self.response = w.AppendMirrorsResponse(topics=tuple(topics))
 
     def advance(self, now: Now, out: Out) -> bool:
-        """Append while the turn lasts."""
+        """Append the request's batches until the work budget of the turn is used up. Returns whether the task is
+        done."""
         while self.ready:
             if self.broker.scheduler.left <= 0:
                 return False
@@ -152,7 +153,7 @@ class MirrorAppendCall:
 
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Answer a DescribeMirrors request."""
+    """Handle a DescribeMirrors request."""
     body: w.DescribeMirrorsRequest = call.body
     image, response = broker.metadata.image, w.DescribeMirrorsResponse(now_ms=now.wall)
     named = None if body.topics is None else set(body.topics)

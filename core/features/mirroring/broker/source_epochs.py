@@ -25,7 +25,8 @@ def _find(stored: Sequence[StoredEpoch], leader_epoch: int, offset: Offset) -> i
 
 
 def at_end(stored: Sequence[StoredEpoch], leader: Leader) -> int:
-    """The source's epoch of the last batch of the log; -1 if it has none, or that is not known."""
+    """Return the leader epoch that the log's last batch had at the source, or -1 if the log has no batch or the epoch
+    is unknown."""
     last = leader.log.end - 1
     index = _find(stored, leader.log.epochs.at(last), last)
     return stored[index].source_epoch if index >= 0 else NO_EPOCH
@@ -51,5 +52,5 @@ def extended(stored: Sequence[StoredEpoch], leader: Leader, source_epoch: int) -
 
 
 def are_same(wanted: Sequence[SourceEpoch], stored: Sequence[StoredEpoch]) -> bool:
-    """Whether a checkpoint leaves the entries as they are."""
+    """Return whether the source epochs of a checkpoint equal the stored ones."""
     return epochs_as(StoredEpoch, wanted) == tuple(stored)

@@ -68,7 +68,8 @@ def span_of(data: memoryview, offset: Offset) -> BatchSpan:
 
 
 class FetchedFrame:
-    """A response of the source.  It takes memory until the last of its pieces is committed or dropped."""
+    """A Fetch response from the source. It occupies memory until the last `CopyPiece` cut from it is committed or
+    dropped."""
 
     __slots__ = ("pieces", "size")
 
@@ -78,7 +79,7 @@ class FetchedFrame:
 
 
 class CopyPiece(NamedTuple):
-    """Whole batches that lead from the offset `first` to `after`."""
+    """A run of whole fetched batches that advances the copy from the offset `first` to the offset `after`."""
 
     first: Offset
     after: Offset
@@ -87,7 +88,7 @@ class CopyPiece(NamedTuple):
 
 
 class TopicCopy:
-    """A topic that this mirror writes.  `problem` stops all its partitions."""
+    """The state of a topic that this mirror copies. While `problem` is set, none of its partitions is copied."""
 
     def __init__(self, name: str, generation: int, source_id: TopicId) -> None:
         self.name = name
@@ -219,7 +220,7 @@ class PartitionCopy:
         return taken
 
     def abandon(self) -> list[CopyPiece]:
-        """Stop running.  Returns the pieces that are given up."""
+        """Stop copying the partition. Returns the in-flight and waiting pieces, which are discarded."""
         pieces = [*self.in_flight, *self.waiting]
         self.in_flight.clear()
         self.waiting.clear()

@@ -21,7 +21,8 @@ from odradek.core.wire.fetch import (
 )
 
 BY_NAME = 12
-"""The last version of Fetch with names of topics.  Later ones cannot read a topic that was made anew."""
+"""The last version of Fetch that identifies topics by name. Later versions use topic ids, and so cannot read a topic
+that was recreated."""
 
 WAIT_MS = 500
 BEGIN, EPOCH_MAX = 0, 2**31 - 1

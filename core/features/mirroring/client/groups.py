@@ -77,7 +77,8 @@ class SeenGroup(NamedTuple):
 
 
 class GroupSurvey(NamedTuple):
-    """The groups of one cluster.  `failures` says why a group, or a broker's list, is missing."""
+    """The groups found in one cluster. `failures` explains each group, or broker's list of groups, that could not be
+    read."""
 
     groups: dict[str, SeenGroup]
     failures: list[str]

@@ -149,7 +149,7 @@ class ScriptMachine:
         self.on_response(request, NoResponse(why, unsupported), now)
 
     def send(self, request: ScriptRequest, then: Callable[[ScriptRequest, Any], None]) -> None:
-        """Send a request outside of a script."""
+        """Send a request that belongs to no script. The callback `then` receives the request and its outcome."""
         self._callbacks[request] = then
         self._out.append(request)
 
@@ -164,7 +164,7 @@ class ScriptMachine:
         self._pauses[running] = self.now.mono
 
     def shorten_pause(self, key: Hashable, within_ms: int) -> None:
-        """Shorten the pause of a script, if it is in one."""
+        """Wake the script `key` within `within_ms` at the latest, if it is paused."""
         running = self._scripts.get(key)
         if running in self._pauses:
             self._pauses[running] = min(self._pauses[running], self.now.mono + within_ms * MS)

@@ -87,12 +87,14 @@ def tiering(source: TopicValues) -> dict[str, str]:
 
 
 def left_out(source: TopicValues) -> list[str]:
-    """The settings of the topic itself that its copy does not get."""
+    """Return the names of the source topic's own settings that are not copied to the mirrored topic, apart from
+    replication throttles."""
     return [name for name in source.own if not _copied(name) and "throttled" not in name]
 
 
 def read_values(cluster: SeenCluster, lane: str, names: Sequence[str]) -> Script[dict[str, TopicValues | str]]:
-    """The settings of each topic, or why they cannot be read."""
+    """Read the settings of the topics with DescribeConfigs. Returns for each topic its settings, or a message that
+    explains why they cannot be read."""
     by_topic: dict[str, TopicValues | str] = dict.fromkeys(names, "the response does not name it")
     for some in batched(names, TOPICS_AT_ONCE):
         resources = [

@@ -21,7 +21,7 @@ TOPICS, JOINS = "topics", "joins"
 """Keys of scripts."""
 
 SETTINGS_EVERY = 6
-"""The settings of a topic are compared once in so many intervals."""
+"""The number of intervals between two comparisons of a topic's settings at the source and the target."""
 
 SETTINGS_AGE_MS_MIN = 10_000
 NOTICES_MAX = 1000
@@ -57,14 +57,15 @@ class MirrorPlan(NamedTuple):
 
 
 class MirrorNotice(NamedTuple):
-    """A sentence for the user."""
+    """A message or warning that the mirror shows to the user."""
 
     text: str
     warning: bool = False
 
 
 class TargetQueue:
-    """The copies with something for one leader of the target, and how many appends are in flight there."""
+    """The partitions that have something to send to one leader of the target cluster, and the number of appends in
+    flight to that leader."""
 
     def __init__(self) -> None:
         self.due: dict[PartitionCopy, None] = {}
@@ -106,7 +107,7 @@ class MirrorState(ScriptMachine):
         self.notices.extend(MirrorNotice(text, True) for text in self._warnings[subject] if text not in before)
 
     def problem_of(self, copy: PartitionCopy) -> str:
-        """Why a copy stands still; empty if it does not, or only for a moment."""
+        """Return why the copying of a partition is stalled, or "" if it is not stalled or only briefly."""
         lasting = copy.halted or self.now.mono - copy.problem_since >= TRANSIENT_MS * MS
         if copy.running and copy.start > copy.source_start >= 0:
             missing = f"the copy lacks the offsets {copy.source_start} to {copy.start - 1}, which the source has"
@@ -119,7 +120,8 @@ class MirrorState(ScriptMachine):
         return topic.settings_at is not None and self.now.mono - topic.settings_at <= age_ms_max * MS
 
     def current_ms(self, copy: PartitionCopy) -> int:
-        """The last time at which the source had nothing that the copy lacks now."""
+        """Return the latest time up to which the copy is known to be complete: it has every record that the source had
+        at that time."""
         if copy.running:
             copy.confirm(self.feeds[copy.source_node].last_successful_sent_ms)
         return copy.current_ms

@@ -58,7 +58,8 @@ def describe_at(target: SeenCluster, lane: str, node: int | None = None) -> Scri
 
 
 def mismatch(source: SeenCluster, name: str, cluster_id: str, topic_id: TopicId) -> str:
-    """Why the topic of this name at the source is not the one that was copied; empty if it is."""
+    """Return a message that explains why the source's topic of this name is not the topic that was copied, or "" if it
+    is the same topic."""
     if source.id != cluster_id:
         return f"it is a copy from cluster {cluster_id}, and the source is cluster {source.id}"
     if name not in source.topics:
@@ -190,7 +191,8 @@ class TopicFollower:
         return [name for name in (*missing, *left) if self._chosen(name) and name not in self._gone]
 
     def _compare(self, described: Described) -> None:
-        """Stop the copies whose source has changed, and those that have another leader."""
+        """Stop copying the partitions whose source topic has changed, or whose leader has changed at the source or the
+        target."""
         state = self._state
         for name, topic in state.topics.items():
             topic.problem = mismatch(state.source, name, state.source.id, topic.source_id)

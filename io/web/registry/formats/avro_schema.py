@@ -17,7 +17,7 @@ from odradek.io.web.registry.source import Imports, tags_in
 NAME, ASCII_NAME = (re.compile(r"[^\W\d]\w*", flags) for flags in (re.UNICODE, re.ASCII))
 DECIMAL = re.compile(r"[-+]?(\d{1,99}\.?\d{0,99}|\.\d{1,99})([eE][-+]?\d{1,2})?", re.ASCII)
 RESERVED = ("doc", "fields", "items", "name", "namespace", "size", "symbols", "values", "type", "aliases")
-"""Java drops these attributes from a type that has no use for them."""
+"""The attributes that Avro's Java library drops from a type that does not use them."""
 
 FIXED_BYTES_MAX = 2**31 - 9
 STRING_OR_COMMENT = re.compile(r'("(?:[^"\\]|\\.)*+"?)|//[^\n]*|/\*.*?(?:\*/|\Z)', re.DOTALL)
@@ -160,7 +160,8 @@ class AvroWriter:
 
 
 def _without_comments(text: str) -> str:
-    """Avro's Java library accepts comments, so files have them."""
+    """Remove the comments from the text of a schema, and keep its line breaks. Schema files have comments because
+    Avro's Java library accepts them."""
     spend(text.count('"') // 4 + text.count("/") // 2 if "/" in text else 0)
     return (
         STRING_OR_COMMENT.sub(lambda found: found[1] or " " + "\n" * found[0].count("\n"), text)
@@ -198,7 +199,8 @@ def _check_names(named: AvroType, strict: bool) -> None:
 
 
 def _default(field: AvroField) -> Any:
-    """Java reads a string as a number where the type of the field itself is float or double."""
+    """Return the default value of a field. As in Avro's Java library, a string is read as a number if the field's own
+    type is float or double."""
     value = field.json["default"]
     spelled = field.type.kind in ("float", "double") and isinstance(value, str) and DECIMAL.fullmatch(value)
     return float(value) if spelled else value

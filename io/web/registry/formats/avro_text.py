@@ -37,7 +37,7 @@ TextReader = Callable[[bytes, int], bytes | None]
 
 
 class _Unusual(ValueError):
-    """The schema or the data is left to `avro_values`."""
+    """The fast path cannot handle this schema or data, so `avro_values` must decode it."""
 
 
 def text_reader(declared: AvroType, fit_columns: bool = False) -> TextReader | None:

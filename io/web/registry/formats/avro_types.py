@@ -124,7 +124,8 @@ class Declarations:
 
 
 def _same(first: Document, second: Document) -> bool:
-    """A declaration may be repeated, as files that were pasted together do."""
+    """Return whether two declarations are equal except for name, namespace and doc. An equal declaration may be
+    repeated, as happens when files are pasted together."""
     texts = [write_json(json | dict.fromkeys(("name", "namespace", "doc")), sort=True) for json in (first, second)]
     return texts[0] == texts[1]
 

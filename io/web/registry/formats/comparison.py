@@ -47,7 +47,7 @@ class Steps:
         self._left = STEPS_MAX
 
     def take(self, count: int = 1) -> None:
-        """Raises `InvalidSchema` when none are left."""
+        """Spend `count` steps of the check's limit on work. Raises `InvalidSchema` if the limit is exceeded."""
         spend(count)
         self._left -= count
         if self._left < 0:

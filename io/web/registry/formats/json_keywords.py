@@ -116,7 +116,7 @@ FORMS = {
     **dict.fromkeys((2019, 2020), COMMON | FROM_6 | FROM_7 | FROM_2019),
 }
 BESIDE_REF = ("$ref", "$id", "id", "title", "description", "readOnly", "writeOnly")
-"""Until draft 7, other keywords beside a `$ref` are not read."""
+"""The keywords that are read in an object that has a `$ref`. Until draft 7, all others are ignored there."""
 
 
 def check_keywords(root: Any, documents: Documents) -> None:

@@ -16,7 +16,7 @@ FLAWS = ("missing ]", "missing )", "unexpected )", "no argument for repetition o
 
 
 def compiled(pattern: str) -> Any:
-    """None if RE2 cannot run it, as with a look-ahead."""
+    """Compile a pattern with RE2. Returns None if RE2 cannot run it, for example because it has a look-ahead."""
     try:
         return _compile(pattern, PROGRAM_BYTES_MAX)
     except re2.error:
@@ -24,7 +24,7 @@ def compiled(pattern: str) -> Any:
 
 
 def flaw_of(pattern: str) -> str:
-    """Why it is not a regular expression; empty if it may be one."""
+    """Return the reason why the pattern is not a valid regular expression, or "" if it may be valid."""
     try:
         _compile(pattern, 1000)  # Too little for a program: it is only parsed.
     except re2.error as error:

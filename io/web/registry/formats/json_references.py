@@ -125,7 +125,8 @@ def _joined(base: str, address: str) -> str:
 
 
 def _pointed_at(document: Any, pointer: str) -> Any:
-    """As in Confluent's registry, `$defs` at the top also has what `definitions` has."""
+    """Return the value that a JSON pointer names in the document, or None. As in Confluent's registry, a pointer that
+    begins with `$defs` is also looked up in `definitions`."""
     steps = [step.replace("~1", "/").replace("~0", "~") for step in pointer.split("/")[1:]]
     for first in (steps[0], "definitions") if steps[0] == "$defs" else steps[:1]:
         with suppress(LookupError, TypeError, ValueError):

@@ -113,7 +113,8 @@ class JsonRules:
                 yield from _below(writer, n, self._any(rows[n], lacking) or [lacking])
 
     def _unmatched(self, rows: list[list[tuple[Shape, Shape]]]) -> list[int]:
-        """The rows that are left when as many as possible get a compatible column of their own (Kuhn's algorithm)."""
+        """Match as many rows as possible to distinct compatible columns (Kuhn's algorithm), and return the indexes of
+        the rows without a match. Each cell of `rows` is a pair of shapes to compare."""
         owners: dict[int, int] = {}
 
         def place(row: int, tried: set[int]) -> bool:
@@ -167,7 +168,8 @@ class JsonRules:
         return NOTHING if unstated and shape.json.get("patternProperties") else rest  # Confluent's counts it as closed.
 
     def _matches(self, pattern: str, name: str) -> bool:
-        """A pattern that RE2 does not have, such as one with a look-ahead, matches nothing."""
+        """Return whether the pattern matches a property's name. A pattern that RE2 cannot run, such as one with a
+        look-ahead, matches nothing."""
         if pattern not in self._patterns:
             self.compare.steps.take(PATTERN_STEPS)
             self._patterns[pattern] = compiled(pattern)
@@ -227,7 +229,8 @@ def _constant(word: str) -> str:
 
 
 def _narrowing(word: str, wanted: Any, given: Any) -> str:
-    """The name of a narrower limit in Confluent's registry."""
+    """Return the name that Confluent's registry gives to the finding that the limit of the keyword `word` was
+    narrowed."""
     if given is False:
         change = "ADDED"
     elif word in ("pattern", "multipleOf"):
@@ -238,7 +241,8 @@ def _narrowing(word: str, wanted: Any, given: Any) -> str:
 
 
 def _implied(word: str, wanted: Any, given: Any) -> bool:
-    """Whether each value that keeps the limit `given` also keeps `wanted`."""
+    """Return whether every value that satisfies the limit `given` of the keyword `word` also satisfies the limit
+    `wanted`."""
     if word == "multipleOf":
         return Fraction(str(given)) % Fraction(str(wanted)) == 0
     if word in ("pattern", "uniqueItems"):
@@ -256,7 +260,8 @@ def _values(shape: Shape) -> set[str]:
 
 
 def _below(shape: Shape, n: int, findings: list[Finding]) -> list[Finding]:
-    """The path names a branch only if the text has it as a schema of its own."""
+    """Prefix the paths of the findings with branch `n` of the shape. The prefix is added only if the schema's text has
+    that branch as a subschema of its own."""
     step = f"/{shape.kind}/{n}" if shape.kind in shape.json and shape.parts[n].json is not shape.json else ""
     return [finding._replace(path=step + finding.path) for finding in findings]
 

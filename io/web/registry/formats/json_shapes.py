@@ -24,7 +24,8 @@ TYPE_WORDS = {
     "number": ("minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf"),
     "string": ("minLength", "maxLength", "pattern", "format"),
 }
-"""A schema without `type` has the types whose keywords it uses."""
+"""The keywords that apply to each JSON type. A schema without `type` is taken to have the types whose keywords it
+uses."""
 
 
 @define(eq=False, repr=False)

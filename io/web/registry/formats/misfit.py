@@ -9,11 +9,12 @@ from odradek.io.web.registry.errors import brief
 from odradek.io.web.registry.jsontext import write_json
 
 Path = tuple[str | int, ...]
-"""Names of fields and positions in arrays, from the outermost."""
+"""The location of a part of a value: field names and array indexes, from the outermost inwards."""
 
 
 class Misfit(Exception):
-    """`path` is empty for the whole value."""
+    """A value does not fit its schema. `path` locates the wrong part, and is empty if that is the whole value; `why`
+    gives the reason."""
 
     def __init__(self, path: Path, why: str) -> None:
         super().__init__(path, why)
@@ -26,7 +27,7 @@ class Misfit(Exception):
 
 
 def quoted(value: Any) -> str:
-    """A value for a message."""
+    """Return a short description of a value for an error message."""
     if isinstance(value, dict | list):
         return "an object" if isinstance(value, dict) else "an array"
     return brief(write_json(value[:50] if isinstance(value, str) else value), 40)

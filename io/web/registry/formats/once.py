@@ -11,7 +11,7 @@ T = TypeVar("T")
 
 
 class once(Generic[T]):
-    """A decorator for a method without arguments."""
+    """A decorator that turns a method without arguments into a property that is computed at its first use."""
 
     def __init__(self, method: Callable[[Any], T]) -> None:
         self._method = method

@@ -37,7 +37,7 @@ class Parsed(Protocol):
         `validateNewSchemas`, and `fields` is `validateFields`."""
 
     def normalized(self) -> str:
-        """The text that is stored with `normalize`."""
+        """Return the text that is stored when a request has the parameter `normalize`."""
 
     def identity(self, normalize: bool = False) -> str:
         """A text that is equal for two spellings of one schema."""
@@ -55,10 +55,11 @@ class Parsed(Protocol):
         """The tags that are written in the schema, each as (location, tag). Rules select fields by these tags."""
 
     def top_fields(self) -> set[str]:
-        """The names of the fields of its outermost types."""
+        """Return the names of the fields of the schema's outermost types."""
 
     def formatted(self, name: str) -> str | None:
-        """The text for the parameter `format`; None if there is no such format."""
+        """Return the schema in the format `name`, which is the value of a request's parameter `format`; None if there
+        is no such format."""
 
     def findings(self, writer: Any, sides: Sides, lenient: bool) -> list[Finding]:
         """Why this schema cannot read all that `writer`, a schema of the same class, can write."""

@@ -27,7 +27,8 @@ CHILDREN = {
 
 
 def elements(file: FileDescriptorProto) -> Iterator[tuple[str, Any]]:
-    """The file and all that it declares, each with the full name of its scope: empty, or beginning with a dot."""
+    """Yield the file and every element that it declares, each with the full name of its scope. That name is empty or
+    begins with a dot."""
     waiting: list[tuple[str, Any]] = [(bounded_name(f".{file.package}").rstrip("."), file)]
     for scope, element in waiting:
         spend(1 + len(scope) // 100)
@@ -97,7 +98,8 @@ def write_options(file: FileDescriptorProto, pool: Any) -> None:
 
 
 def without_written(file: FileDescriptorProto) -> FileDescriptorProto:
-    """A copy that has only the options that are set."""
+    """Return a copy of the descriptor without the options in their written form (`uninterpreted_option`). Options that
+    were converted to fields remain."""
     copy = FileDescriptorProto()
     copy.CopyFrom(file)
     for _, element in elements(copy):

@@ -291,7 +291,7 @@ class ProtoParser:
         return str(self._tokens.integer(-(10**31), 10**31)) if INTEGER.fullmatch(self._tokens.next) else self._value()
 
     def _value(self) -> str:
-        """A constant, or a message in the text format, on one line."""
+        """Consume a constant, or a message in Protobuf's text format, and return its text on one line."""
         tokens = self._tokens
         if not re.match(r"""[-+]?[\w.]|["'{\[]""", tokens.next):
             tokens.lacks("a value")
@@ -313,7 +313,7 @@ def _set_type(field: Field, kind: str) -> None:
 
 
 def _add_synthetic_oneofs(message: DescriptorProto) -> None:
-    """A descriptor has each `optional` field of proto3 in a oneof of its own."""
+    """Put each `optional` field of a proto3 message into a oneof of its own, as descriptors require."""
     taken = {field.name for field in message.field} | {oneof.name for oneof in message.oneof_decl}
     for field in message.field:
         if field.proto3_optional:

@@ -76,7 +76,7 @@ class InnerMessages:
         return messages
 
     def rest(self) -> list[DescriptorProto]:
-        """The messages that were not taken."""
+        """Return the nested messages, other than groups, that `before` has not returned."""
         return [message for message in self._waiting if message.name not in self._groups]
 
 
@@ -232,7 +232,8 @@ def _spaced(*sections: Lines) -> Lines:
 
 
 def block(head: str, *sections: Lines) -> Lines:
-    """Empty lines of inner blocks are indented too, as in the text that Confluent's registry hashes."""
+    """Return the lines of a block in braces, with its sections indented. Empty lines of inner blocks are indented too,
+    as in the text that Confluent's registry hashes."""
     lines = _spaced(*(["  " + line.replace("\n", "\n  ") for line in section] for section in sections))
     spend(4 + sum(map(len, lines)) // 100)
     return [f"{head} {{", *lines, "}"] if lines else [f"{head} {{}}"]

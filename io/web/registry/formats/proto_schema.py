@@ -111,7 +111,8 @@ class ProtoSchema:
         return ProtoPrinter(self._uniform, sort=normalize).text()
 
     def former_text(self, normalize: bool) -> str:
-        """The text that earlier releases stored for it, unless a message is declared before a map."""
+        """Return the text that earlier releases stored for this schema. The result does not reproduce that text if a
+        message is declared before a map."""
         file = self._uniform if normalize else parse_proto(self.text)
         for _, element in () if normalize else elements(file):
             if isinstance(element, DescriptorProto) and element.options.map_entry:
@@ -161,7 +162,8 @@ class ProtoSchema:
             raise InvalidSchema(self._flaws[0] + cause)
 
     def message_class(self, path: list[int]) -> Any:
-        """The class of the message at these positions, from the outermost.  Raises LookupError and `InvalidSchema`."""
+        """Return the class of the message that `path` selects: the index of a top-level message, then the indexes of
+        nested ones. Raises LookupError and `InvalidSchema`."""
         file, named = self._file, {imported.name: imported for imported in self._imported}
         while not file.message_type and len(file.public_dependency) == 1:  # The file only passes on another.
             file = named.pop(file.dependency[file.public_dependency[0]])
@@ -192,7 +194,8 @@ class ProtoSchema:
         return pool
 
     def _loadable(self, file: FileDescriptorProto) -> FileDescriptorProto:
-        """A copy for a runtime: without written options, and without imports that no reference has."""
+        """Return a copy of the descriptor that the Protobuf runtime can load: without options in their written form,
+        and without the imports that no reference provides."""
         copy = without_written(file)
         if file.syntax == "proto3":
             _put_zero_first(copy)
@@ -272,7 +275,8 @@ class ProtoSchema:
         set_options(file, DescriptorPool())
 
     def _import_references(self, file: FileDescriptorProto) -> None:
-        """Confluent's registry finds a type in any reference.  The descriptor gets the imports that the text lacks."""
+        """Add an import to the descriptor for each reference that the text does not import. Confluent's registry finds
+        a type in any reference, imported or not."""
         self._unimported = [name for name in self._texts if name not in self._seen]
         file.dependency.extend(self._unimported)
         self._import(file)
@@ -327,7 +331,8 @@ def _pairs(file: FileDescriptorProto) -> int:
 
 
 def _check_unique(where: str, members: Any, aliases: bool = False) -> None:
-    """No runtime can load a message that has a number or a name twice."""
+    """Raise `InvalidSchema` if two members have the same name, or the same number unless `aliases` allows that. No
+    Protobuf runtime can load such a message."""
     named: dict[int, str] = {}
     names = set()
     for member in members:

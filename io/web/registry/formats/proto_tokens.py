@@ -46,23 +46,23 @@ class Tokens:
         return taken
 
     def skip(self, token: str) -> bool:
-        """Take the next token if it is this one."""
+        """Consume the next token if it equals `token`, and return whether it did."""
         return self.next == token and bool(self.take())
 
     def expect(self, *tokens: str) -> None:
-        """Take these tokens."""
+        """Consume these tokens in order, and fail if the text has another."""
         for token in tokens:
             if not self.skip(token):
                 self.lacks(f"'{token}'")
 
     def name(self) -> str:
-        """A name without dots."""
+        """Consume and return a name without dots."""
         if not NAME.fullmatch(self.next) or len(self.next) > NAME_CHARS_MAX:
             self.lacks("a name")
         return self.take()
 
     def dotted(self) -> str:
-        """The name of a type or a package."""
+        """Consume and return the name of a type or a package, which may have dots."""
         if self.next != "." and not DOTTED.fullmatch(self.next.removesuffix(".")):
             self.lacks("a name")
         name = self.take()
@@ -73,7 +73,7 @@ class Tokens:
         return name
 
     def integer(self, low: int, high: int) -> int:
-        """A decimal, octal or hexadecimal number in a range."""
+        """Consume and return a decimal, octal or hexadecimal number from `low` to `high`."""
         literal = INTEGER.fullmatch(self.next)
         if literal is None or not low <= (number := int(self.next, 8 if literal[2] else 0)) <= high:
             self.lacks(f"a number from {low} to {high}")
@@ -84,7 +84,7 @@ class Tokens:
         return self.next.startswith(('"', "'"))
 
     def data(self) -> bytes:
-        """The bytes of one or more adjacent strings."""
+        """Consume one or more adjacent string literals, and return their joined bytes."""
         if not self.at_string():
             self.lacks("a string")
         parts = []

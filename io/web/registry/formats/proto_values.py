@@ -133,7 +133,8 @@ class Wire:
             self._charge_packed(sized.get(1, (0, 0)), sized.get(2, (0, 0)), path)
 
     def _charge_packed(self, url: tuple[int, int], value: tuple[int, int], path: tuple[str, ...]) -> None:
-        """An `Any` is read once more, as the type that it names."""
+        """Charge the budget for the content of an `Any`, which is read a second time as the type that its URL names. If
+        that type is not in the schema, a `Loss` is recorded instead."""
         text = self._data[slice(*url)].decode()
         spend((value[1] - value[0]) // 100)
         if (packed := packed_type(self._pool, text)) is None:

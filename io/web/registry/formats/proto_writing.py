@@ -29,7 +29,7 @@ Positions = tuple[int, ...]
 FIRST = (0,)
 TYPE = "@type"
 STEP = re.compile(r"Failed to parse (\w+) field: ")
-"""The runtime begins its error with this, once for each enclosing field."""
+"""Matches the prefix that the Protobuf runtime puts before an error message, once for each enclosing field."""
 
 
 class MessageTypes:

@@ -32,13 +32,13 @@ class Content(NamedTuple):
     rules: Document | None = None
 
     def fields(self) -> Document:
-        """Its fields in a response or a record."""
+        """Return the JSON fields that represent this content in a response or a record."""
         source_fields = self.source.fields()
         extras = {"metadata": self.metadata, "ruleSet": self.rules, "schema": source_fields.pop("schema", "")}
         return source_fields | {name: value for name, value in extras.items() if value is not None}
 
     def digest(self) -> bytes:
-        """The 16 bytes of its guid."""
+        """Return the MD5 digest of the content, which is the 16 bytes of the schema's guid."""
         md5 = hashlib.md5(self.source.text.encode(errors="replace"), usedforsecurity=False)
         for name, subject, version in self.source.references:
             md5.update((name + subject).encode(errors="replace") + version.to_bytes(4, "big", signed=True))
@@ -48,7 +48,7 @@ class Content(NamedTuple):
         return md5.digest()
 
     def property(self, name: str) -> str | None:
-        """A property of its metadata."""
+        """Return the property `name` of the schema's metadata, or None if it is absent."""
         value: str | None = (self.metadata or {}).get("properties", {}).get(name)
         return value
 

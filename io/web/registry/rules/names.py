@@ -15,7 +15,7 @@ CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 
 
 def split(subject: str, context: str = DEFAULT) -> tuple[str, str]:
-    """(context, name).  A subject without a prefix is in `context`."""
+    """Split a subject into (context, name). A subject without a context prefix is in `context`."""
     if not subject.startswith(":."):
         return context, subject
     context, _, name = subject[1:].partition(":")
@@ -32,7 +32,8 @@ def context_named(text: str) -> str:
 
 
 def qualified(subject: str, context: str = DEFAULT) -> str:
-    """The subject as it is stored."""
+    """Return the subject in the form in which it is stored: with the prefix of its context, which is normally left out
+    for the default context."""
     context, name = split(subject, context)
     return name if context == DEFAULT and not name.startswith(":.") else f":{context}:{name}"
 

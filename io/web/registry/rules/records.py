@@ -55,19 +55,19 @@ class Stored(NamedTuple):
     """Set in a topic with `State.protoc_order`, on the schemas to which that order does not apply."""
 
     def fields(self) -> Document:
-        """The schema object of the API."""
+        """Return this version as the JSON object by which the API describes a schema."""
         guid = str(UUID(bytes=self.content.digest()))
         head = {"subject": self.subject, "version": self.version, "id": self.id, "guid": guid}
         return head | self.content.fields() | filled({"ts": self.timestamp_ms, "deleted": self.deleted})
 
 
 def key_of(keytype: str, **fields: object) -> bytes:
-    """A key, as Confluent's registry spells it."""
+    """Encode the key of a record exactly as Confluent's registry does."""
     return encoded({"keytype": keytype, **filled(fields), "magic": int(keytype == "SCHEMA")})
 
 
 def encoded(document: object) -> bytes:
-    """Compact JSON.  Half a surrogate pair stays an escape."""
+    """Encode a document as compact JSON. An unpaired surrogate is written as an escape."""
     return ENCODER.encode(document).encode(errors="backslashreplace")
 
 

@@ -150,7 +150,8 @@ def _admitted(call: Call, candidate: Candidate, registration: Registration, vers
 
 
 def _imported(call: Call, candidate: Candidate, stored: Stored) -> Stored:
-    """An imported text is stored as it is, so that it keeps its guid; a descriptor in base64 becomes a file."""
+    """Return the version to store for a schema that is imported with its id. The text is stored unchanged, so that it
+    keeps its guid; a descriptor in base64 is converted to a .proto file."""
     content, text = candidate.given, stored.content.source.text
     if "{" in text or '"' in text:
         content = content._replace(source=content.source._replace(text=text))
@@ -166,10 +167,17 @@ def _imported(call: Call, candidate: Candidate, stored: Stored) -> Stored:
 
 
 def _twins_removal(state: State, stored: Stored) -> list[Entry]:
-    """A soft-deleted version is erased when its id returns to the subject, unless a reference names it."""
-    twins = [one for one in state.versions(stored.subject, deleted=True) if one.deleted and one.id == stored.id]
-    gone = [one for one in twins if one.version < stored.version and not state.referring_to(one)]
-    return [entry for one in gone for entry in state.removal("SCHEMA", subject=one.subject, version=one.version)]
+    """Return the records that permanently delete the subject's earlier soft-deleted versions with the same id as
+    `stored`. A version that a reference names is kept."""
+    twins = [
+        version
+        for version in state.versions(stored.subject, deleted=True)
+        if version.deleted and version.id == stored.id
+    ]
+    gone = [version for version in twins if version.version < stored.version and not state.referring_to(version)]
+    return [
+        entry for version in gone for entry in state.removal("SCHEMA", subject=version.subject, version=version.version)
+    ]
 
 
 def _given(call: Call) -> Content:

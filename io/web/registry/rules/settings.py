@@ -91,5 +91,6 @@ def _own_config(call: Call) -> Document:
 
 
 def _lacks(call: Call, table: Container[str]) -> bool:
-    """The registry and all contexts together have defaults in place of settings."""
+    """Return whether the request's subject or context has no entry in `table`. That is never so for the whole registry
+    or for all contexts together, which fall back to defaults."""
     return call.scope not in table and call.scope not in ("", ALL_CONTEXTS)
