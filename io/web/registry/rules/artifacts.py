@@ -6,7 +6,6 @@ context counts its own ids.
 """
 
 import hashlib
-from http import HTTPStatus
 from typing import NamedTuple
 
 from odradek.io.web.registry.errors import Code, RegistryError, brief
@@ -26,6 +25,18 @@ EXCEPTIONS: dict[int, tuple[int, str]] = {
     Code.NOT_PERMITTED: (409, "ConflictException"),
 }
 """The HTTP status and the name that Apicurio's clients expect for an error code."""
+
+STATUS_EXCEPTIONS: dict[int, str] = {
+    400: "BadRequestException",
+    401: "UnauthorizedException",
+    403: "ForbiddenException",
+    404: "NotFoundException",
+    405: "MethodNotAllowedException",
+    409: "ConflictException",
+    500: "InternalServerErrorException",
+    503: "ServiceUnavailableException",
+}
+"""The name of the exception for any other error, by its HTTP status."""
 
 
 class Artifact(NamedTuple):
@@ -75,7 +86,7 @@ def problem_details(error: RegistryError) -> Document:
     """Return an error in Apicurio's form (RFC 9457). The extra field `error_code` is that of the other API; an instance
     that forwarded the request needs it."""
     status = 400 if error.status == 422 else error.status
-    status, name = EXCEPTIONS.get(error.code, (status, HTTPStatus(status).phrase.replace(" ", "") + "Exception"))
+    status, name = EXCEPTIONS.get(error.code, (status, STATUS_EXCEPTIONS.get(status, "RegistryException")))
     problem: Document = {"status": status, "name": name, "title": str(error), "detail": f"{name}: {error}"}
     if error.code == Code.INCOMPATIBLE:
         problem["causes"] = [{"description": str(error), "context": "/"}]
