@@ -9,6 +9,7 @@ The exit code is 1 if a seed fails or does not repeat.
 import argparse
 import json
 import os
+import subprocess
 import sys
 import tempfile
 import time
@@ -31,13 +32,15 @@ async def billing(world):
     assert set(ledger) == set(range(RECORDS))
 
 
-def order_scenario(folder: str):
-    """Save the files of the manual's page in a folder, and return its scenario without any bug."""
-    for block in blocks(ORDER_SERVICE.read_text("utf-8")):
-        if block.file:
-            Path(folder, block.file).write_text(block.text, "utf-8")
-    sys.path.insert(0, folder)
-    return partial(import_module("test_orders").scenario, "")
+def run_with_order_service() -> int:
+    """Save the files of the manual's page in a folder, and run this bench again in a process that can import them."""
+    with tempfile.TemporaryDirectory() as folder:
+        for block in blocks(ORDER_SERVICE.read_text("utf-8")):
+            if block.file:
+                Path(folder, block.file).write_text(block.text, "utf-8")
+        path = os.pathsep.join(filter(None, [folder, os.environ.get("PYTHONPATH")]))
+        command = [sys.executable, "-m", "tests.bench.scenarios", "--saved", *sys.argv[1:]]
+        return subprocess.call(command, cwd=ROOT, env=os.environ | {"PYTHONPATH": path})
 
 
 def measure(scenario, seeds: range, repeat: bool) -> dict:
@@ -63,15 +66,17 @@ def main() -> int:
     parser.add_argument("--seeds", type=int, default=50)
     parser.add_argument("--repeat", action="store_true", help="check that each seed repeats in another process")
     parser.add_argument("--only", choices=("billing", "orders"))
+    parser.add_argument("--saved", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
+    if not options.saved:
+        return run_with_order_service()
 
     all_repeat = True
-    with tempfile.TemporaryDirectory() as folder:
-        for name in [options.only] if options.only else ["billing", "orders"]:
-            scenario = billing if name == "billing" else order_scenario(folder)
-            figures = measure(scenario, range(options.seeds), options.repeat)
-            print(json.dumps({"scenario": name, "postgres": name == "orders", **figures}), flush=True)
-            all_repeat &= figures.get("repeated", options.seeds) == options.seeds
+    for name in [options.only] if options.only else ["billing", "orders"]:
+        scenario = billing if name == "billing" else partial(import_module("test_orders").scenario, "")
+        figures = measure(scenario, range(options.seeds), options.repeat)
+        print(json.dumps({"scenario": name, "postgres": name == "orders", **figures}), flush=True)
+        all_repeat &= figures.get("repeated", options.seeds) == options.seeds
     return 0 if all_repeat else 1
 
 
