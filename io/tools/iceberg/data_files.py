@@ -78,7 +78,7 @@ def upload(path: Path, target: OutputFile, columns: Columns) -> DataFile:
         copyfileobj(source, stream, COPY_BYTES)
     footer = pq.read_metadata(path)
     row_groups = [footer.row_group(index) for index in range(footer.num_row_groups)]
-    metrics: dict[str, dict[int, Any]] = {
+    metrics: dict[str, Any] = {
         name: {} for name in ("value_counts", "null_value_counts", "lower_bounds", "upper_bounds")
     }
     position = 0

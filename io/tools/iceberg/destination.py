@@ -34,6 +34,8 @@ SOURCE = "odradek.source"
 OFFSETS = "odradek.offsets"
 """The next offset of each partition. It is in the summary of each snapshot, so that it follows a rollback, and in the
 table's properties, which remain when other writers have let these snapshots expire."""
+LAST_ADDED_SCHEMA = -1
+"""In a commit, this id stands for the schema that the commit adds."""
 CONFIGURATION_HINT = "pyiceberg reads it from .pyiceberg.yaml, or from variables such as PYICEBERG_CATALOG__{}__URI"
 
 
@@ -154,9 +156,11 @@ class Destination:
         metadata = self._table.metadata
         return (
             update.AssertTableUUID(uuid=metadata.table_uuid),
-            update.AssertRefSnapshotId(ref=MAIN_BRANCH, snapshot_id=metadata.current_snapshot_id),
-            update.AssertCurrentSchemaId(current_schema_id=metadata.current_schema_id),
-            update.AssertLastAssignedFieldId(last_assigned_field_id=metadata.last_column_id),
+            update.AssertRefSnapshotId.model_validate(
+                {"ref": MAIN_BRANCH, "snapshot-id": metadata.current_snapshot_id}
+            ),
+            update.AssertCurrentSchemaId.model_validate({"current-schema-id": metadata.current_schema_id}),
+            update.AssertLastAssignedFieldId.model_validate({"last-assigned-field-id": metadata.last_column_id}),
         )
 
     def _updates(
@@ -165,7 +169,8 @@ class Destination:
         metadata = self._table.metadata
         updates: list[update.TableUpdate] = []
         if columns.schema.schema_id != metadata.current_schema_id:
-            updates += [update.AddSchemaUpdate(schema=columns.schema), update.SetCurrentSchemaUpdate(schema_id=-1)]
+            updates.append(update.AddSchemaUpdate(schema=columns.schema))
+            updates.append(update.SetCurrentSchemaUpdate.model_validate({"schema-id": LAST_ADDED_SCHEMA}))
         main = metadata.refs.get(MAIN_BRANCH)
         retention = {} if main is None else main.model_dump(exclude={"snapshot_id", "snapshot_ref_type"})
         branch = {"ref-name": MAIN_BRANCH, "type": SnapshotRefType.BRANCH, "snapshot-id": snapshot.snapshot_id}
@@ -177,7 +182,8 @@ class Destination:
             update.SetPropertiesUpdate(updates=properties),
         ]
         if expired:
-            updates.append(update.RemoveSnapshotsUpdate(snapshot_ids=[old.snapshot_id for old in expired]))
+            ids = [old.snapshot_id for old in expired]
+            updates.append(update.RemoveSnapshotsUpdate.model_validate({"snapshot-ids": ids}))
         return tuple(updates)
 
     def _load_or_create(self) -> Table:
