@@ -163,7 +163,8 @@ def _close(reference: "weakref.ref[_Connection]") -> None:
 @cache
 def _calculator() -> sqlite3.Connection:
     """A connection that has SQLite's own functions."""
-    return _real_connect(":memory:", check_same_thread=False)
+    connection: sqlite3.Connection = _real_connect(":memory:", check_same_thread=False)
+    return connection
 
 
 def _at_simulated_time(name: str, *arguments: Any) -> Any:

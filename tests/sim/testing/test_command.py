@@ -36,6 +36,7 @@ def files(tmp_path, monkeypatch):
     (tmp_path / "constant").write_text("tea\n")
 
 
+@pytest.mark.extended
 def test_a_loss_is_found_shrunk_and_explained_without_a_scenario(capsys):
     code = main([*COMMAND, *SMALL, "--output", "invoices", "--env", "COMMIT=first", "--seeds", "5", "--shrink"])
 
