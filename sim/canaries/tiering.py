@@ -93,7 +93,7 @@ TIERING_CANARIES: Final = (
           "wanted = self._found is None or self._target is None", "wanted = False"),
     _described("TS9", "objects are removed that the newest description names", "DescriptionWhole",
                "features.tiering.service",
-               "if self.describer is None:", "if self.describer is None or self._begun:"),
+               "if self.describer is None:", "if self.describer is None or self._started:"),
     _written("TS10", "records leave the disk that were not read from the bucket", "DiscardedOnEvidence",
              "log.retention", "log.remote.confirmed_until(log, expired, now)", "expired"),
 )
