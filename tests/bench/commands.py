@@ -1,6 +1,6 @@
-"""`odradek produce` and `consume` beside kcat: `python -m tests.bench.commands [--records N]`.
+"""This benchmark compares `odradek produce` and `consume` with kcat: `python -m tests.bench.commands [--records N]`.
 
-Knows: lines of 100 bytes on average, of varying length.  Does not know: other brokers.
+The lines vary in length, and have 100 bytes on average.
 Invariant: each side is measured as a whole process, from its start, and what was read must equal what was written.
 """
 

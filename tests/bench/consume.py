@@ -1,6 +1,6 @@
-"""A librdkafka consumer as a process: reads a topic from its start to a given count, partitions assigned by hand.
+"""This program is a librdkafka consumer that reads a given number of records from the start of a topic. It assigns the
+partitions itself, without a group.
 
-Knows: librdkafka's settings.  Does not know: which side it talks to.
 Invariant: the time is measured from the first records to the last, without the time to connect.
 """
 

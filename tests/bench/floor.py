@@ -1,9 +1,10 @@
-"""The floor: a minimal trio broker in its own process, as the baseline for Odradek.
+"""This program is the floor: a minimal trio broker in its own process, which is the baseline for Odradek.
 
-Knows: one task that waits on one epoll set of all clients, one read and one send for each turn of a client.
-Does not know: durability beyond an optional fsync of its one file, replication, groups, limits, hostile clients.
-Invariant: the answers of one connection are sent in request order, except for an empty fetch (clients of the floor
-match answers by correlation id).
+One task waits on one epoll set of all clients, and does one read and one send each time it serves a client. The floor
+has no replication, groups, limits or defence against hostile clients, and no durability beyond an optional fsync of its
+one file.
+Invariant: the responses of one connection are sent in request order, except for an empty fetch (clients of the floor
+match responses by correlation id).
 """
 
 import argparse

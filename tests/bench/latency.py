@@ -1,7 +1,7 @@
-"""The latency of `produce` and `flush` in librdkafka: one record at a time, with acks=all.
+"""This program measures the latency of `produce` and `flush` in librdkafka, one record at a time, with acks=all.
 
-Knows: librdkafka's settings.  Does not know: which side it talks to.  A good part of the time is librdkafka's own (its
-threads wake each other); load.py with --requests shows the broker's part.
+A good part of the time is librdkafka's own (its threads wake each other); load.py with --requests shows the broker's
+part.
 """
 
 import json

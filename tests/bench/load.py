@@ -1,6 +1,6 @@
-"""A raw load generator as a process: prebuilt Produce frames over many connections, one epoll set, no client library.
+"""This program generates load without a client library: it sends prebuilt Produce frames over many connections, which
+share one epoll set.
 
-Knows: frames and sockets.  Does not know: which side it talks to.
 Invariant: a connection has at most `in-flight` open requests; the log's end offset proves that all succeeded.
 """
 

@@ -1,8 +1,8 @@
-"""librdkafka's own mock cluster, in C, in a process of its own: what `test.mock.num.brokers=1` starts.
+"""This program runs librdkafka's own mock cluster, which is written in C, in a process of its own.
 
-Knows: the C calls behind that setting (the setting itself makes the cluster inside the client's process and gives each
-topic four partitions).  Does not know: any measure.
-It keeps only the newest 5 MB of a partition, in memory: produce to it, but do not measure reading from it.
+It makes the C calls behind `test.mock.num.brokers=1`, because that setting creates the cluster inside the client's
+process and gives each topic four partitions. It keeps only the newest 5 MB of a partition, in memory: produce to it,
+but do not measure reading from it.
 Invariant: the cluster lives exactly as long as this process.
 """
 

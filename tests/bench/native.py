@@ -1,8 +1,9 @@
-"""librdkafka without its Python binding, as a process: it writes 1 KiB records to one partition, and reads them again.
+"""This program writes records of 1 KiB to one partition and reads them again, with librdkafka but without its Python
+binding.
 
-Knows: the C interface of the library that confluent-kafka brings.  Does not know: which side it talks to.
-Invariant: as in `rdkafka_performance`, no Python runs for a record, and payloads are not copied into the queue.  The
-end of the log and the consumer's position prove that all records were moved.
+It calls the C interface of the library that comes with confluent-kafka.
+Invariant: as in `rdkafka_performance`, no Python runs for a record, and payloads are not copied into the queue. The end
+of the log and the consumer's position prove that all records were moved.
 """
 
 import json

@@ -1,6 +1,5 @@
-"""A librdkafka producer as a process: sends a given volume as fast as the broker acknowledges it (acks=all).
+"""This program is a librdkafka producer that sends a given volume as fast as the broker acknowledges it (acks=all).
 
-Knows: librdkafka's settings.  Does not know: which side it talks to.
 Invariant: it counts only what was acknowledged, and checks the end offsets of the broker's logs.
 """
 

@@ -1,6 +1,7 @@
-"""`odradek sql` beside `kcat | duckdb`, on the same topic: `python -m tests.bench.sql [--records N...]`.
+"""This benchmark compares `odradek sql` with `kcat | duckdb` on one topic:
+`python -m tests.bench.sql [--records N...]`.
 
-Knows: one query that groups all records.  Does not know: other brokers.
+Both run one query that groups all records.
 Invariant: each side is measured as whole processes, from their start, and must give the right result.
 """
 

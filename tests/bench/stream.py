@@ -1,6 +1,6 @@
-"""A raw client for large batches, as a process: it writes prebuilt batches to one partition, and fetches them again.
+"""This program is a raw client for large batches: it writes prebuilt batches to one partition, and fetches them again.
 
-Knows: frames and batch headers.  Does not know: records, so that the broker limits the rate, and not a client library.
+It parses only frames and batch headers, so that the broker limits the rate, and not a client library.
 Invariant: as librdkafka does by default, it sends batches of 1 MB, and fetches 1 MiB with one request at a time.
 """
 

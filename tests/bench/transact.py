@@ -1,6 +1,6 @@
-"""A client of the bench: producers that each begin, write and commit, one transaction after the other.
+"""This program runs producers that each begin, write and commit one transaction after the other.
 
-Knows: the oldest layouts of the requests, which librdkafka sends too.  Does not know: the broker's codec.
+It sends the oldest versions of the requests, which librdkafka sends too, and does not use the broker's codec.
 Invariant: any error code ends the run, and so does a log that lacks an acknowledged record.
 """
 

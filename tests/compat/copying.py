@@ -1,9 +1,10 @@
-"""Exactly once with real clients: a loop copies a topic, transformed, while brokers and the loop get `kill -9`.
+"""This program tests exactly-once processing with real clients: a loop copies a topic while it and brokers are killed.
 
     python -m tests.compat.copying                    50,000 records with each client
     python -m tests.compat.copying kafkajs --seed 2
 
-Knows: the loop, the kills, and how both become a history.  Does not know: any client library (`transactors`).
+The loop transforms each record, and the kills are `kill -9`. Both are recorded as a history. The client libraries are
+behind the interface of `transactors`.
 Invariant: an instance of the application knows nothing of the one before but what the cluster tells it.
 
 A transaction enters the history when its commit is called.  So a record that the watching consumer gets earlier is

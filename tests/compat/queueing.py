@@ -1,8 +1,6 @@
-"""Workers of Java, librdkafka and franz-go share one partition as a queue, while workers and nodes are killed.
+"""In this test, workers of Java, librdkafka and franz-go share a partition as a queue, while they and nodes are killed.
 
     python -m tests.compat.queueing --workers 20 --rounds 6
-
-Knows: the jobs, and what must hold for them in the end.  Does not know: the libraries.
 
 The first word of a job says what a worker does: see KINDS.  A worker prints `got OFFSET COUNT` for each delivery, `sent
 OFFSET TYPE` before an acknowledgement, and `confirmed OFFSET TYPE` when the broker has answered it without an error.

@@ -1,4 +1,5 @@
-"""How long a cluster's clients wait when a node is killed: from the kill to the next ack, for every partition.
+"""This program measures how long clients wait when a node is killed: from the kill to the next ack, for every
+partition.
 
     python -m tests.soak.failover                 20 kills, default settings of brokers and clients
     python -m tests.soak.failover --tuned         the same with settings that trade false alarms for speed
@@ -9,8 +10,7 @@ and started again when every partition was written to.  A wait ends with the ack
 kill, with acks=all and two replicas in sync at least.  So it includes the detection of the failure, the election of a
 controller if necessary, the election and start of new leaders, and the client's search for them.
 
-Knows: clients, and which node leads what.  Does not know: why it takes as long as it does (`--log` keeps the logs of
-the nodes).
+To see why a failover takes as long as it does, keep the logs of the nodes with `--log`.
 Invariant: all times are measured at the client.
 """
 
