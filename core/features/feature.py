@@ -15,7 +15,10 @@ if TYPE_CHECKING:
 
 
 class FeatureServices(Protocol):
-    """The part of a node through which a machine reaches its own feature, or another one (see `services.py`)."""
+    """The part of a node through which a machine reaches its own feature, or another one (see `services.py`).
+
+    A *machine* is an object of the core that has its own state and does no I/O, such as the leader of a partition.
+    """
 
     features: Features
 
@@ -27,10 +30,15 @@ class Feature(FeatureHooks[State]):
     """The declarations of the feature's APIs."""
 
     delegated: tuple[tuple[ApiKey, Lazy], ...] = ()
-    """Handlers for those requests to an API of the kernel that belong to this feature (see `Broker.delegates`)."""
+    """Handlers for APIs that the kernel serves, but of which it passes some requests on to this feature, such as a
+    Produce with a transactional id (see `Broker.delegates`).  `Lazy` imports a handler at its first request."""
 
     def metric_tables(self) -> "tuple[Table, ...]":
-        """Import the feature's metrics, which must not load the feature, and return them."""
+        """Import and return the tables that define the feature's metrics.
+
+        Metrics are also read on nodes that never use the feature.  So neither this import nor reading a metric may
+        create the feature's state: the tables use `if_loaded`, and not `of`.
+        """
         return ()
 
     def of(self, node: FeatureServices) -> State:

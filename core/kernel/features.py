@@ -35,7 +35,12 @@ class RemoteStorage(Protocol):
     """What the handlers of the kernel need for a log that has records in an object store (`Log.tier`)."""
 
     def delete_before(self, leader: Leader, offset: Offset, stable: Offset, now: Now) -> None:
-        """Propose a new log start offset for DeleteRecords.  Raises `Refused` as `Log.advance_start` does."""
+        """Propose `offset` to the controller as the new log start, for DeleteRecords.  It takes effect when the quorum
+        has committed it.
+
+        `stable` is the highest offset allowed: the last stable offset, or the high watermark for a mirror's deletion.
+        Raises `Refused` with OFFSET_OUT_OF_RANGE if `offset` is negative or above it.
+        """
 
     def lookup(self, log: Log, target: WallMs | None, upto: Offset) -> RecordSearch:
         """Create a search, over remote and local records below `upto`, for the first record with a timestamp of at
@@ -83,7 +88,8 @@ class FeatureHooks(ABC, Generic[State]):
         return None
 
     def totals(self, broker: Broker) -> Iterable[Total]:
-        """The limits of the feature that all clients share, with their use."""
+        """Return one `Total` for each of the feature's limits that apply to all clients together, such as the memory
+        for transactional ids.  A `Total` has the limit, and how much of it is in use."""
         return ()
 
     def memory(self, broker: Broker) -> Mapping[str, int]:
@@ -112,7 +118,8 @@ class RoleChange:
         self.partition = partition
         self.log = log
         self.state = state
-        """The metadata from which the role follows.  `before_role` may replace it, to keep the replica from leading."""
+        """The partition's entry in the cluster's metadata, with its leader, replicas and ISR, from which the role
+        follows.  It is not the state of a feature.  `before_role` may replace it, to keep the replica from leading."""
         self.previous = previous
         """The replica in its role so far; None if it is new on this node."""
         self.previous_tier: Tier | None = log.tier
@@ -122,8 +129,12 @@ class RoleChange:
 
 
 class ReplicaHooks:
-    """The calls that the catalog makes to a feature that changes how replicas behave.  Such a feature inherits from
-    this class too."""
+    """The calls that the catalog makes to a feature that changes how replicas behave.
+
+    The *catalog* (`catalog.py`) is the part of the kernel that applies the cluster's metadata to this node: it opens
+    logs, and gives each replica its role of leader or follower.  Such a feature inherits from this class as well as
+    from `FeatureHooks`.
+    """
 
     def before_role(self, broker: Broker, change: RoleChange, now: Now, out: Out) -> None:
         """A replica is about to get its role.  Its log is open, and may still be changed."""
@@ -142,7 +153,8 @@ class ReplicaHooks:
         return False
 
     def reassigned_by(self, record: Metadata, image: Image) -> Iterable[TopicPartition]:
-        """The partitions whose replicas must get their roles again because of a committed record."""
+        """The partitions whose replicas must get their roles again because of a committed record, so that `before_role`
+        and `after_role` run for them.  This is not a reassignment in Kafka's sense: no replica moves."""
         return ()
 
     def record_applied(self, broker: Broker, record: Metadata, now: Now, out: Out) -> None:
@@ -160,7 +172,8 @@ class Features:
         self.replica_hooks = tuple([feature for feature in self.hooks if isinstance(feature, ReplicaHooks)])
         self._by_topic = {feature.coordinator_topic: feature for feature in self.hooks if feature.coordinator_topic}
         self.rng = rng
-        """Randomness for the features that are loaded at the start."""
+        """The seeded random generator for features with `loads_at_start`, which take it in `load`.  Only the group
+        coordinator uses it."""
         self.loaded: dict[str, Any] = {}
         """The state of each loaded feature, by its name.  Each has the type that the feature's `load` returns."""
 

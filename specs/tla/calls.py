@@ -45,7 +45,8 @@ def applied_to(node: Expr, function: str, variable: str) -> bool:
 
 
 def length_of(simple: str) -> str:
-    """Return the Python text for Len of a simple expression."""
+    """Return Python source that computes the TLA+ operator `Len` of a sequence. `simple` is the Python source of the
+    sequence. It is evaluated twice, so it must be cheap (see `SIMPLE`)."""
     return f"(len({simple}) if type({simple}) is tuple else C_std_Len({simple}))"
 
 

@@ -18,7 +18,8 @@ from odradek.core.features.groups.state_records import RecordKey
 from odradek.core.types import WallMs
 
 FIRST_EPOCH: Final = 1
-"""The epoch of a group without records, as in Kafka 4.3.  It is not 0, because a member epoch of 0 means "joining"."""
+"""The epoch of a new group, for which no epoch is stored in `__consumer_offsets` yet, as in Kafka 4.3.  It is not 0,
+because a member epoch of 0 means that the member is joining."""
 
 Metadata = TypeVar("Metadata")
 """The value of the record that holds what a member has sent about itself."""
@@ -47,13 +48,15 @@ class EpochMember(Generic[Metadata]):
     def __init__(self, member_id: str, metadata: Metadata) -> None:
         self.id = member_id
         self.rows: dict[int, None] = {}
-        """The kinds of record that exist for this member."""
+        """Which of its three records the member has now, as an ordered set of numbers from `RecordKinds`.  The member
+        is removed when the set becomes empty."""
         self.metadata = metadata
         self.epoch = 0
         self.previous_epoch = -1
         self.revoking: dict[Any, int] = {}
-        """The partitions or tasks that the member must give up, and still owns until it confirms that.  A member of a
-        share group never has any."""
+        """The partitions or tasks that the member must give up, and still owns until it confirms that.  Each maps to
+        the member epoch in which it was assigned (0 for a task that is not active).  A member of a share group never
+        has any."""
 
     @property
     def instance_id(self) -> str | None:
@@ -88,8 +91,12 @@ class EpochGroup(ABC, Generic[Member]):
     def __init__(self, group_id: str, kind: str, history: int) -> None:
         self.id = group_id
         self.kind = kind
+        """The type of the group: consumer, share or streams.  It is unrelated to `KINDS` and `RecordKey.kind`, which
+        are kinds of record."""
         self.history = GroupHistory(history)
+        """The latest events of the group, for diagnosis.  The argument `history` is the most events that are kept."""
         self.weight = 0
+        """The bytes that the group has charged to the node's memory budget, apart from those of its stored records."""
         self.epoch = FIRST_EPOCH
         self.target_epoch = FIRST_EPOCH
         """The group epoch for which the target assignment was computed."""
@@ -185,7 +192,12 @@ class EpochGroup(ABC, Generic[Member]):
 
     @property
     def is_idle(self) -> bool:
-        """Whether the group is empty.  Unlike a classic group, it hands out no ids for pending members."""
+        """Whether the group has no members and expects none, so that the coordinator may drop it once it has no
+        offsets.
+
+        The coordinator checks this for every type of group.  It differs from `is_empty` only in a classic group, which
+        may have given an id to a member that has not joined yet.
+        """
         return self.is_empty
 
     def holder_of(self, instance_id: str | None) -> Member | None:

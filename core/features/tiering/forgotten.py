@@ -1,12 +1,19 @@
 """This module protects the records of a tier that a recovered quorum has forgotten completely.
 
-Without its tier, a leader reports its local start as the log start, although the records before it were only moved to
-the bucket.  Their objects stay, but cannot be served.  Followers that still have these records would delete them,
-without having read them from the bucket, and so would all replicas when a new tier begins at that start.
+A *tier* is the part of a partition's log that is in the bucket, as the cluster's metadata records it.  A *manifest* is
+an object that lists the segments of a tier.  A *recovered quorum* is the metadata quorum that
+`odradek log recover-quorum` builds from a surviving node, after most voters were lost.  It may lack the newest metadata
+of the *lost quorum*, and so may not know that a partition has a tier.
 
-So the leader first searches its bucket for a manifest of a lost quorum that reaches its start.  It is the right broker
-to search, because it has read those objects before it deleted its copy.  While it searches, and if it finds one, it
-refuses the followers that have older records, and begins no new tier.  That ends when records are really deleted.
+Without its tier, a leader reports its *local start*, the first offset on its disk, as the log start, although the
+records before it were only moved to the bucket.  Their objects stay, but cannot be served.  Followers that still have
+these records would delete them, without having read them from the bucket, and so would all replicas when a new tier
+begins at that start.
+
+So the leader first searches its bucket for a manifest of a lost quorum whose records end at or after the leader's local
+start.  It is the right broker to search, because it has read those objects before it deleted its copy.  While it
+searches, and if it finds one, it refuses the followers that have older records, and begins no new tier.  That ends when
+retention advances the leader's log start, or a client's DeleteRecords gives up the records before it.
 """
 
 from __future__ import annotations
@@ -28,6 +35,7 @@ if TYPE_CHECKING:
     from odradek.core.features.tiering.service import Tiering
 
 LISTED_MAX: Final = 250
+"""The most objects in one page of a listing.  The number of pages is not limited."""
 
 FORGOTTEN: Final = "the recovered quorum has forgotten a tier: replicas keep their records before the local start"
 
@@ -39,7 +47,7 @@ class Search(Enum):
     RUNNING = auto()
     FOUND = auto()
     RELEASED = auto()
-    """No forgotten tier reaches the start, or DeleteRecords has given its records up."""
+    """No forgotten tier reaches the leader's local start, or DeleteRecords has given its records up."""
 
 
 class ForgottenTierGuard:
@@ -68,7 +76,8 @@ class ForgottenTierGuard:
 
     @property
     def is_stranded(self) -> bool:
-        """Whether the bucket has records before the log that no tier names, and that no request has deleted."""
+        """Whether the search has found a forgotten tier, and the guard still applies.  The bucket then has records
+        before the leader's local start that nobody has deleted, but that clients cannot read."""
         return self._search is Search.FOUND and self._applies
 
     def holds(self) -> bool:
@@ -86,7 +95,8 @@ class ForgottenTierGuard:
             self._search = Search.RELEASED
 
     def expire(self, now: Now, out: Out) -> None:
-        """List the next page of this partition's objects."""
+        """Request the next page of this partition's objects.  The broker's timers call this to begin the search and to
+        retry after a failure; `_listed` calls it after a full page."""
         if self.holds():
             all_tiers = self._prefix.rpartition("/")[0]
             self._tiering.calls.send_request(
@@ -115,9 +125,12 @@ class ForgottenTierGuard:
                 led.visit(now, out)
 
     def _forgotten_folder(self, text: str) -> str | None:
-        """The folder of this object, if it is a manifest of a lost quorum that reaches the leader's start."""
+        """The folder of the object with the name `text`, if it is a manifest of a lost quorum whose records end at or
+        after the leader's local start."""
         name = names.parse_name(text)
         if name is None or name.kind != names.MANIFEST or name.offset < self._start:
             return None
+        # Each recovery skips OFFSET_JUMP offsets of the metadata log, far more than a quorum writes.  So a metadata
+        # offset divided by OFFSET_JUMP is the number of recoveries before it.  A tier's generation is such an offset.
         recoveries = self._tiering.broker.metadata.applied // OFFSET_JUMP
         return name.folder if name.generation // OFFSET_JUMP < recoveries else None

@@ -1,7 +1,12 @@
 """This module describes the columns of the Parquet files of an export, and decides which files must be written again.
 
-DuckDB reads a directory with `union_by_name`. That gives the topic's answers if the files differ only in which columns
-they have, or in the width of a number. It rounds, compares numbers as text, or fails if a field has changed its kind.
+The *type* of a column is its SQL type. The *shape* of a field (`shapes.py`) is that type together with what is known
+about the values, such as that no integer has more than 15 digits. The *layout* of a file has the shapes of its fields,
+and how its records were decoded.
+
+DuckDB reads a directory with `union_by_name`, which matches the columns of the files by name. A query then has the same
+result as on the topic itself, if the files differ only in which columns they have, or in the width of a number. If a
+field has otherwise changed its type, say from a number to text, DuckDB rounds, compares numbers as text, or fails.
 
 Invariant: a file's layout is in its own metadata, so it is still right after a kill at any moment.
 """
@@ -48,14 +53,19 @@ class Layout(NamedTuple):
     """What the columns of one file mean."""
 
     fields: dict[str, Shape]
-    """The shapes of the fields. Their order decides which of `id` and `ID` has the column `id`."""
+    """The shape of each field of the records' values, by name. SQL ignores the case of names, so of two fields such as
+    `id` and `ID`, only the one that comes first here gets a column of its own name."""
     decoders: Decoders = Decoders()
+    """The decoders with which the keys and values were read."""
     resolution: str = ""
-    """The digest of the defaults and aliases that its records have got from the newest schema."""
+    """A digest of the defaults and aliases in the schema that was the topic's newest when the file was written. Older
+    records were filled in and renamed by them, so the file is written again when they change. Empty if there were none.
+    """
     is_recorded: bool = True
     """False for a file of release 0.3.0. It has no layout in its metadata, so `fields` only follow from its types."""
     names_branches: bool = True
-    """False if its `_value` is from release 0.3.0, which left out the branch of an Avro union."""
+    """Whether the JSON in the column `_value` says which branch of an Avro union a value has, where that is ambiguous.
+    It is False if release 0.3.0 wrote that column, because it left the branch out."""
 
     def text(self) -> str:
         """The text for the metadata of a file."""
@@ -97,7 +107,8 @@ def _layout(database: duckdb.DuckDBPyConnection, path: Path, description: str) -
 
 
 def has_declared_types(shape: Shape, is_recorded: bool) -> bool:
-    """Whether a layout has a type that only a schema gives, and that the JSON of its values would not give again."""
+    """Whether `shape`, or a shape nested in it, can only have come from a schema, such as a map, bytes, a time or a
+    decimal. Inferring types from the JSON of the values would lose it. `is_recorded` is that field of `Layout`."""
     if isinstance(shape, dict):
         return any(has_declared_types(member, is_recorded) for member in shape.values())
     if isinstance(shape, ListOf | MapOf):
@@ -120,6 +131,7 @@ def is_readable_as(old: Shape, new: Shape) -> bool:
     if isinstance(old, ListOf | MapOf) and isinstance(new, ListOf | MapOf) and type(old) is type(new):
         return is_readable_as(old[0], new[0])
     types = sql_type(old), sql_type(new)
+    # SHORT_INTEGER is a BIGINT column whose values have at most 15 digits, so a double holds them exactly.
     return types[0] == types[1] or types in LOSSLESS or (old, types[1]) == (SHORT_INTEGER, "DOUBLE")
 
 

@@ -1,7 +1,11 @@
 """This module decodes the key or the value of a record with the decoder that the user chose for it.
 
-Invariant: `auto` decodes only what says what it is: data that names a schema and fits it, and the records of Kafka's
-internal topics. Bytes that could be a number or a window are decoded only if the user says so.
+A *part* is the key or the value of one record. A *window* is a windowed key of Kafka Streams: the application's own
+key, followed by the times of the window that it was aggregated in.
+
+Invariant: the decoder `auto` never guesses a format. It decodes only data that has the id of a schema and fits that
+schema, and the records of Kafka's internal topics. Bytes that could be a number or a window are decoded only if the
+user chooses that decoder.
 """
 
 from collections.abc import Callable
@@ -46,6 +50,8 @@ def _decode(name: str, part: Part, by_schema: SchemaDecode | None) -> Decoded | 
             raise Undecodable("it does not begin with the id of a schema")
         return decoded
     if window := window_parts(name):
+        # `window` has the kind of window, and the decoder of the key inside it. `members` has the window's own fields,
+        # such as `start`. The result is one object with these fields and `key`; None says that it has no schema id.
         data, members = split_window(window[0], part.data)
         key = _decode(window[1], part._replace(data=data), by_schema)
         assert key is not None
@@ -54,7 +60,10 @@ def _decode(name: str, part: Part, by_schema: SchemaDecode | None) -> Decoded | 
 
 
 def _internal(part: Part) -> Decoded:
-    """Decode a record of an internal topic. A copy of such a topic is taken for one of `__consumer_offsets`."""
+    """Decode the key or the value of a record in the format of one of Kafka's internal topics.
+
+    If the user chose `internal` for a topic with any other name, it is read as a copy of `__consumer_offsets`.
+    """
     from odradek.io.tools.offline.decoding import internal_content  # noqa: PLC0415 - start-up time
 
     topic = part.topic if part.topic in INTERNAL_TOPICS else OFFSETS_TOPIC

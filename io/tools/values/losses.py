@@ -24,7 +24,8 @@ class Losses:
         self._strict = strict
         self._error = error
         self._counts: dict[tuple[str, str], tuple[int, list[str]]] = {}
-        """For each outcome and reason: the number of records, and the locations of the first of them."""
+        """The key is an outcome (`NOT_DECODED` or `NOT_EXACT`) and the text of a reason. The value is the number of
+        such records, and the locations of the first `EXAMPLES_MAX` of them."""
 
     def add_undecoded(self, reason: str, locations: Sequence[str], count: int = 1) -> None:
         """Count records of which nothing could be read. `locations` are those of the first of them."""

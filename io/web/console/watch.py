@@ -144,8 +144,11 @@ class Watch:
 
 
 def _whole(sizes: Sizes, found: Survey) -> Sizes:
-    """Return the sizes from which the mean size of a record is estimated. The data in the bucket counts as one more
-    replica, which may be the largest."""
+    """Return the sizes of the replicas, with each partition's bytes in the bucket added as a replica on node -1.
+
+    The mean size of a record is estimated from a partition's largest replica. With tiered storage the disks may have
+    only the newest records, so the bucket must be a candidate too.
+    """
     return {
         **sizes,
         **{partition: {**sizes.get(partition, {}), -1: remote.bytes} for partition, remote in found.remote.items()},

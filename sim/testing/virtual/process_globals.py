@@ -47,7 +47,8 @@ _slots: Final[list[Slot]] = []
 _declared: Final[set[tuple[int, str]]] = set()
 """The address of the owner and the name of each slot."""
 SCENARIO: Final = ProcessGlobals()
-"""The globals of the scenario, which are those of the search process."""
+"""The globals that the scenario sees. The scenario is the user's test, which starts the simulated processes. It keeps
+the globals of the real Python process in which the simulation runs."""
 _real_chdir: Final = os.chdir
 
 

@@ -38,8 +38,9 @@ SHARE = "share"
 IDLE_STATES = ("", "Empty", "Dead")
 HAS_MEMBERS = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.ILLEGAL_GENERATION, ErrorCode.NON_EMPTY_GROUP)
 NOT_SEEN = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
-"""The errors for which a partition is skipped. Any other error means that the share coordinator has a start offset, and
-cannot report it now."""
+"""The errors which say that the mirror cannot see a partition, when it reads the start offsets of a share group. Such a
+partition is skipped. Any other error is reported as a failure of the group, because the partition may have a start
+offset that the share coordinator cannot return now."""
 
 
 class GroupMark(NamedTuple):

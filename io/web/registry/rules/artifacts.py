@@ -1,8 +1,12 @@
 """This module translates between the names of Apicurio's API and the subjects, references and errors of the registry.
 
+Apicurio's API names a schema by a *group* and an *artifact*; Confluent's API, and the registry itself, by a *subject*.
 An artifact of the group `default` is the subject of the same name. An artifact of another group is the subject
-`GROUP:ARTIFACT`. Groups are not contexts, because Apicurio's clients look up an id without naming a group, and each
-context counts its own ids.
+`GROUP:ARTIFACT`.
+
+Confluent's API has namespaces too, called *contexts*, but groups are not mapped to them. Each context counts its own
+schema ids, and Apicurio's clients look up an id without naming a group, so the id would be ambiguous. `qualified`
+returns a subject as it is stored: with the prefix `:.CONTEXT:`, unless it is in the default context.
 """
 
 import hashlib
@@ -40,10 +44,12 @@ STATUS_EXCEPTIONS: dict[int, str] = {
 
 
 class Artifact(NamedTuple):
-    """The name of a subject in Apicurio's API."""
+    """The two names by which Apicurio's API addresses one subject."""
 
     group: str
+    """Apicurio's `groupId`."""
     name: str
+    """Apicurio's `artifactId`."""
 
     @classmethod
     def of(cls, subject: str) -> "Artifact":
@@ -83,8 +89,11 @@ def is_apicurio(target: str) -> bool:
 
 
 def problem_details(error: RegistryError) -> Document:
-    """Return an error in Apicurio's form (RFC 9457). The extra field `error_code` is that of the other API; an instance
-    that forwarded the request needs it."""
+    """Return an error in Apicurio's form (RFC 9457).
+
+    The extra field `error_code` has the code of the same error in Confluent's API. If another process of this registry
+    has forwarded the request to this one, it needs that code to know which error occurred.
+    """
     status = 400 if error.status == 422 else error.status
     status, name = EXCEPTIONS.get(error.code, (status, STATUS_EXCEPTIONS.get(status, "RegistryException")))
     problem: Document = {"status": status, "name": name, "title": str(error), "detail": f"{name}: {error}"}

@@ -1,6 +1,6 @@
 """The requests about the config and the mode of a subject, a context or the whole registry.
 
-Knows: that the level is `compatibility` in PUT and `compatibilityLevel` elsewhere.
+The field with the compatibility level is named `compatibility` in PUT, and `compatibilityLevel` elsewhere.
 """
 
 from collections.abc import Container
