@@ -1,6 +1,6 @@
 """Runs one client as a process of its own and reads the figures it prints.
 
-Knows: a client module prints one line of JSON.  Invariant: a client that hangs is ended, by its own id.
+A client module prints one line of JSON.  Invariant: a client that hangs is ended, by its own id.
 """
 
 import argparse

@@ -1,6 +1,6 @@
 """The plan of a run: its sides, sizes and number of trials.
 
-Knows: the bounds of every measure.  Invariant: all sides have the same bounds.
+It holds the bounds of every measure.  Invariant: all sides have the same bounds.
 """
 
 import argparse
