@@ -3,6 +3,7 @@ sockets, not by the clock."""
 
 import shlex
 import socket
+import threading
 import time
 
 import pytest
@@ -102,8 +103,12 @@ def files(tmp_path_factory):
 def bounded(odradek, files, monkeypatch):
     """Runs a command of the table against an address, and checks its waits."""
     allowed, ran_out, receive = [], [], socket.socket.recv
+    # Fixtures of the session, such as a schema registry, have clients of their own in this process.
+    bystanders = set(threading.enumerate()) - {threading.current_thread()}
 
     def recv(sock, *arguments):
+        if threading.current_thread() in bystanders:
+            return receive(sock, *arguments)
         allowed.append(sock.gettimeout())
         try:
             return receive(sock, *arguments)
