@@ -6,11 +6,13 @@ from collections.abc import Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
+CONSTANT = re.compile(r'^([A-Z_]+): Final = "(.+)"$', re.MULTILINE)
+SHARED_TEXTS = dict(CONSTANT.findall((ROOT / "core/base/notes.py").read_text()))
 
 
 def notes_in(source: str) -> Iterator[tuple[str, str | None]]:
     """The text and the level of each call of `note` in a module.  The level is None if the code computes it."""
-    constants = dict(re.findall(r'^([A-Z_]+): Final = "(.+)"$', source, re.MULTILINE))
+    constants = dict(CONSTANT.findall(source))
     for call in ast.walk(ast.parse(source)):
         if isinstance(call, ast.Call) and getattr(call.func, "attr", "") == "note" and call.args:
             level = next((keyword.value for keyword in call.keywords if keyword.arg == "level"), ast.Constant("info"))
@@ -19,6 +21,8 @@ def notes_in(source: str) -> Iterator[tuple[str, str | None]]:
                 texts = [first.value]
             elif isinstance(first, ast.Name) and first.id in constants:
                 texts = [constants[first.id]]
+            elif isinstance(first, ast.Name) and first.id in SHARED_TEXTS:
+                texts = [SHARED_TEXTS[first.id]]
             else:
                 texts = list(constants.values())  # A variable that holds one of the module's texts.
             for text in texts:
@@ -29,7 +33,8 @@ def test_each_log_line_of_the_tables_is_in_the_source_with_its_level():
     rows = [line for line in (ROOT / "docs/operating/discarding.md").read_text().splitlines() if line.startswith("| ")]
     documented = [line for row in rows for line in re.findall(r"`([^`]+)`(?: \((\w+))?", row.split("|")[-2])]
     sources = [path.read_text() for path in (ROOT / "core").rglob("*.py")]
-    wanted = [source for source in sources if any(f'"{beginning}' in source for beginning, _ in documented)]
+    marks = ["core.base.notes", *(f'"{beginning}' for beginning, _ in documented)]
+    wanted = [source for source in sources if any(mark in source for mark in marks)]
     notes = [note for source in wanted for note in notes_in(source)]
 
     assert len(documented) > 25
