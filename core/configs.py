@@ -71,9 +71,11 @@ class BrokerConfig(NamedTuple):
     listeners: tuple[Listener, ...]
     """The listeners for clients."""
     advertised_listeners: tuple[Listener, ...]
-    """Only the addresses that were set explicitly, as in `advertised_controller_listeners`."""
+    """The advertised addresses of the client listeners. Like `advertised_controller_listeners`, it has only those that
+    the settings name explicitly."""
     inter_broker_listener_name: str
-    """Never empty on a broker."""
+    """The name of the listener through which brokers reach each other. It is never empty on a node with the broker
+    role."""
     broker_heartbeat_interval_ms: int
     broker_session_timeout_ms: int
     controlled_shutdown_enable: bool
@@ -375,9 +377,9 @@ def _in_effect(stored: Mapping[str, str]) -> dict[str, str]:
 
 
 def topic_config(overrides: Mapping[str, str], broker: BrokerConfig) -> TopicConfig:
-    """A topic's configuration: its overrides, and the broker's settings for the rest.
+    """Build a topic's configuration from its overrides, and from the broker's settings for the rest.
 
-    This includes durability: the topic's value is used, the broker's is the default.  Raises `ConfigError`.
+    The setting `durability` follows the same rule: the topic's value wins over the broker's. Raises `ConfigError`.
     """
     own: dict[str, Any] = {}
     errors: list[ConfigError] = []
@@ -440,7 +442,8 @@ def check_topic_settings(overrides: Mapping[str, str], broker: BrokerConfig, int
 
 
 def _check_gzip_level(texts: Mapping[str, str]) -> None:
-    """Reject level 0, as Kafka does. Earlier releases stored that value, so the setting's range includes it."""
+    """Raise `ConfigError` if `texts` sets `compression.gzip.level` to 0, as Kafka does. The range of the setting cannot
+    exclude 0, because earlier releases stored that value."""
     name = "compression.gzip.level"
     if name in texts and read(BROKER[name], texts[name]) == 0:
         raise ConfigError(name, f"Invalid value 0 for configuration {name}: Value must be between 1 and 9, or -1")

@@ -74,7 +74,8 @@ class Append(NamedTuple):
 
 
 class Sync(NamedTuple):
-    """Make the file durable.  `behind` marks background work that must not delay an acknowledgement."""
+    """This effect makes the driver fsync the file. `behind` marks a background sync, which must not delay the syncs
+    that an acknowledgement waits for."""
 
     file: FileName
     then: Any
@@ -225,9 +226,10 @@ class Resume(NamedTuple):
 
 
 class Taken(NamedTuple):
-    """The node reports how many frames of each connection it took from `Offered`, in the order of the offer.
+    """This effect is the node's answer to the event `Offered`, in which the driver offers frames of several connections
+    at once. `counts` says how many frames the node took from each connection, in the order of the offer.
 
-    The effect comes in the same step as the offer.  Without it, the node took no frame.
+    The effect comes in the same step as the offer. Without it, the node took no frame.
     """
 
     counts: list[int]

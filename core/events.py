@@ -85,9 +85,11 @@ class Done(NamedTuple):
 
 
 class AllDone(NamedTuple):
-    """Several cumulative appends are complete; `dones` has their completions in order.
+    """This event reports at once that several appends with `Append.cumulative` are complete; `dones` has their
+    completions in order.
 
-    The event is optional: it lets the logs of one request share a commit round, and a response to a follower.
+    A driver may report each on its own instead. One event lets the node commit the logs of one request together, and
+    send a follower one response for all of them.
     """
 
     dones: list[Done]
@@ -108,17 +110,18 @@ class ObjectDone(NamedTuple):
 
 
 class ObjectFailed(NamedTuple):
-    """An operation on the object store failed (contract, clauses 12 and 14)."""
+    """This event reports that an operation on the object store failed. The node may retry it, and a failed put or
+    delete may still take effect later (clauses 12 and 14 of the contract in `effects`)."""
 
     then: Any
     why: str
     """The kind of failure: one of the constants below, such as `MISSING`."""
     detail: str = ""
-    """One short line for the log, without keys."""
+    """One short line about the failure, for the node's log. It contains no access keys."""
 
 
 MISSING: Final = "missing"
-"""The reason in `Failed` when the object to download does not exist."""
+"""The reason for a failed operation on the object store when the object to download does not exist."""
 TIMED_OUT: Final = "timeout"
 DENIED: Final = "denied"
 """The store rejects the credentials, or does not permit this operation."""
@@ -129,7 +132,7 @@ DAMAGED: Final = "damaged"
 ARCHIVED: Final = "archived"
 """A get found the object in a storage class from which a person must restore it first."""
 LOCAL: Final = "local"
-"""The reason in `Failed` when a local `FileSlice` of a `PutObject` cannot be read."""
+"""The reason for a failed `PutObject` when the bytes to upload, a `FileSlice`, cannot be read from the local disk."""
 
 
 class Unreadable(NamedTuple):
@@ -162,9 +165,11 @@ class CertificateLoaded(NamedTuple):
 
 
 class Spent(NamedTuple):
-    """The driver and the node have spent this much time on the requests of a connection.
+    """This event reports how much time the driver and the node have spent on the requests of a connection, for the
+    request quota.
 
-    A driver reports this after the note `request time is measured`, or never.
+    A driver that supports this event sends it only after the node has asked for it with the note `request time is
+    measured`.
     """
 
     conn: ConnId

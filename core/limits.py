@@ -40,8 +40,9 @@ class Limits:
     """Bounds, with units in their names.  The defaults are for production."""
 
     facts_per_step: int = 10_000
-    """The maximum number of facts routed in one step; a node with many logs is allowed a few for each log. Exceeding it
-    indicates an endless loop, which is a bug, and halts the node."""
+    """The most internal messages (facts) that the parts of a node may send each other while it handles one event. A
+    node with many logs is allowed a few more for each log. Exceeding the limit indicates an endless loop, which is a
+    bug, and halts the node."""
 
     # The wire ----------------------------------------------------------------------------------------------------
     frame_bytes_max: int = 100 * MIB
@@ -127,30 +128,36 @@ class Limits:
 
     # Work, in units of about a microsecond (see `work`) ------------------------------------------------------------
     work_per_turn: int = 10_000
-    """The units of work that long requests may use in one turn, before other clients are served."""
+    """The units of work (see `base/work.py`) that long requests may use before they pause, so that other clients are
+    served."""
 
     request_work_floor: int = 2_000_000
-    """The base budget of one request for decompressing, reading and compressing records."""
+    """The units of work (see `base/work.py`) that every request may spend on decompressing, reading and compressing
+    records."""
 
     request_work_per_byte: int = 8
-    """Work added to that budget for each byte of a Produce; enough for records that were compressed to a tenth."""
+    """The units of work that a Produce may spend for each of its bytes, in addition to `request_work_floor`; enough for
+    records that were compressed to a tenth."""
 
     request_work_per_lookup: int = 50_000
-    """Work added to that budget for each partition in which a ListOffsets looks for a timestamp."""
+    """The units of work that a ListOffsets may spend for each partition in which it looks for a timestamp, in addition
+    to `request_work_floor`."""
 
     computations_max: int = 4
-    """The maximum number of decompressed batches that unfinished tasks keep in memory from one turn to the next."""
+    """The maximum number of decompressed batches that long requests keep in memory while they pause for other
+    clients."""
 
     # The log -----------------------------------------------------------------------------------------------------
     journal_bytes_max: int = 64 * MIB
     """The size at which a new commit journal begins, and replaces the old one."""
 
     direct_sync_files: int = 2
-    """A commit round with at most this many dirty files syncs them directly, without the journal."""
+    """A group commit that covers at most this many files syncs each of them. With more files, it copies their new bytes
+    into the commit journal, and syncs only that."""
 
     large_append_bytes: int = 1 << 62
-    """After an append of at least this size, the commit round is delayed while the driver has more requests to read.
-    The default disables this. A driver that enables it must wake the node promptly."""
+    """After an append of at least this size, the group commit is delayed while the I/O layer has more requests to read,
+    so that they share its sync. The default disables this. An I/O layer that enables it must wake the node promptly."""
 
     round_delay_ms_max: int = 3
     """The maximum time by which a commit round is delayed after an append of `large_append_bytes`."""
@@ -173,11 +180,12 @@ class Limits:
     kept."""
 
     checkpoint_bytes_max: int = 256 * MIB
-    """A new commit journal also begins after this many bytes of appends under `sync`."""
+    """A new commit journal replaces the old one after this many bytes were appended to logs with the durability `sync`,
+    even if the journal is smaller than `journal_bytes_max`."""
 
     recovery_scan_bytes: int = 64 * MIB
-    """A new commit journal also begins when recovery would have to scan this many bytes, under any durability setting.
-    It begins later if describing all logs in the journal takes long."""
+    """A new commit journal replaces the old one when a recovery would have to scan this many appended bytes, under any
+    durability setting. A journal begins with the state of all logs, so it is replaced later if that state is large."""
 
     checkpoint_logs_max: int = 512
     """The maximum number of logs whose state is written to a new journal in one piece. The next piece is written when
@@ -187,8 +195,8 @@ class Limits:
     """A file with more unsynced bytes than this is synced directly, because writing them twice would cost more."""
 
     certificate_ms: int = 50
-    """The maximum delay between an fsync and the writing of the tail certificate, which records that the log's tail was
-    synced."""
+    """The maximum delay between the fsync of a segment and the entry in the commit journal (a certificate) that records
+    how far the segment is synced."""
 
     disk_reserve_bytes: int = 16 * MIB
     """The size of a reserve file that is removed when the disk is full, so that metadata can still be written. The file
@@ -243,7 +251,8 @@ class Limits:
     tier_memory_bytes: int = 32 * MIB
     """Memory for manifests and indexes, and the same amount for the batch boundaries of cached chunks."""
     tier_page_entries: int = 64
-    """Entries in one page of a manifest."""
+    """The number of entries in one page, which is an inner node of the tree that lists a partition's uploaded
+    segments."""
     tier_scan_ms: int = 3_600_000
     """Interval at which all objects of the cluster are listed, to find those that were left behind."""
 
@@ -312,18 +321,20 @@ class Limits:
     ended."""
 
     shard_work_per_step: int = 1_000
-    """Records that all shards of a node together replay, restate, expire or delete between two rounds of requests."""
+    """The records that all coordinators of a node together replay, rewrite, expire or delete before they pause, so that
+    requests are served."""
 
     offsets_expired_per_step: int = 1_000
     """This field has no effect, because `shard_work_per_step` bounds the expiry of offsets. It exists because programs
     written for release 0.2.0 may pass it."""
 
     shard_history_min: int = 2_500
-    """The minimum number of records by which a shard's log must grow before the shard's live records are rewritten at
-    its end (a restatement). The log must also have grown by twice the size of the last restatement."""
+    """The minimum number of records by which a partition of a coordinator's topic must grow before its live records are
+    rewritten at its end. It must also have grown by twice the size of the last such rewrite."""
 
     shard_uncommitted_max: int = 50_000
-    """Records of a shard that wait for enough in-sync replicas; further changes are refused."""
+    """The most records of one partition of a coordinator's topic that may wait for enough in-sync replicas; further
+    changes are refused."""
 
     foreign_records_per_shard: int = 100_000
     """Records of kinds that this broker does not know, which it keeps and writes again, in one partition of
@@ -386,13 +397,15 @@ class Limits:
     """Largest response frame from another node; it holds at least one batch, however large."""
 
     links_max: int = 4_000
-    """Lanes to other nodes (see `cluster.links`), connected or not."""
+    """The most lanes to other nodes, connected or not. A lane is a separate connection for one kind of request (see
+    `cluster.links`)."""
 
     link_requests_in_flight: int = 16
-    """Requests of one lane that were sent and wait for their response; fewer than the other node accepts at once."""
+    """The most requests on one connection to another node that wait for their response; fewer than the other node
+    accepts at once."""
 
     link_requests_waiting: int = 1_000
-    """Requests of one lane that wait to be sent."""
+    """The most requests that wait to be sent on one connection to another node."""
 
     link_retry_ms_first: int = 50
     """The backoff after the first failure of an address. It doubles with each further failure."""
@@ -402,7 +415,7 @@ class Limits:
     backoffs."""
 
     link_idle_ms_max: int = 300_000
-    """An unused lane is closed after this time, before the other node closes it."""
+    """An unused connection to another node is closed after this time, before the other node closes it."""
 
     # Client telemetry --------------------------------------------------------------------------------------------
     telemetry_instances_max: int = 16_384

@@ -56,8 +56,8 @@ SCANNED_BYTES_PER_WORK = 100
 """Scanning this many bytes of a log for producer state counts as one unit of work (see `work`)."""
 
 FACTS_PER_LOG = 8
-"""The bound on the facts of one step grows by this number for each log, because a start or a commit round may concern
-the log of every partition."""
+"""The limit on the internal messages (facts) that one event may cause grows by this number for each log, because a
+start or a group commit may concern the log of every partition."""
 
 
 def _is_known(file: str) -> bool:
@@ -177,7 +177,8 @@ class Node:
         return self.life.stage
 
     def _route(self, now: Now, out: Out) -> None:
-        """Pass every fact to the machines that it concerns, until none is left."""
+        """Deliver each internal message (fact) that the parts of the node have emitted to the parts that it concerns.
+        That may cause further facts; this continues until none is left."""
         facts, handlers = out.facts, self._facts
         for routed, fact in enumerate(facts):  # Facts that are emitted meanwhile are appended, and routed too.
             if routed >= self.limits.facts_per_step and routed >= FACTS_PER_LOG * (len(self.store.logs) - 1):

@@ -17,7 +17,8 @@ from odradek.core.log.store import Store
 
 
 class NodeServices(Protocol):
-    """What every machine may use: the settings, the bounds, and the two ways to continue later."""
+    """This protocol lists what every state machine of a node may use: the settings, the limits, the timers, and the
+    scheduler for long work."""
 
     config: BrokerConfig
     """The settings in force.  The object is replaced when a dynamic setting changes."""
@@ -25,11 +26,12 @@ class NodeServices(Protocol):
     timers: Timers
     """Calls the method `expire` of an object at a given time."""
     scheduler: Scheduler
-    """The scheduler for work that takes too long for one step."""
+    """The scheduler that runs long work in portions, so that the node's single thread serves other clients in
+    between."""
 
 
 class DiskServices(NodeServices, Protocol):
-    """What a machine needs to work with the data directory."""
+    """This protocol lists what a state machine of the node needs in order to read and write the data directory."""
 
     store: Store
     space: SpaceMeasured

@@ -10,18 +10,20 @@ VERSION = "0.4.0.dev0"
 """The version of this software, as in `pyproject.toml`."""
 
 NODE_STATE = "odradek.node.state"
-"""The name under which DescribeConfigs gives the state of a node: the form of DescribeNodeState in release 0.3."""
+"""The name of the pseudo-setting under which DescribeConfigs returns a node's health report. Release 0.3 used it in
+place of the DescribeNodeState API."""
 
 HIDDEN_NAME = "(hidden)"
-"""In the state of a node, a topic that the client may not describe has a name that begins so.  No real topic has."""
+"""In a node's health report, the name of a topic that the client may not describe is replaced by a placeholder that
+begins with this text. No valid topic name begins with it."""
 
 RELEASE_QUERY = "odradek-release"
 """If a client sends this as its `client_software_name` in ApiVersions, the response also lists the feature
 `odradek-release=VERSION`."""
 
 HISTORY_QUERY = "odradek-group-history"
-"""A DescribeGroups for one group with this client id is answered with the history of the group: the form of
-DescribeGroupHistory in release 0.3."""
+"""A DescribeGroups request for one group that carries this client id is answered with the group's history. Release 0.3
+used this in place of the DescribeGroupHistory API."""
 
 Instant = int
 """A reading of the monotonic clock, in nanoseconds. Only the difference between two readings has a meaning."""
@@ -57,8 +59,8 @@ the few places that every small request runs through."""
 
 @attrs.frozen
 class Now:
-    """A `Now` is the time of one step. `mono` serves for order and timeouts, and `wall` for the timestamps of
-    records."""
+    """A `Now` is the clock reading with which the node handles an event. `mono` is the monotonic time, for ordering and
+    timeouts, and `wall` is the wall-clock time, for the timestamps of records."""
 
     mono: Instant
     wall: WallMs

@@ -39,7 +39,8 @@ RENAMED = {
 }
 
 CLIENT = ("errors", "fetcher", "link", "member", "producer", "security")
-"""The former module `client_NAME` is now `client.NAME` for these names, and `client.admin.NAME` for all others."""
+"""The names for which the module `client_NAME` of release 0.2.0 is now `client.NAME`. Every other `client_NAME` is now
+`client.admin.NAME`."""
 
 
 def present_name(old: str) -> str | None:
@@ -76,7 +77,8 @@ class MovedModules:
 
 
 class AliasLoader:
-    """Loads the module `present` in place of the one that is imported."""
+    """An import loader for the old name of a moved module: it loads the module under its current name, `present`,
+    instead."""
 
     def __init__(self, present: str) -> None:
         self._present = present

@@ -32,7 +32,8 @@ class Seeds(list[int]):
     test = ""
     chosen = shrink = keep = False
     show_progress: Callable[[str], None]
-    """Prints a line while a failing seed is shrunk."""
+    """A function that prints a line of progress while the simulator reduces the run of a failing seed to a smaller one
+    that still fails."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -297,7 +297,9 @@ def plan_of(options: argparse.Namespace) -> tuple[Plan, str]:
 
 
 def selected_workloads(options: argparse.Namespace) -> tuple[str, ...]:
-    """Return the workloads to run. A seed draws none with --deaths, which measures a time, or with --module."""
+    """Return the names of the optional workloads to run: those of --workload, or by default `DRAWN`, which lets the
+    seed choose. The default is none with --module, and with --deaths, which measures the time to recover from a node's
+    death."""
     names: tuple[str, ...] | None = options.workload
     if names is None:
         return () if getattr(options, "deaths", False) or getattr(options, "module", None) else (DRAWN,)

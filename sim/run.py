@@ -66,10 +66,11 @@ FINAL_MS = 60_000
 """The timeout of each final program, counted from the last time that it made progress."""
 SETTLING_MS = 60_000
 COPYING_MS = 5_000
-"""A replica that takes no record for this long does not count as copying."""
+"""While the run waits for the cluster to settle, a lagging replica that appends no record for this long counts as
+making no progress."""
 STALLED_MS = 20_000
-"""Beyond the fault budget a partition may never serve again.  After the faults, clients then back off, and a phase ends
-after a period of this length in which no client completed an operation."""
+"""The time without a completed client operation after which a phase of the run ends, if the faults are over and some of
+them may have destroyed data. A partition may then never serve again, and its clients back off."""
 POLL_MS = 500
 """The interval at which a phase checks whether client operations have completed."""
 
@@ -94,7 +95,7 @@ class Outcome:
     tallies: dict[str, int]
     """The counters of the run, by name."""
     notes: dict[str, int]
-    """How often the nodes emitted each note, by its text."""
+    """How often the nodes emitted each `Note` (an effect that marks a notable occurrence in the core), by its text."""
     history: list[Entry]
     where: str
     """The simulated time at which the run ended, as text."""
@@ -138,7 +139,7 @@ class Run:
         self.watch.on_group_removed += [self.owners.removed]
         self.ties: list[Tie] = []
         self.lasting_ties: list[Tie] = []
-        """The ties that stay active after a node has lost its disk."""
+        """The checkers against TLA+ specifications that stay active after a node has lost its disk."""
         if plan.tied and alone:
             tied = self.model.witness = self.owners.witness = Tied(world, self.observed_offsets)
             self.ties.append(tied)
@@ -167,7 +168,8 @@ class Run:
         self.setup = self._client(_plain_plan("setup", 0))
         self.clients = [self._client(client) for client in plan.clients]
         self.disturbers = [client for client in self.clients if client.plan.kind in ("mover", "registrar")]
-        """The clients that must finish before the cluster can settle."""
+        """The clients that keep changing the cluster, such as by reassigning partitions or changing voters. They must
+        finish before the run expects the cluster to settle."""
         self.programs: dict[str, Callable[[Client], Program]] = {}
         """The programs that workloads add, by `ClientPlan.kind`."""
         self.final_programs: dict[str, Callable[[Client], Program]] = {
@@ -180,7 +182,8 @@ class Run:
             WORKLOADS[name].attach(self)
 
     def _tie_cluster(self) -> None:
-        """Add the ties of a cluster. The controller's decisions come first, since replicas are checked against them."""
+        """Add the checkers that compare a cluster's steps with the TLA+ specifications. The checker of the controller's
+        decisions comes first, since replicas are checked against those decisions."""
         world, plan = self.world, self.plan
         if plan.voters:
             changing = Changing(world, plan)
@@ -207,8 +210,8 @@ class Run:
         self.watch.others.append(tie)
 
     def _damaged(self) -> None:
-        """Relax the checkers and remove all ties: from now on a disk may lose or change anything, which no
-        specification models."""
+        """Relax the checkers, and stop all comparisons with TLA+ specifications: from now on a disk may lose or change
+        anything, which no specification models."""
         self.model.beyond = self.owners.beyond = True
         self.model.witness = self.owners.witness = None
         self.watch.damaged()
@@ -222,7 +225,8 @@ class Run:
         ]
 
     def _untied(self, host: Host | None) -> None:
-        """Remove the ties that are not lasting, because their specifications do not model the loss of synced data."""
+        """Stop the comparisons with TLA+ specifications, except those in `lasting_ties`. The other specifications do
+        not model the loss of synced data."""
         over = [tie for tie in self.ties if tie not in self.lasting_ties]
         self.watch.others = [other for other in self.watch.others if other not in over]
         for marks in self.watch.marks.values():
@@ -418,7 +422,8 @@ are corrupted before a certificate covers them look like a torn tail."""
 
 
 class Stuck(Exception):
-    """The liveness phase is over and a client or the cluster has not finished."""
+    """This exception reports that a client has not finished, or the cluster has not settled, in the time allowed after
+    the faults ended."""
 
 
 class Enough(Exception):

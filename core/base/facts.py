@@ -41,24 +41,29 @@ class IsrProposed(NamedTuple):
 
 
 class ReplicaDamaged(NamedTuple):
-    """The log of this node's replica is quarantined.
+    """This fact reports that the log of this node's replica is quarantined: it is known to be damaged, and is not
+    served.
 
-    While it stays so, the fact is emitted again with each change of the partition's metadata.  A follower that has
-    missed expired tombstones emits it too, until the controller knows that its log will be emptied.
+    While it stays so, the fact is emitted again with each change of the partition's metadata. A follower also emits it
+    if it was away for so long that compaction removed tombstones which it never fetched, until the controller knows
+    that the follower will empty its log.
     """
 
     partition: TopicPartition
 
 
 class Soon(NamedTuple):
-    """A machine continues later in the same step, after the code that is running now has returned."""
+    """This fact asks the node to call `action` later in the same step (the handling of one event), after the code that
+    is running now has returned."""
 
     action: Callable[[Now, Any], None]
-    """It gets the time and the `Out` of the step."""
+    """The function to call. Its arguments are the current time and the `Out` that collects the effects and facts of the
+    step."""
 
 
 class Returned(NamedTuple):
-    """A request that this node sent to itself has completed, or a machine passes a result to another."""
+    """This fact delivers a result to `requester`: the response to a request that this node sent to itself, or a result
+    that one of the node's state machines passes to another."""
 
     requester: Any
     """The machine that sent the request. Its method `on_response` or `on_no_response` is called."""

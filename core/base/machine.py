@@ -19,11 +19,13 @@ class Out:
         self.facts: list[Any] = []
 
     def do(self, effect: Effect) -> None:
-        """Emit an effect, which the driver performs after the step."""
+        """Emit an effect, which is an instruction for I/O. The driver performs it after the node has handled the
+        current event."""
         self.effects.append(effect)
 
     def emit(self, fact: Any) -> None:
-        """Emit a fact. Before the step ends, it is routed to the machines that it concerns."""
+        """Emit a fact, which is a notification inside the node. Before the current event is fully handled, the node
+        routes the fact to the state machines that it concerns."""
         self.facts.append(fact)
 
     def note(self, text: str, **fields: Any) -> None:
@@ -49,14 +51,14 @@ class FileWriter(Protocol):
         """The file was written, synced or removed."""
 
     def write_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """The effect has failed."""
+        """Handle the failure of the write, sync or removal with this ticket; `why` names the error."""
 
 
 class FileToken(NamedTuple):
-    """This token of an effect on a file identifies the machine that waits for the result (see `Broker.expect_read`
-    and `Broker.expect_write`).
+    """A file token accompanies a read or write to the driver, and comes back with the result. It identifies the state
+    machine that waits for that result (see `Broker.expect_read` and `Broker.expect_write`).
 
-    The token is a number and not the machine itself, so that effects remain plain data.
+    The token is a number and not the state machine itself, so that effects remain plain data.
     """
 
     ticket: int

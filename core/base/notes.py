@@ -10,16 +10,17 @@ from typing import Final
 
 # The driver acts on these.
 JOINING_QUORUM: Final = "joining the quorum"
-"""Other nodes of the quorum may connect from now on."""
+"""The text of the log line after which other nodes of the controller quorum may connect to this node."""
 READY: Final = "ready"
-"""Clients may connect from now on."""
+"""The text of the log line after which clients may connect to this node."""
 
 # Logins
 LOGGED_IN: Final = "logged in"
 LOGGED_IN_AGAIN: Final = "logged in again"
 LOGIN_FAILED: Final = "login failed"
 HANDSHAKE_FAILED: Final = "TLS handshake failed"
-"""The driver writes this note."""
+"""The text of the log line for a failed TLS handshake. The driver (the I/O layer) writes it, because TLS is handled
+there."""
 
 # Logs
 RECOVERING: Final = "recovering after an unclean stop"

@@ -36,7 +36,8 @@ class Traffic:
         """Number of partitions in the fetches that got a response, whether or not records were returned."""
 
     def add(self, other: "Traffic") -> None:
-        """Add the counts of a deleted topic, because sums over all topics must not fall."""
+        """Add the counters of `other`, a deleted topic, to these. The node keeps the counts of deleted topics so that
+        its metrics, which sum over all topics, never fall."""
         for name in self.__slots__:
             setattr(self, name, getattr(self, name) + getattr(other, name))
 
@@ -56,6 +57,7 @@ class TierTraffic:
         self.fetches = 0
         """Number of chunks that were downloaded."""
         self.fetch_errors = 0
-        """Number of reads that found a download failed."""
+        """Number of reads of tiered data that needed a download from the object store, and found that the download had
+        failed."""
         self.fetched_bytes = 0
         """Bytes of the chunks that were downloaded and found intact."""

@@ -26,10 +26,12 @@ Sliced = Generator[int, None, T]
 slice; it may raise `Refused`."""
 
 REFUSAL_WORK: Final = 500
-"""The work that is charged for a slice that raised `Refused`, and so could not yield its own count."""
+"""The units of work (about a microsecond each) that the scheduler charges for a slice of a computation that raised
+`Refused`. Such a slice cannot yield its own count."""
 
 SWEEP_WORK_MIN: Final = 500
-"""The work that a `Sweep` may do each time it advances, even if the budget of the turn is used up."""
+"""The units of work (about a microsecond each) that a `Sweep` over many items may do each time it advances, even if the
+scheduler's budget for this turn is used up."""
 
 
 def finished(computation: Sliced[T]) -> T:
@@ -58,7 +60,11 @@ class Task(Protocol):
 
 
 class Scheduler:
-    """This is the scheduler of one node. While tasks wait, it is in the list `clocked`, with a deadline that is due."""
+    """The scheduler of one node shares a work budget per turn (one round of the event loop) among long-running tasks.
+
+    While tasks wait, the scheduler keeps itself in `clocked`, the node's list of objects to wake, with a deadline that
+    is already due.
+    """
 
     __slots__ = ("_clocked", "_holding", "_limits", "_ready", "_starved", "_turn", "deadline", "lanes", "left", "spent")
 
@@ -77,9 +83,11 @@ class Scheduler:
         self._ready: dict[Hashable, None] = {}
         """The lanes that can run, in round-robin order."""
         self._holding: dict[Hashable, None] = {}
-        """The lanes that are allowed to keep an interrupted computation in memory."""
+        """The lanes (queues of tasks, as a rule one for each connection) that are allowed to keep an interrupted
+        computation in memory."""
         self._starved: dict[Hashable, None] = {}
-        """The lanes whose computation was dropped. They wait until they can enter `_holding`."""
+        """The lanes (queues of tasks) whose interrupted computation was dropped to bound memory. They wait for a free
+        place in `_holding`, and then compute again from the start."""
 
     def begin(self, now: Now) -> None:
         """Renew the budget if a new turn has begun. Call this before `left` is used outside of a task."""
@@ -105,7 +113,8 @@ class Scheduler:
         raise Interrupted
 
     def run(self, key: Hashable, task: Task, now: Now, out: Out) -> bool:
-        """Begin a task, unless an earlier one of its lane is unfinished.  Returns whether it is done."""
+        """Start `task` now, or queue it if an earlier task with the same `key` is unfinished. Returns whether the task
+        is already done."""
         if key in self.lanes:
             self.add(key, task)
             return False
@@ -202,10 +211,11 @@ class Computation(Generic[T]):
 
 
 class Sweep(Generic[T]):
-    """This task calls `visit` for each item, and finally `then`.
+    """A sweep is a task that calls `visit` for each item, spread over several turns of the scheduler, and finally calls
+    `then`.
 
-    `visit` returns its units of work, and must expect that the item has changed or is gone.  The first `SWEEP_WORK_MIN`
-    units are done even if the turn is over, so a small node never waits.
+    `visit` returns its units of work, and must expect that the item has changed or is gone. The first `SWEEP_WORK_MIN`
+    units are done even if the turn's budget is used up, so a sweep over few items finishes at once.
     """
 
     __slots__ = ("_items", "_scheduler", "_then", "_visit", "partial")

@@ -93,9 +93,9 @@ def _shortfalls(image: Image, config: BrokerConfig) -> list[ReplicaShortfall]:
 
 
 def _misplaced(config: BrokerConfig) -> Iterator[Finding]:
-    """Yield a finding for each setting that only nodes of another role read.
+    """Yield a warning for each setting in this node's file that only nodes of another role (broker or controller) read.
 
-    The nodes of `odradek cluster serve` are exempt, because they share one file, whatever their roles.
+    The nodes of `odradek cluster serve` get no such warning, because they share one file, whatever their roles.
     """
     if config.broker_machine is not None:
         return
@@ -109,9 +109,10 @@ def _misplaced(config: BrokerConfig) -> Iterator[Finding]:
 
 
 def _weakened(image: Image, config: BrokerConfig) -> Iterator[Finding]:
-    """Yield a finding if the cluster's `min.insync.replicas` or `durability` is weaker than in this broker's file.
+    """Yield a warning if the cluster's `min.insync.replicas` or `durability` is weaker than in this broker's file.
 
-    These two settings have one value for the whole cluster, which at first is the controller's (`quorum.agreed`).
+    These two settings have one value for the whole cluster, so the broker's own value has no effect. The first value
+    comes from the controller's file (see `quorum.agreed`).
     """
     agreed = image.settings(BROKER_RESOURCE, "")
     for name, strength in (("min.insync.replicas", int), ("durability", _STRENGTH.index)):

@@ -22,7 +22,8 @@ from odradek.core.wire.frames import decode_response, payload
 from odradek.core.wire.registry import APIS
 
 LANE: Final = "control"
-"""The lane (see `links`) for requests whose response comes at once, or when their decision is committed."""
+"""The name of the lane, a separate connection (see `links`), for requests that the controller answers at once, or as
+soon as it has committed its decision."""
 
 INTERNAL_CONN: Final = ConnId(0)
 """The connection id of internal sessions, which have no socket."""
@@ -43,7 +44,8 @@ class InternalSession(Session):
         """If set, the response is passed on through this function (see `Broker.hand_back`)."""
 
     def finish(self, call: Call, response: Chunks, out: Out) -> None:
-        """Pass the response on as a fact, not by a direct call: the sender may still be running."""
+        """Decode the response and deliver it to the requester through a `Returned` fact, or through `hand_back` if that
+        is set. A direct call could enter the requester while it is still running."""
         call.response = response
         _, body = decode_response(call.api_key, call.version, memoryview(payload(response)))
         if self.hand_back is None:
@@ -53,7 +55,8 @@ class InternalSession(Session):
 
 
 class Controllers:
-    """This is the node's client of the active controller. `serve` handles a request on this node itself."""
+    """This is the node's client of the active controller. If this node is itself the active controller, a request goes
+    to the function `serve` instead of the network."""
 
     __slots__ = ("_broker", "_serve")
 

@@ -104,8 +104,11 @@ class DamagedReplicas:
         out.note(text, level="error", topic=topic, partition=partition.partition, log=log.name, why=log.quarantined)
 
     def _needs_report(self, partition: TopicPartition) -> bool:
-        """Return whether the replica needs a report: it waits to empty its log; or its log is still quarantined, the
-        controller could still elect it, and the partition can do without it."""
+        """Return whether the controller must be told that this replica is damaged.
+
+        That is so for a follower that waits for the controller before it empties its log. It is also so if the log is
+        still quarantined, the controller could still elect the replica, and the partition can do without it.
+        """
         log = self._broker.store.logs.get(log_name(partition))
         state = self._broker.metadata.image.partition(partition)
         me = NodeId(self._broker.config.node_id)

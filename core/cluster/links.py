@@ -39,7 +39,8 @@ if TYPE_CHECKING:
     from odradek.core.security.sasl.proving import LoginAttempt, OwnCredentials
 
 API_VERSIONS_VERSION: Final = 4
-"""The version of ApiVersions that is sent first. Every release serves it, and later ones add nothing for nodes."""
+"""The version of ApiVersions that a node sends first to another node. Every release of Odradek serves it, and later
+versions of the API add nothing that nodes need."""
 
 SOFTWARE: Final = "odradek"
 
@@ -107,7 +108,8 @@ class LinkRequest:
         self.correlation_id = -1
         self.link: Link | None = None
         self.why: RequestFailure | None = None
-        """The reason, if the request was rejected without being sent. It then ends at the next wake-up."""
+        """The reason, if `Links` rejected the request without sending it. The requester gets this failure at the next
+        call of `Links.wake`."""
 
 
 class Link:
@@ -132,7 +134,7 @@ class Link:
     def __init__(self, address: LinkKey, listener: str) -> None:
         self.address = address
         self.listener = listener
-        """The name of the listener at the other node if that has TLS or SASL; otherwise empty."""
+        """The name of the other node's listener, if that listener uses TLS or SASL; otherwise empty."""
         self.login_at: Instant | None = None
         """From this time on, queued requests wait for a SASL login. None without SASL, or if the session never
         expires."""
@@ -167,7 +169,8 @@ class LinkLogin(NamedTuple):
         self.links.on_login_response(self, body, now, out)
 
     def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:
-        """The connection has ended, and the next one logs in again."""
+        """Ignore a SASL request without a response: its connection has ended, and the link logs in again on its next
+        connection."""
 
 
 class Links:
@@ -183,7 +186,7 @@ class Links:
         self.deadline: Instant | None = None
         """When `wake` must be called next; None for never.  It is read far more often than it changes."""
         self._conns = 0
-        """The number of connections dialled so far. The id of a connection is the negative of its number."""
+        """The number of outgoing connections opened so far. The n-th of them gets the connection id -n."""
         self._correlation_id = 0
         self._secured: Mapping[str, str] = {}
         self._controller_listener = ""

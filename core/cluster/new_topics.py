@@ -11,7 +11,8 @@ from odradek.core.quorum.topics import default_shape, internal_settings
 from odradek.core.wire.topics import CreatableTopic, CreatableTopicConfig
 
 CREATE_MS: Final = 5_000
-"""The timeout of an automatic creation. The response then comes even if not every broker knows of the topic."""
+"""The timeout of the CreateTopics request for an automatically created topic. When it has passed, the controller
+responds even if not every broker knows of the topic yet."""
 
 
 def auto_created_topic(broker: ImageServices, name: str) -> CreatableTopic:

@@ -16,7 +16,7 @@ from odradek.core.types import Now, Offset
 
 
 class PeerServices(ImageServices, Protocol):
-    """What is needed to send a request to a broker, which may be this node."""
+    """This protocol lists the parts of a node that are needed to send a request to a broker, which may be this node."""
 
     links: Links
     """The connections to other nodes."""
@@ -27,20 +27,21 @@ class PeerServices(ImageServices, Protocol):
 class ControllerClient(Protocol):
     """Sends requests to the active controller (see `Controllers`)."""
 
-    def send_request(self, body: Any, timeout_ms: int, asker: Requester, now: Now, out: Out) -> None:
-        """Send a request, and report the result to `asker` within `timeout_ms`."""
+    def send_request(self, body: Any, timeout_ms: int, requester: Requester, now: Now, out: Out) -> None:
+        """Send a request, and report the result to `requester` within `timeout_ms`."""
 
 
 class QuorumState(CommittedMetadata, Protocol):
-    """The metadata log, for a machine that must know where the active controller is, and how current this node is."""
+    """This protocol is a view of the metadata log, for code that must know where the active controller is, and how far
+    this node has applied the log."""
 
     log: Log
     applied: Offset
-    """The end of the records that are in the image."""
+    """The offset after the last record of the metadata log that is applied to this node's metadata image."""
     raft: Raft | None
-    """None until the log is loaded."""
+    """This node's Raft state machine for the metadata log; None until that log is loaded."""
     controller: Controller | None
-    """Set while this node is the active controller."""
+    """The controller's state machine while this node is the active controller; otherwise None."""
 
     @property
     def controller_address(self) -> Endpoint | None:
@@ -51,7 +52,8 @@ class QuorumState(CommittedMetadata, Protocol):
 
 
 class ClusterServices(PeerServices, ReplicaServices, Protocol):
-    """What is needed to act as a member of the cluster: to register, and to request decisions of the controller."""
+    """This protocol lists the parts of a node that a member of the cluster needs: to register, and to request decisions
+    of the controller."""
 
     cluster_id: str
     epoch: int

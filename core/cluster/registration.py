@@ -100,14 +100,16 @@ class BrokerRegistration:
         self._sent_at: Instant = 0
         """When the latest request was sent."""
         self._confirmed_at: Instant | None = None
-        """When the last answered heartbeat was sent; None unless it found the broker caught up and not fenced."""
+        """When the last answered heartbeat was sent. It is None unless the controller's response said that this broker
+        is caught up and not fenced."""
         broker.replicas.leadership.session = self
 
     def in_session(self, since: Instant, now: Now) -> bool:
-        """Return whether this broker knows of every time that it was fenced before `since`.
+        """Return whether this broker is an active member of the cluster, and cannot have missed that the controller
+        fenced it before the instant `since`.
 
-        That is so if the controller has responded to a later heartbeat.  If this node is the active controller, it is
-        so if a majority has fetched from it later.
+        That is so if the controller has confirmed a heartbeat that was sent at or after `since`. If this node is the
+        active controller, it is so if a majority of the quorum has fetched from it since then.
         """
         heard, raft = self._confirmed_at, self._broker.metadata.raft
         if self._broker.metadata.controller is not None and raft is not None and isinstance(raft.role, RaftLeader):

@@ -10,7 +10,8 @@ from odradek.core.quorum.image import Image
 
 
 class Total(NamedTuple):
-    """A total is one shared limit with its current use. `used` and `bound` are in the unit of the setting."""
+    """A total is a limit that all clients of a node or cluster share, together with its current use. `used` and `bound`
+    are in the unit of the setting."""
 
     setting: str
     used: int
@@ -32,5 +33,5 @@ def of_cluster(image: Image, limits: Limits) -> Iterator[Total]:
 
 
 def total_of(setting: str, used: int, limits: Limits) -> Total:
-    """The total with this setting, whose bound is a field of `limits`."""
+    """Return the `Total` for one `limits.*` setting: its current use `used`, and its bound as read from `limits`."""
     return Total(setting, used, getattr(limits, SETTINGS[setting]))

@@ -71,8 +71,9 @@ def connection_rates(layers: Iterable[Mapping[str, str]]) -> dict[str, int]:
 
 
 def check_access(properties: Mapping[str, str]) -> None:
-    """Raise `ConfigError` for a super user that Kafka's authorizer rejects, and for
-    `allow.everyone.if.no.acl.found=false` without an authorizer."""
+    """Raise `ConfigError` if an authorizer is set and an entry of `super.users` lacks the form `TYPE:NAME`, as Kafka
+    does. Also raise it for `allow.everyone.if.no.acl.found=false` without an authorizer, which would protect
+    nothing."""
     for principal in _super_users(properties):
         if ":" not in principal and properties.get("authorizer.class.name", "").strip():
             raise ConfigError("super.users", _not_a_principal(principal))

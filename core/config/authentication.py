@@ -30,7 +30,8 @@ RETRIEVER: Final = "sasl.oauthbearer.jwt.retriever.class"
 ASSERTION: Final = "sasl.oauthbearer.assertion."
 EXPECTED: Final = "sasl.oauthbearer.expected."
 UNVERIFIED: Final = "sasl.oauthbearer.allow.unverified."
-"""This prefix, like `EXPECTED`, is followed by `issuer` or `audience`."""
+"""The prefix of the settings that allow OAuth tokens whose issuer or audience is not checked. Like `EXPECTED`, it is
+followed by `issuer` or `audience`."""
 
 
 def _text(name: str, value: str | None, doc: str, *choices: str) -> Setting:
@@ -196,8 +197,8 @@ class ListenerSettings:
         return self._texts[source] if setting.sensitive else read(setting._replace(name=source), self._texts[source])
 
     def chosen(self, *names: str) -> str:
-        """The name that is set among several alternative settings; empty if none is. A name with a longer prefix wins.
-        Raises `ConfigError` if two are set with the same prefix."""
+        """Return which of the alternative settings `names` is set; "" if none is. If several are set, the one with the
+        longest listener prefix wins. Raises `ConfigError` if two are set with the same prefix."""
         for prefix in self._prefixes:
             present = [name for name in names if prefix + name in self._texts]
             if len(present) > 1:
@@ -207,5 +208,6 @@ class ListenerSettings:
         return ""
 
     def error(self, name: str, message: str) -> ConfigError:
-        """An error about a setting, under the name that the user gave it."""
+        """Build a `ConfigError` about the setting `name`. The error names the setting as the user wrote it, with its
+        listener prefix."""
         return ConfigError(self.source(name) or name, message)

@@ -36,5 +36,5 @@ STRICTER = {
     for row in CLEANER
     if row.name == f"log.cleaner.{name}"
 }
-"""The cleaner settings with Kafka's narrower ranges, by name. They apply to values that a client sets now, not to
-stored ones."""
+"""The definitions of the cleaner settings for which Kafka's range is narrower than what earlier releases of Odradek
+accepted, by name. They apply to values that a client sets now, so that stored values stay valid."""

@@ -57,8 +57,8 @@ MISSED_AT_START: Final = {
     "share.coordinator.state.topic.compression.codec": "__share_group_state is not compressed",
     "transaction.partition.verification.enable": "the partitions of transactions are always verified",
 }
-"""Settings of Kafka whose effect a user would miss, like those of `MISSED`. They only cause a warning when a node
-starts: a client may still change those that are dynamic."""
+"""Unimplemented Kafka settings whose effect a user would miss, each with an explanation. They cause a warning when a
+node starts. Unlike with `MISSED`, a client may still change those that are dynamic."""
 
 REMOVED: Final = {
     "advertised.host.name": "it was removed from Kafka; use advertised.listeners",
@@ -83,8 +83,8 @@ GUARANTEE_SETTINGS: Final = (
     "log.flush.interval.ms",
     "min.insync.replicas",
 )
-"""Settings whose default guarantees less than a value that a user sets, so that a misspelling of one is rejected. The
-same holds for the settings of TLS and SASL."""
+"""Settings that protect data or access. A node rejects a misspelling of one of them, because ignoring it would leave
+the weaker default in force. It does the same for the settings of TLS and SASL."""
 
 _CHECKS: Final = re.compile(r"(^|\.)(crl|ocsp|revoc|verif|auth|requir|expect|allow|assertion|class)")
 """Matches the words which show that an unknown TLS or SASL setting enables a security check, or another way to log
@@ -126,9 +126,10 @@ def refusal(name: str, why: str) -> ConfigError:
 
 
 def changeable(name: str, text: str | None = None) -> Setting | None:
-    """The definition against which a client's value of this setting is checked; None if the setting is read-only.
+    """Return the definition with which to check a client's change of a broker setting that is not implemented here;
+    None if the setting is read-only.
 
-    A response cannot carry a warning, so a value that would cause a warning at startup raises `ConfigError` here.  A
+    A response cannot carry a warning, so a value that would cause a warning at startup raises `ConfigError` here. A
     name that resembles no known setting is a custom setting, as in Kafka.
     """
     setting, base = kafka_definition(name), unprefixed(name)
@@ -192,7 +193,8 @@ def data_directory(properties: Mapping[str, str]) -> str:
 
 
 def _unknown(name: str, text: str, properties: Mapping[str, str]) -> SettingVerdict:
-    """Decide about a name that Kafka ignores. It may be mistyped, or have the prefix of Bitnami's image."""
+    """Decide whether to reject, or only warn about, a setting that neither Kafka nor this broker knows. Its name may be
+    mistyped, or have the prefix `cfg.` that comes from the variables of Bitnami's Docker image."""
     plain = name.removeprefix(_BITNAMI)
     base = unprefixed(plain)
     meant = base if base in BROKER else similar(base, BROKER)

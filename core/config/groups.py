@@ -88,7 +88,8 @@ _SENT_TO_STREAMS: Final = (
         "Client tags that every member should have: one without them is warned. The assignor does not read them.",
     ),
 )
-"""Settings of a group, and with the prefix `group.` of the broker, that show in responses to StreamsGroupHeartbeat."""
+"""The settings of a streams group whose values members receive in StreamsGroupHeartbeat responses. Each is also a
+broker setting, with the prefix `group.`."""
 
 _WITHOUT_EFFECT: Final = (
     Setting("streams.num.warmup.replicas", ConfigType.INT, "2", "No effect: there are no warm-up tasks.", 0, 20),

@@ -242,5 +242,5 @@ DESCRIBED_AS: Final = {
     "share.coordinator.state.topic.replication.factor": (ConfigType.SHORT, None),
     "transaction.state.log.replication.factor": (ConfigType.SHORT, None),
 }
-"""The type and default that DescribeConfigs shows for implemented settings whose definitions here express the same in
-another way than Kafka's."""
+"""Kafka's (type, default) for the implemented settings that this broker defines with another type or default of the
+same meaning. DescribeConfigs shows Kafka's form."""

@@ -42,7 +42,8 @@ class QuorumVoter(NamedTuple):
 
 
 class NodeTopology(NamedTuple):
-    """The listeners of a node and its way to the quorum. `BrokerConfig` explains the fields."""
+    """The topology of a node is its listeners, and the voters or bootstrap servers through which it finds the
+    controller quorum. `BrokerConfig` explains the fields."""
 
     listeners: tuple[Listener, ...]
     advertised_listeners: tuple[Listener, ...]
@@ -105,7 +106,8 @@ def parse_topology(node_id: int, values: Mapping[str, Value]) -> NodeTopology:
 
 
 def protocol_code(secured: Mapping[str, str], listener: Listener) -> int:
-    """The number of a listener's protocol in the metadata."""
+    """Return the number that stands for a listener's security protocol in the cluster metadata. `secured` has the
+    protocol of each listener that is not PLAINTEXT."""
     return PROTOCOLS.index(secured.get(listener.name, "PLAINTEXT"))
 
 
@@ -123,9 +125,10 @@ def protocols_named(properties: Mapping[str, str]) -> dict[str, str]:
 
 
 def first_beside_secured(properties: Mapping[str, str]) -> str:
-    """The name of the first client listener, if any client listener has TLS or SASL; else empty.
+    """Return the name of the first client listener if at least one client listener uses TLS or SASL; otherwise "".
 
-    The inter-broker listener counts as the last.  `properties` need not be validated yet.
+    The inter-broker listener is chosen only if there is no other client listener. `properties` need not be validated
+    yet.
     """
     protocols, quorum = protocols_named(properties), _names(properties, "controller.listener.names")
     names = [name for name in protocols if name not in quorum]

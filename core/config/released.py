@@ -18,7 +18,8 @@ NEW_FOR_TOPICS: Final = (
 
 
 def is_new(setting: Setting, text: str) -> bool:
-    """Whether this value, which must be valid for the setting, needs feature level 3."""
+    """Return whether this value of the setting needs Odradek's feature level 3, because nodes of the earlier release
+    (level 2) cannot read it. The value must be valid for the setting."""
     text = text.strip()
     if setting.name in NEW_FOR_TOPICS:  # Among broker settings, an old node ignores a name that it does not know.
         return setting is ACCEPTED[setting.name] or text != setting.default

@@ -173,8 +173,9 @@ def bucket_address(url: str) -> BucketAddress:
 
 
 def check_store(properties: Mapping[str, str]) -> None:
-    """Validate the settings of the object store, if one is configured. Raises `ConfigError` unless the store can be
-    used without searching for credentials."""
+    """Validate the settings of the object store, if one is configured. Raises `ConfigError` for an invalid one, and if
+    a cloud store has neither keys nor the explicit permission to use the machine's role: the node never searches for
+    credentials."""
     if not properties.get(URL, "").strip():
         return
     scheme = bucket_address(properties[URL]).scheme

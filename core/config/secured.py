@@ -75,8 +75,8 @@ def mechanisms(settings: ListenerSettings) -> tuple[str, ...]:
 
 
 def own_logins(config: NetworkSettings) -> list[ListenerSettings]:
-    """Return the settings, each with its SASL mechanism, with which this node logs in to other nodes. A single node
-    need not have any. Raises `ConfigError`."""
+    """Return the settings with which this node logs in to other nodes: one view for each SASL listener that it connects
+    to, with its mechanism. A node that is alone in its quorum needs no credentials. Raises `ConfigError`."""
     logins = []
     for settings in dialled(config, "SASL"):
         to = "inter.broker" if settings.listener == config.inter_broker_listener_name else "controller"
@@ -132,9 +132,10 @@ def check(config: NetworkSettings) -> None:
 
 
 def unverified(settings: ListenerSettings) -> list[str]:
-    """The claims, of "issuer" and "audience", for which a listener with signed tokens has no expected value.
+    """Return those of the OAuth token claims "issuer" and "audience" for which the listener has no expected value,
+    although it verifies signed tokens.
 
-    Kafka 4.4 does not start in that case.  This node only warns, unless `sasl.oauthbearer.allow.unverified.*` is set to
+    Kafka 4.4 does not start in that case. This node only warns, unless `sasl.oauthbearer.allow.unverified.*` is set to
     false.
     """
     return [claim for claim in ("issuer", "audience") if settings[KEYS_URL] and not settings[EXPECTED + claim]]

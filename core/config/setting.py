@@ -41,7 +41,8 @@ class ConfigError(Exception):
         self.name = name
         self.message = message
         self.reason = reason
-        """The part of the message that several settings can share; `all_of` groups errors by it."""
+        """Why the setting is not supported, without its name. `all_of` merges the errors that have the same reason into
+        one sentence."""
 
 
 def all_of(errors: Sequence[ConfigError]) -> ConfigError:

@@ -258,7 +258,7 @@ DEFINITIONS = (
 TOPIC: dict[str, Setting] = {row.name: row for row in sorted((*DEFINITIONS, *TIERED), key=lambda row: row.name)}
 
 COMPACTION = ("delete.retention.ms", "max.compaction.lag.ms", "min.cleanable.dirty.ratio", "min.compaction.lag.ms")
-"""The topic settings of compaction that the first release does not know."""
+"""The names of the topic settings for compaction that the first release of Odradek does not know."""
 
 
 def _without_effect(name: str, kind: ConfigType, text: str, documentation: str) -> Setting:

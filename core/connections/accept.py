@@ -102,8 +102,11 @@ class Acceptor:
             session.login.closed()
 
     def expire(self, now: Now, out: Out) -> None:
-        """Close connections that have been idle for too long, and set a timer for the next check.  The time of a
-        delayed response is not recorded: a connection that got one since the last check counts as active now."""
+        """Close the connections that have been idle for too long, and set a timer for the next check.
+
+        A connection counts as active now if it has a request in progress, or got a delayed response since the last
+        check, because the node does not record when it sent that response.
+        """
         self._idle_check_set = False
         idle = self._broker.limits.idle_ms_max * MS
         oldest: Instant | None = None

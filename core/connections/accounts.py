@@ -45,10 +45,11 @@ class Accounts:
         return ScramKeys(salt, bytes(scram.size), bytes(scram.size), ITERATIONS_MIN), None
 
     def _newest(self, key: tuple[str, int]) -> UserScramCredentialRecord | None:
-        """The latest credential of a user, committed or not.
+        """Return the latest SCRAM credential for `key`, a (user, mechanism) pair, whether or not its metadata record is
+        committed.
 
-        Controllers log in to one another before anything is known to be committed.  So the whole log counts and, in a
-        new cluster, so do the users that the directory was formatted with.
+        Controllers must log in to one another before they know that any record is committed. So the whole metadata log
+        counts and, in a new cluster, so do the users that the data directory was formatted with.
         """
         metadata = self._broker.metadata
         credential = metadata.image.credentials.users.get(key)
@@ -62,8 +63,11 @@ class Accounts:
         return credential
 
     def _salt(self, scram: Scram, name: str) -> bytes:
-        """The salt for a token or an unknown user.  It is an HMAC whose key is a directory id: that id is random, known
-        to all nodes, and not derived from a password."""
+        """Derive the SCRAM salt for a delegation token or an unknown user, which have no stored salt.
+
+        The salt is an HMAC of the name, keyed with the id of a data directory. That id is random, known to all nodes,
+        and not derived from a password.
+        """
         brokers = self._broker.metadata.image.brokers
         key = b"".join(brokers[min(brokers)].log_dirs) if brokers else self._broker.identity.directory_id
         return hmac.digest(key, f"{scram.code} {name}".encode(), "sha256")

@@ -30,15 +30,17 @@ if TYPE_CHECKING:
 
 HANDSHAKE, AUTHENTICATE = 17, 36
 FRAMES_MAX: Final = 8
-"""The most frames before a login: ApiVersions up to three times, a handshake, and two messages."""
+"""The maximum number of requests that a connection may send before it has logged in. That allows for ApiVersions up to
+three times, a SASL handshake, and two SASL messages."""
 
 HANDSHAKE_BYTES_MAX: Final = 4096
 LINGER_MS: Final = 1000
-"""The time from the error response to the close. kafka-python drops a response that arrives together with the end of
-the connection."""
+"""How long the node waits between the error response to a failed login and closing the connection, in milliseconds.
+Without the wait, kafka-python drops the response."""
 
 RENEW_MS_MIN: Final = 1000
-"""The least time between two re-authentications, unless half of the session's lifetime is shorter."""
+"""The minimum time between two SASL re-authentications of a connection, in milliseconds. If half of the session's
+lifetime is shorter, that is the minimum instead."""
 
 
 class LoginStage(Enum):
@@ -77,7 +79,11 @@ class Login:
         self._broker.timers.set(self, now.mono + self._broker.limits.login_ms_max * MS)
 
     def admits(self, frame: memoryview, now: Now, out: Out) -> bool:
-        """Whether a frame may be served while no login is in force.  If not, this method has handled the frame."""
+        """Return whether the node may decode and serve this frame, which arrived while the connection is not logged in.
+
+        On False, the caller must do nothing more: this method has dropped the frame, closed the connection, or
+        processed the frame as a SASL message without a request header.
+        """
         self._frames += 1
         if self.stage is LoginStage.REFUSED:
             if self._frames > FRAMES_MAX:
@@ -168,8 +174,8 @@ class Login:
         return lifetime_ms
 
     def _refuse(self, call: Call | None, response: Any, failure: LoginFailed, now: Now, out: Out) -> None:
-        """Fail the login.  The response is delayed as well as the close: otherwise guessing would stay cheap
-        (KAFKA-10798)."""
+        """Fail the login. Both the error response and the closing of the connection are delayed, so that guessing
+        passwords is slow (KAFKA-10798)."""
         self.stage, self._session.gate = LoginStage.REFUSED, self
         self._session.held.clear()
         self._refusal = None if call is None else (call, response)

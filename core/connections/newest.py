@@ -18,9 +18,10 @@ ID_CHARS_MAX = 255
 
 
 def sender_of(txn_id: str, producer_id: int, epoch: int) -> Hashable:
-    """Return the key that identifies a producer as a sender.
+    """Return the key under which the node remembers a producer's newest connection, in order to close its older ones.
 
-    It contains the transactional id, so that a client cannot close the connections of ids that it may not use.
+    The key contains the transactional id, so that a client cannot close the connections of producers whose
+    transactional ids it may not use.
     """
     return txn_id[:ID_CHARS_MAX], producer_id, epoch
 
@@ -46,7 +47,9 @@ class NewestConnections:
         return conn == newest
 
     def admits(self, call: Call, sender: Hashable, out: Out) -> bool:
-        """Return whether to serve the call. If not, its connection is closed.
+        """Return whether to serve the request, which is so only if it came on the newest connection that its sender has
+        used for this API. Otherwise it may be a delayed request of an earlier transaction, and its connection is
+        closed.
 
         Each API is tracked separately, because clients have different connections for different APIs.
         """

@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 
 
 class AcceptorServices(ImageServices, Protocol):
-    """What is needed to open and close the sessions of clients and of other nodes."""
+    """This protocol lists the parts of a node that are needed to open and close the sessions of clients and of other
+    nodes."""
 
     sessions: dict[ConnId, Session]
     hosts: dict[str, int]
@@ -26,7 +27,7 @@ class AcceptorServices(ImageServices, Protocol):
     accepted: dict[str, int]
     """The number of connections that each listener has accepted."""
     closed: dict[str, int]
-    """The number of those connections that have been closed, by listener."""
+    """The number of accepted connections that have been closed since, by listener."""
     backlog: Backlog
     parked: dict[Call, Parked]
     access: AccessRules
@@ -38,7 +39,7 @@ class AcceptorServices(ImageServices, Protocol):
         """The name of the listener with this address, and whether it is a listener of the controllers."""
 
     def unpark(self, call: Call) -> None:
-        """End the waiting of a call."""
+        """Remove a request from those that are parked, that is, waiting for a condition or for their timeout."""
 
     def node_disconnected(self, conn: ConnId, now: Now, out: Out) -> None:
         """Report that a connection to a listener of the controllers has closed."""
@@ -48,15 +49,16 @@ class AcceptorServices(ImageServices, Protocol):
 
 
 class CredentialMetadata(CommittedMetadata, Protocol):
-    """The metadata log, for a login, which must also see credentials that are not known to be committed."""
+    """This protocol is the view of the metadata log for SASL logins. It includes the records that are not known to be
+    committed, because controllers log in to one another before any is."""
 
     @property
     def tail(self) -> Iterable[Metadata]:
-        """The records of the log that follow those in the image."""
+        """The records at the end of the metadata log that are not yet applied to the metadata image."""
 
 
 class LoginServices(ImageServices, Protocol):
-    """What is needed to authenticate a connection."""
+    """This protocol lists the parts of a node that are needed to authenticate a connection."""
 
     identity: Identity
     """The identity of the data directory, with the users that it was formatted with."""

@@ -26,7 +26,8 @@ NODE: Final = ""
 """The key of the rate of the whole node, in place of the name of a listener."""
 
 UNTIL_ADMITTED: Final = 2**63 - 1
-"""Mutes a connection without a deadline: it is unmuted when it is admitted."""
+"""The value of `Session.muted_until` for a new connection that waits because of the connection rate limit. It means no
+deadline: the node reads from the connection only once the limit admits it."""
 
 
 class ConnectionRate:
@@ -46,7 +47,8 @@ class ConnectionRate:
         """The settings from which `_allowances` were made."""
         self._allowances: dict[str, Allowance] = {}
         self._waiting: dict[str, OrderedDict[Session, None]] = {}
-        """The waiting connections of each listener.  The listener that was served last is last."""
+        """The new connections that wait to be admitted, by listener. The listener whose connection was admitted most
+        recently is at the end, so that listeners take turns."""
 
     def opened(self, session: Session, now: Now, out: Out) -> None:
         """Admit a new connection, or let it wait."""

@@ -46,13 +46,17 @@ class ServedApi:
         self.handler = self.original = handler
         """A driver may replace `handler` before the first request; then every request goes through it."""
         self.overtakes = overtakes
-        """The APIs whose earlier calls on the same connection this one need not wait for.  None: it never waits."""
+        """The API keys whose earlier requests on the same connection a request of this API need not wait for. None
+        means that it never waits for any earlier request."""
         self.quota: Quota | None = None
-        """What its requests are charged to.  None on the listeners of the controllers, which have no quotas."""
+        """The quota to which the requests of this API are charged. None on controller listeners, which have no
+        quotas."""
         self.forwarded = False
-        """Whether only the active controller can answer it.  An envelope may contain no other API."""
+        """Whether only the active controller can answer this API, so that brokers forward its requests. An Envelope
+        request may contain only such an API."""
         self.advertised_if: Callable[[Any], bool] | None = None
-        """Whether ApiVersions lists it now, given the broker.  None if it is always listed."""
+        """A function that takes the broker, and returns whether ApiVersions responses list this API now. None if the
+        API is always listed."""
         self.calls_until_timed = 1
         self._counted = 1
         """The number of requests that there will have been when `calls_until_timed` reaches 0."""
@@ -65,8 +69,8 @@ class ServedApi:
         return self._counted - self.calls_until_timed
 
     def time_next(self, now: Instant) -> None:
-        """Choose the next call to time, now that `calls_until_timed` is 0. The distance varies, so that the choice does
-        not follow a rhythm of the clients."""
+        """Choose how many requests pass until the next one whose duration is measured, now that `calls_until_timed` is
+        0. The number varies, so that the samples do not line up with a periodic pattern in the clients' requests."""
         if now - self._timed_at < _GAP:
             self._stride = min(2 * self._stride, STRIDE_MAX)
         else:
@@ -76,7 +80,10 @@ class ServedApi:
         self._counted += self.calls_until_timed
 
     def time_soon(self) -> None:
-        """Select the next call for timing. The driver triggers this periodically: after a burst, thousands of
-        infrequent requests would otherwise pass before the next one is timed."""
+        """Make the next request of this API one whose duration is measured.
+
+        The driver triggers this periodically. A burst widens the gap between two samples to thousands of requests, and
+        once requests are rare again, the next sample would otherwise take very long to come.
+        """
         self._counted -= self.calls_until_timed - 1
         self.calls_until_timed = self._stride = 1

@@ -91,7 +91,8 @@ class TimedCall:
 
 
 class HeldCall(NamedTuple):
-    """The handler of a call that must wait, and the APIs whose calls it need not wait for."""
+    """This describes a request that must wait for earlier requests of its connection: the handler that will serve it,
+    and the API keys of the earlier requests that it need not wait for."""
 
     handler: Any
     overtakes: frozenset[int]
@@ -137,7 +138,8 @@ class Session:
         self.backlog = backlog
         self.calls: deque[Call] = deque()
         self.held: dict[Call, HeldCall] = {}
-        """Calls that are not served yet, because they must see the effects of earlier ones."""
+        """The requests that have not been passed to their handlers yet, because they must see the results of earlier
+        requests of this connection."""
         self.paused = False
         self.muted_until: Instant = 0
         """Until when the connection is muted because it is over a quota; 0 if it is not muted."""
@@ -154,16 +156,18 @@ class Session:
         self.handlers: Handlers = {}
         """The APIs that are served on that listener."""
         self.expected: object = None
-        """The form of the client's earlier produce requests, which lets equal ones skip decoding.  It belongs to
-        `requests/repeated.py`, and the session only keeps it."""
+        """A template of the client's earlier Produce requests, with which further requests of the same layout are
+        served without being decoded in full. It belongs to `requests/repeated.py`, and the session only keeps it."""
         self.decoded_produces = 0
         """The number of produce requests that took the general path, and were decoded in full."""
         self.login: Login | None = None
         """The SASL state; set only on a listener with SASL."""
         self.gate: Login | None = None
-        """The `login`, while no login is in force: it then sees each frame before the frame is decoded."""
+        """The same object as `login` while the connection has yet to log in, or to log in again; otherwise None. While
+        it is set, it checks each frame before the frame is decoded."""
         self.timed: TimedCall | None = None
-        """The call that is timed now; at most one at a time."""
+        """The request of this connection whose duration is being measured for the latency metrics, if any. There is at
+        most one at a time."""
         self.software = ("", "")
         """The name and the version of the client library, if it sent them (KIP-511)."""
         self.principal = ANONYMOUS
@@ -199,8 +203,8 @@ class Session:
             out.do(Pause(self.conn))
 
     def must_wait(self, call: Call, overtakes: frozenset[int]) -> bool:
-        """Whether the newest call must wait: it must if an earlier call has no response yet, and its API is not in
-        `overtakes`."""
+        """Return whether `call`, the newest request of the connection, must wait before it is served. It must if an
+        earlier request has no response yet, and the API key of that earlier request is not in `overtakes`."""
         return any(
             earlier.response is None and earlier.api_key not in overtakes
             for earlier in self.calls
@@ -280,7 +284,8 @@ class Backlog:
         self.starved: dict[ConnId, Session] = {}
         """The connections that are paused until fewer bytes are in use, the longest waiting first."""
         self.timed: deque[tuple[str, Instant]] = deque(maxlen=TIMED_MAX)
-        """The name and the time of arrival of each timed call that was completed.  The driver takes them."""
+        """The metric name and the arrival time of each completed request that was sampled for the latency metrics. The
+        driver (the I/O layer) removes the entries and measures the durations."""
         self.timed_started: deque[TimedCall] = deque(maxlen=0)
         """The timed calls that began in this step.  The default queue keeps nothing; a driver that wants them replaces
         it."""
@@ -290,10 +295,11 @@ class Backlog:
         return self.bytes >= self.bytes_max
 
     def resume_starved(self, out: Out) -> None:
-        """Resume connections that were paused because the backlog was full.
+        """Resume reading from connections that were paused because the node's requests in progress took too many bytes.
 
-        When at most half of the bound is in use, all of them are resumed.  Between half and the bound, only the one
-        that has waited longest is: overlapping long-poll fetches may never leave half of the bound free.
+        When at most half of the limit is in use, all paused connections are resumed. Between half and the limit, only
+        the connection that has waited longest is resumed. It cannot be left to wait, because overlapping long-poll
+        fetches may never leave half of the limit free.
         """
         if self.bytes * 2 <= self.bytes_max:
             for waiting in list(self.starved.values()):

@@ -40,19 +40,23 @@ NAME_CHARS: Final = 256
 """Clients whose names agree in this many leading characters share one allowance of a default quota."""
 
 MEASURE: Final = "request time is measured"
-"""The note that makes the driver start sending `Spent` events, or stop sending them if it has `wanted=False`."""
+"""The text of the note (log event) that makes the driver start measuring request time, which it reports in `Spent`
+events. With the field `wanted=False`, the note makes it stop."""
 
 
 class Meter(Enum):
-    """What the requests of an API are charged for.  Each of these is charged for its time too."""
+    """A meter names the quota to which the requests of an API are charged. Whatever the meter, their processing time is
+    charged to the request quota too."""
 
     REQUEST_TIME = quota.REQUEST_PERCENTAGE
     PRODUCED_BYTES = quota.PRODUCE_RATE
-    """The size of the request."""
+    """The size of the request is charged to the client's produce quota."""
     FETCHED_BYTES = quota.FETCH_RATE
-    """The records of the response.  The request must have `max_bytes`, which is lowered to what the quota leaves."""
+    """The records in the response are charged to the client's fetch quota. The request must have a field `max_bytes`,
+    which the node lowers to what is left of the quota."""
     CHANGED_PARTITIONS = quota.MUTATION_RATE
-    """The active controller charges the partitions (`requests/mutations.py`); this node delays the connection."""
+    """The partitions that the request changes are charged to the controller mutation quota. The active controller
+    charges them (`requests/mutations.py`), and this node delays the client's connection."""
 
 
 class Exempt(NamedTuple):
@@ -62,7 +66,8 @@ class Exempt(NamedTuple):
     case: str = ""
     """Which requests of the API are exempt, in the words of the manual.  It is empty if all are."""
     applies: Callable[[Any, int], bool] | None = None
-    """Whether a request, with its version, is such a case.  None if all requests are exempt."""
+    """A function that takes a request and its version, and returns whether the request is exempt from quotas. None if
+    all requests of the API are exempt."""
     only_brokers: bool = False
     """Whether only a sender with CLUSTER_ACTION on the cluster is exempt.  Quotas are charged before rights are
     checked, so any client could otherwise send such requests, and have them denied, without a limit."""
@@ -170,7 +175,7 @@ class Throttler:
         self._swept: Instant = -SECOND
         self._measuring = False
         self.delayed_ms = 0
-        """The sum of all delays."""
+        """The sum of all delays that quotas have imposed on this node's clients, in milliseconds."""
 
     def charge(self, call: Call, declared: Quota, size: int, authorizer: Authorizer, out: Out) -> None:
         """Charge a request of `size` bytes, which arrived on a listener for clients, as its API declares."""
@@ -196,8 +201,8 @@ class Throttler:
             self.delay(call, min(time.paid_until, now + self._config.quota_window_size_seconds * SECOND), out)
 
     def covers(self, call: Call, size: int, now: Instant) -> bool:
-        """Charge a Produce that stays within its quotas, as a fast path of `charge`. If this returns False, nothing was
-        charged."""
+        """Charge a Produce request of `size` bytes if it stays within its client's quotas, and return whether it was
+        charged. This is a fast path: after False nothing was charged, and the caller must use `charge`."""
         account = call.session.account
         if account is None or account.client_id != call.client_id or account.changes != self._rules.changes:
             return False
@@ -276,8 +281,8 @@ class Throttler:
             _set_throttle_time(call, response, out)
 
     def _mute_for_mutations(self, call: Call, response: Any, out: Out) -> None:
-        """Mute the connection for the throttle time in the controller's response. The controller has the allowance for
-        mutations, and this node has the connection."""
+        """Stop reading from the client's connection for the throttle time in the controller's response. The controller
+        enforces the quota on partition mutations, but only this node has the connection to the client."""
         if response.throttle_time_ms:
             self._mute(call.session, call.received + response.throttle_time_ms * MS, call.received, out)
 
@@ -316,8 +321,8 @@ class Throttler:
         return self._allowances[table_key]
 
     def _has_capacity(self, now: Instant) -> bool:
-        """Return whether the table can take another allowance. A full table first drops the allowances that have saved
-        up their whole burst, because they equal new ones."""
+        """Return whether the table of allowances (the clients' token buckets) can take another. A full table first
+        drops the buckets that have refilled completely, because a new bucket would be the same."""
         if len(self._allowances) >= self._limits.quota_allowances and now - self._swept >= SECOND:
             self._swept = now
             self._allowances = {

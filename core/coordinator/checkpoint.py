@@ -26,7 +26,8 @@ class ShardCheckpoint(NamedTuple):
     """The offset at which a replay can begin: the records from there to the checkpoint give the whole state of the
     shard."""
     work: int
-    """The size of the restatement among those records, in the units of `out.work_of`."""
+    """The size of the restatement (the rewrite of all live records of the shard) that this checkpoint ends, in the
+    units of `out.work_of`."""
 
 
 def checkpoint_batch(key: bytes, checkpoint: ShardCheckpoint, now: WallMs) -> bytearray:
@@ -35,7 +36,8 @@ def checkpoint_batch(key: bytes, checkpoint: ShardCheckpoint, now: WallMs) -> by
 
 
 def checkpoint_in(batch: memoryview, header: Header, key: bytes) -> ShardCheckpoint | None:
-    """The checkpoint in a batch; None for any other batch.  Raises `Refused` like `records`."""
+    """Return the checkpoint that this batch contains, or None if it is not a checkpoint batch. Raises `Refused` if its
+    records cannot be decoded."""
     if header.count != 1 or header.size > BATCH_BYTES_MAX or HEADER_NAME not in bytes(batch):
         return None
     (record,) = records(batch)

@@ -31,12 +31,12 @@ BATCH_BYTES: Final = 512 * 1024
 single record is larger. Every reader accepts this size."""
 
 SEGMENT_BYTES: Final = 4 * 1024 * 1024
-"""A restatement first rolls the active segment if it has at least this size, so that compaction can remove the records
-that are rewritten."""
+"""Before a shard appends all its live records again (a restatement), it rolls the active segment if that has at least
+this many bytes, so that compaction can remove the old copies."""
 
 AHEAD_MAX: Final = 10_000
-"""A restatement pauses while more than this many records are uncommitted, because the records of clients queue behind
-them."""
+"""The rewrite of a shard's live records (a restatement) pauses while more than this many records of the log are
+uncommitted, because the records of clients would queue behind them."""
 
 
 class HistorySpan:
@@ -47,14 +47,16 @@ class HistorySpan:
     def __init__(self, start: Offset, restated: int = 0, size: int = 0, tombstones: int = 0) -> None:
         self.start = start
         self.restated = restated
-        """The size of the restatement in the span, in the units of `out.work_of`."""
+        """The size of the restatement (the rewrite of all live records of the shard) in this part of the log, in the
+        units of `out.work_of`."""
         self.size = size
         """The bytes of all batches in the span."""
         self.tombstones = tombstones
 
 
 class ShardHistory:
-    """Decides when one shard is restated, writes the restatement, and deletes segments that are no longer needed."""
+    """The history of one coordinator shard keeps its load time short. It decides when to append all live records of the
+    shard again (a restatement), writes them, and deletes segments that are no longer needed."""
 
     __slots__ = ("_broker", "_first", "_key", "_leader", "_trim_to", "restating", "since")
 
@@ -67,9 +69,9 @@ class ShardHistory:
         """The start offset of the last checkpoint, and the offset after its record; None once that record is
         committed."""
         self.since = since
-        """The part of the log since the last restatement began."""
+        """The size of the log since the shard last began to append all its live records again (a restatement)."""
         self.restating = False
-        """Whether a restatement has begun and is not complete yet."""
+        """Whether the shard has begun to append all its live records again (a restatement), and has not finished."""
 
     def appended(self, records: tuple[Record, ...], size: int) -> None:
         """Count a batch of `size` bytes that the shard has appended."""
@@ -79,7 +81,8 @@ class ShardHistory:
                 self.since.tombstones += 1
 
     def begin_if_due(self, now: Now, out: Out) -> None:
-        """Begin a restatement if the log has grown enough since the last one, or much of the state was deleted."""
+        """Begin to append all live records of the shard again (a restatement), if the log has grown enough since the
+        last time, or much of the state was deleted."""
         since, log = self.since, self._leader.log
         grown = work_of(log.end - since.start, since.size) - since.restated
         if self.restating or grown < self._broker.limits.shard_history_min or self._leader.under_min_isr:
@@ -91,7 +94,8 @@ class ShardHistory:
             self.restating = self._first = True
 
     def work(self, shard: HostedShard, budget: Budget, now: Now, out: Out) -> bool:
-        """Append the next slice of the restatement.  Returns whether more can be done at once."""
+        """Append the next live records of the shard to its log again, as far as `budget` allows. Returns whether more
+        can be done at once."""
         leader, since, log = self._leader, self.since, self._leader.log
         if log.end - leader.high_watermark > AHEAD_MAX:
             return False
@@ -121,8 +125,12 @@ class ShardHistory:
         out.note("shard log restated", level="debug", log=log.name, start=since.start, records=log.end - since.start)
 
     def committed(self, high_watermark: Offset, now: Now, out: Out) -> None:
-        """Handle an advance of the high watermark: delete old segments if compaction is not allowed to bound the log,
-        or is disabled."""
+        """Handle an advance of the high watermark: once the last checkpoint is committed, delete old segments that a
+        replay from it does not need.
+
+        Nothing is deleted if compaction bounds the log. It does unless it is disabled, or the cluster is below the
+        feature level `SHARD_HISTORY`.
+        """
         if self._trim_to is None or high_watermark < self._trim_to[1]:
             return
         log = self._leader.log

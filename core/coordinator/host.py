@@ -34,11 +34,15 @@ from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, Now, Offset
 
 READ_WAIT_MS = 1_000
-"""How long a read waits for the commit of the records before it.  Then it is served from the committed state."""
+"""How many milliseconds the response to a read-only request waits until the shard's earlier records are committed.
+After that, the response is built from the committed state alone."""
 
 RELOAD_MS = 500
-"""A shard may write as soon as it is loaded.  If a full disk undoes that write within this time, the next load is
-delayed by this time, so that loads do not repeat without a pause."""
+"""The pause between two loads of a shard while the disk is full, in milliseconds.
+
+A shard may write as soon as it is loaded, and a write that fails on a full disk makes it load again. If that happens
+within this time, the next load is delayed by this time, so that loads do not repeat without a pause.
+"""
 
 
 class HostedShard(Protocol):
@@ -64,8 +68,8 @@ class HostedShard(Protocol):
         """Prepare to serve requests after the log has been replayed. Returns whether the preparation is complete."""
 
     def committed(self, steps: list[Any], now: Now, out: ShardOut) -> None:
-        """Take the next steps for these values of `ShardOut.steps`. The records before them are now committed, however
-        long that took."""
+        """Continue the work that the shard deferred by putting `steps` into `ShardOut.steps`. The records that it had
+        appended by then are now committed, however long that took."""
 
     def refused(self, appended: ShardAppend, code: ErrorCode, now: Now, out: ShardOut) -> None:
         """The log rejected a batch: undo it.  Batches come back newest first, in the step that produced them."""
@@ -179,9 +183,10 @@ class ShardHost(Generic[S]):
         self.loading = False
         self.loaded_at: Instant = 0
         self.reload_at: Instant | None = None
-        """When a delayed load begins (see `RELOAD_MS`)."""
+        """When the shard is loaded again, if that was delayed because the disk is full (see `RELOAD_MS`); otherwise
+        None."""
         self.busy = False
-        """Whether the host is a job of the node's pacer."""
+        """Whether this host is queued in the pacer, the node's scheduler for long work of coordinator shards."""
         self.overdue_at: Instant | None = None
         """When to look for responses that have timed out: not later than the earliest `due` in `held`."""
 
@@ -226,7 +231,8 @@ class ShardHost(Generic[S]):
         self.arm()
 
     def resume(self, now: Now, out: Out) -> None:
-        """Schedule the host with the pacer, because there may be work: to load, to wake or to restate the shard."""
+        """Queue this host in the pacer, the node's scheduler for long work, because its shard may need to be loaded, to
+        handle timers, or to append its live records again."""
         if not self.busy:
             self.busy = True
             self._broker.pacer.run(self, now, out)

@@ -102,8 +102,8 @@ class ShardLoader:
             self._host.shard.replayed(header, taken)
 
     def stop(self) -> None:
-        """Stop reading, and drop the replay. It refers back to this loader, and that cycle would keep the shard in
-        memory."""
+        """Stop reading the log, and drop the `Replay` object. That object refers back to this loader, and the reference
+        cycle would keep the shard in memory."""
         if self._replay is not None:
             self._replay.stop()
         self._replay = self._open = None
@@ -112,7 +112,8 @@ class ShardLoader:
     # The log (see `replay.Sink`) ---------------------------------------------------------------------------------
 
     def replayed(self, batch: memoryview, header: Header, first: Offset, now: Now) -> None:
-        """Take the next batch: check it for a checkpoint during the search, and queue it for the shard afterwards."""
+        """Take the next batch that was read from the log. While the loader is searching for the last checkpoint, it
+        only checks whether the batch is one. After the search, it queues the batch for the shard."""
         if self._searched is None:
             self._batches.append((batch, header, first))
         elif (checkpoint := checkpoint_in(batch, header, self._host.kind.checkpoint_key)) is not None:

@@ -29,8 +29,9 @@ class Reply(NamedTuple):
     after_commit: bool
     """Whether the response is sent only when everything that this shard has appended so far is committed."""
     current: bool = False
-    """Whether the client relies on the response being the current state, so that a coordinator that may have been
-    replaced must not send it. The commit of a record of the same step is sufficient proof of leadership."""
+    """Whether the client relies on the response showing the current state. If so, it is sent only after this node has
+    confirmed that it is still the coordinator. The commit of a record that the shard appended together with this
+    response is such a confirmation."""
     tentative: bool = False
     """Whether the response becomes an error if the log rejects an earlier batch of the same step."""
     otherwise: Callable[[], Any] | None = None
@@ -46,7 +47,8 @@ class ShardAppend(NamedTuple):
     replies: tuple[tuple[Ticket, Any], ...]
     """The responses to send when the batch is committed."""
     undo: tuple[tuple[Any, Any], ...]
-    """The values that the records replaced.  Only the shard reads them, if the log rejects the batch."""
+    """The old values that the records replaced in the shard's state. If the log rejects the batch, the shard uses them
+    to undo it; nothing else reads them."""
     producer: tuple[int, int] | None = None
     """The producer id and epoch, if the batch belongs to a transaction."""
 

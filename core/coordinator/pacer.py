@@ -38,7 +38,8 @@ class Pacer:
         """The units of work done since the node started."""
 
     def run(self, job: PacedJob, now: Now, out: Out) -> None:
-        """Let a job work until it has nothing left to do.  It begins in this step if no other job waits."""
+        """Queue a job, which then runs in slices until it has nothing left to do. Its first slice runs at once if no
+        other job waits."""
         idle = not self.jobs and not self._running
         self.jobs[job] = None
         if idle:

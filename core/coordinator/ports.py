@@ -9,7 +9,8 @@ from odradek.core.replica.topic import Topic
 
 
 class CoordinatorServices(ImageServices, ReplicaServices, Protocol):
-    """What is needed to keep the state of a shard in a partition of an internal topic."""
+    """This protocol lists the parts of a node that a coordinator needs to keep its state in a partition of an internal
+    topic."""
 
     topics: dict[str, Topic]
     pacer: Pacer

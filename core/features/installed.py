@@ -14,14 +14,15 @@ from odradek.core.requests import apis as kernel
 from odradek.core.requests.declaration import Listeners, by_key
 
 INSTALLED: Final[tuple[Feature[Any], ...]] = (GROUPS, SHARE_PARTITIONS, TRANSACTIONS, MIRRORING, TIERING, TELEMETRY)
-"""The features, in the order in which their hooks are called.  Mirroring stands before tiering, because it may reset a
-log that tiering then compares with its tier."""
+"""The features of a node, in the order in which their hooks are called. Mirroring comes before tiered storage, because
+it may reset a log, which tiered storage must then compare with what is in the object store."""
 
 ALL_APIS: Final = (*kernel.APIS, *chain.from_iterable(feature.apis for feature in INSTALLED))
 """The declarations of the kernel and of every feature."""
 
 DELEGATED: Final = tuple(chain.from_iterable(feature.delegated for feature in INSTALLED))
-"""The handlers of features for requests to APIs of the kernel."""
+"""The handlers, with their API keys, to which the broker's core passes some requests of its own APIs, such as a Produce
+with a transactional id. Each is declared by a feature."""
 
 CLIENT_APIS: Final = by_key(ALL_APIS, Listeners.CLIENTS)
 """The APIs that the listeners for clients serve, by API key."""

@@ -66,7 +66,8 @@ class WriteCompletion(NamedTuple):
 
 
 class Clocked(Protocol):
-    """A clocked machine keeps its own deadline, instead of an entry in `Broker.timers`."""
+    """A part of the node that keeps its own deadline, instead of an entry in `Broker.timers`, because its deadline
+    changes very often."""
 
     @property
     def deadline(self) -> Instant | None:
@@ -146,7 +147,8 @@ class Broker:
     handlers: Mapping[int, Handler]
     """The handler of each API key, for requests that this node sends to itself as a broker. They skip authorization."""
     delegates: Mapping[int, Handler]
-    """For each API of the kernel that has one, the handler of the requests that belong to a feature."""
+    """By API key, the handlers to which the node's own handlers pass the requests that belong to a feature. For
+    example, a Produce with a transactional id goes to the transactions feature."""
     replicas: Replicas
 
     def __init__(self, config: BrokerConfig, limits: Limits, rng: Random, store: Store, cluster_id: str) -> None:
@@ -163,8 +165,8 @@ class Broker:
         self.ready = False
         """Whether this broker serves clients: it is registered, and its partitions have their roles."""
         self.outdated = False
-        """Whether a single node has committed metadata while stopping, which its topics do not reflect. It then accepts
-        no more requests."""
+        """Whether a node that is the whole cluster has committed metadata while stopping, without applying it to its
+        topics. It then accepts no more requests."""
         self.epoch = -1
         """The broker epoch of this process's registration, which is larger than any earlier one; -1 until then."""
         self.coordinators: dict[str, ShardHosts[Any]] = {}
@@ -225,7 +227,8 @@ class Broker:
         return self.coordinators.get(topic)
 
     def host_at(self, leader: Leader) -> ShardHost[Any] | None:
-        """Return the host of the coordinator shard whose state is in this partition, or None if there is none."""
+        """Return the object that runs the coordinator whose state is stored in this partition, or None if the partition
+        stores no coordinator's state."""
         hosts = self.coordinators.get(leader.name)
         return None if hosts is None else hosts.host_at(leader)
 
@@ -361,11 +364,11 @@ class Broker:
             call.session.waited = True
 
     def hand_back(self, asker: Any, body: Any, out: Out) -> None:
-        """Pass `body` to the machine `asker`, which waits for it.
+        """Pass the result `body` to `asker.on_response`, after the caller has returned.
 
-        Normally this emits the fact `Returned`.  If the step has many facts already, `asker.on_response` is called
-        in a later turn instead.  Use this where one event may resume any number of machines, because too many facts in
-        one step halt the node.
+        Normally that happens while the node still handles the current event, through the internal message (fact)
+        `Returned`. If the event has caused many facts already, it is deferred until other work has run. Use this where
+        one event may resume any number of waiters, because too many facts for one event halt the node.
         """
         if len(out.facts) < self.limits.facts_per_step // 10:
             out.emit(Returned(asker, body))
@@ -373,7 +376,8 @@ class Broker:
             self.scheduler.add(Returned, CallbackTask(self.scheduler, RETURN_WORK, partial(asker.on_response, body)))
 
     def soon(self, action: Callable[[Now, Out], None], out: Out) -> None:
-        """Call `action` later in this step, or in a later turn if the step has many facts already."""
+        """Call `action` after the caller has returned: while the node still handles the current event or, if that event
+        has caused many internal messages (facts) already, later."""
         if len(out.facts) < self.limits.facts_per_step // 10:
             out.emit(Soon(action))
         else:

@@ -219,7 +219,8 @@ class Catalog:
         self._broker.replicas.following.settle(now, out)
 
     def _owner_of(self, record: Metadata) -> ReplicaHooks | None:
-        """The feature that a record belongs to; None for a record of the kernel."""
+        """Return the feature, such as tiered storage, that handles this metadata record; None if the record belongs to
+        no feature."""
         return next((hooks for hooks in self._hooks if hooks.owns(record)), None)
 
     def _apply_topic(self, topic_image: Described, changed: Iterable[int] | None, now: Now, out: Out) -> None:
@@ -311,7 +312,8 @@ class Catalog:
         return replica
 
     def _assign_again(self, partition: TopicPartition, now: Now, out: Out) -> None:
-        """An elected replica that a feature has kept from leading may be able to lead now (see `RoleChange.retry`)."""
+        """Apply a partition's metadata to its replica again, because a feature that has kept this elected replica from
+        leading may allow it now (see `RoleChange.retry`)."""
         topic_image = self._image.topics_by_id.get(partition.topic_id)
         if topic_image is not None:
             self._apply_topic(topic_image, (partition.partition,), now, out)

@@ -123,7 +123,8 @@ class RoleChange:
         self.previous = previous
         """The replica in its role so far; None if it is new on this node."""
         self.previous_tier: Tier | None = log.tier
-        """The tier of the log before any hook has run."""
+        """The metadata of the log's uploaded records (`Log.tier`) before any feature has handled this change of role;
+        None if there was none."""
         self.retry = retry
         """Gives the replica its role again.  A feature that keeps it from leading calls this when it may lead."""
 
@@ -149,7 +150,8 @@ class ReplicaHooks:
         """The overrides of a topic have changed, and its logs have their new settings."""
 
     def owns(self, record: Metadata) -> bool:
-        """Whether a metadata record belongs to this feature.  Only such records reach the next two hooks."""
+        """Whether a metadata record belongs to this feature. Only such records are passed to `reassigned_by` and
+        `record_applied`."""
         return False
 
     def reassigned_by(self, record: Metadata, image: Image) -> Iterable[TopicPartition]:

@@ -115,8 +115,8 @@ class Life:
         self._broker.store.begin(now, out, event.boot_id)
 
     def directory_opened(self, fact: log_facts.DirectoryOpened, now: Now, out: Out) -> None:
-        """Open the metadata log, now that the journal is replayed. It comes first because it says which other logs
-        there must be."""
+        """Open the metadata log, now that the data directory's commit journal is replayed. The metadata log is opened
+        first because it says which other logs there must be."""
         store = self._broker.store
         assert store.directory is not None
         self.stage = Stage.LOADING
@@ -168,8 +168,8 @@ class Life:
     # The cluster -------------------------------------------------------------------------------------------------
 
     def directory_ready(self, fact: log_facts.DirectoryReady, now: Now, out: Out) -> None:
-        """Join the quorum and start the node's registration, now that the data directory accepts appends. The note
-        `JOINING_QUORUM` makes the driver accept connections on the controller listeners."""
+        """Join the quorum and start the node's registration, now that the data directory accepts appends. This logs
+        `JOINING_QUORUM`, upon which the I/O layer accepts connections on the controller listeners."""
         self.stage = Stage.JOINING
         broker = self._broker
         if BROKER_ROLE in broker.config.process_roles:

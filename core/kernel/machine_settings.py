@@ -1,4 +1,5 @@
-"""These functions derive the settings of each machine from the node's configuration, which has Kafka's names."""
+"""These functions derive the settings of the node's parts, such as logs, replicas and Raft, from the node's
+configuration, which has Kafka's names."""
 
 from typing import Final
 

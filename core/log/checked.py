@@ -65,7 +65,8 @@ class Checked:
 
     def __init__(self) -> None:
         self.due: Instant = BEFORE_ALL
-        """From this time on, the next append must call `wrote`."""
+        """The time from which the log's next append must call `wrote`, to record a new pair of time and offset. Earlier
+        appends skip that call."""
         self.newer: tuple[Instant, Offset] = (BEFORE_ALL, AFTER_ALL_OFFSETS)
         """(Instant, offset): everything from this offset on was written at this instant or later."""
         self.older = self.newer
@@ -74,8 +75,8 @@ class Checked:
         """The most recently checked ranges, the newest last."""
 
     def wrote(self, first: Offset, now: Instant, trust_ms: int) -> None:
-        """Record that a batch is appended at offset `first`. Two marks are enough to know what was written in the last
-        half of `trust_ms`."""
+        """Record that a batch is appended at offset `first` now. Only this pair of time and offset and the previous one
+        are kept: that is enough to know what was written in the last half of `trust_ms`."""
         self.older, self.newer = self.newer, (now, first)
         self.due = now + trust_ms * MS // 2
 
@@ -122,9 +123,9 @@ def read(
     """Read batches like `reader.read`, but return only bytes that were written, or had their CRCs checked, at `since`
     or later.
 
-    If some bytes must be checked first, returns an `Unchecked` for the next such part.  If `whole` is False, the part
-    that is already checked is returned instead.  Records below the local log start offset are read from the tier
-    (`RemoteRecords.read`).
+    If some bytes must be checked first, returns an `Unchecked` for the next such range. If `whole` is False, the
+    batches that are already checked are returned instead. Records below the local log start offset are read from tiered
+    storage (`RemoteRecords.read`).
     """
     if offset < log.start and log.remote is not None and offset >= log.earliest:
         return log.remote.read(log, offset, max_bytes, upto, at_least_one, since)
@@ -165,7 +166,8 @@ def learn(log: Log, unchecked: Unchecked, data: bytes, now: Now, out: Out) -> No
 
 
 def unreadable(log: Log, unchecked: Unchecked, why: str, out: Out) -> None:
-    """Quarantine the log after a failed read, unless the range is stale."""
+    """Quarantine the log because the read of `unchecked` has failed, unless those bytes were truncated, deleted or
+    compacted meanwhile."""
     if not is_stale(log, unchecked):
         log.quarantine(f"reading {unchecked.file} at byte {unchecked.at} failed: {why}", out)
 

@@ -27,13 +27,13 @@ if TYPE_CHECKING:
 
 NEXT_FRAME: Final = -1
 PIECE_BYTES_MAX: Final = MIB
-"""The size at which a piece of the new journal ends. The description of the log that reaches this size is still
-included."""
+"""A new commit journal begins with the state of every log, which is written in pieces of about this size. The state of
+the log that reaches this size is still included in the piece."""
 
 
 class Checkpoint:
-    """A checkpoint writes the descriptions of all logs into a new journal. It writes one piece at a time, the next one
-    when the last is durable."""
+    """Replaces the old commit journals by a new one, which begins with a description of the state of each log. It
+    writes these descriptions one piece at a time, the next piece when the last is durable."""
 
     __slots__ = ("_certified_by", "_old", "_piece", "_rebuilding", "_recorder", "_undescribed", "_waiting")
 
@@ -49,8 +49,8 @@ class Checkpoint:
         self._piece = 0
         """The sequence number of the journal frame that holds the latest piece."""
         self._certified_by = 0
-        """The sequence number of the journal frame that holds the last certificates. It is 0 before that frame is
-        written, and `NEXT_FRAME` if its write was refused."""
+        """The sequence number of the journal frame which records that all files of this checkpoint are synced. It is 0
+        before that frame is written, and `NEXT_FRAME` if its write failed on a full disk."""
 
     def begin(self, out: Out) -> None:
         self._recorder.begin()
@@ -93,7 +93,9 @@ class Checkpoint:
             self._certified_by = self._recorder.put([], 0, out)
 
     def frame_put(self, sequence: int) -> None:
-        """A frame was written.  If the frame with the last certificates was refused, this one repeats them."""
+        """Note that the journal frame `sequence` was written. If a full disk has refused the frame which records that
+        this checkpoint's files are synced, the new frame repeats that record, and the checkpoint waits for it
+        instead."""
         if self._certified_by == NEXT_FRAME:
             self._certified_by = sequence
 
@@ -112,7 +114,8 @@ class Checkpoint:
         self._certify_if_ready(out)
 
     def steady(self, name: str, out: Out) -> None:
-        """Stop waiting for a log whose producer state is complete again, or that was deleted."""
+        """Resume with a log that the checkpoint has skipped because it was rebuilding its producer state. The log is
+        now queued to be described in the new journal, or has been deleted."""
         if name not in self._rebuilding:
             return
         del self._rebuilding[name]

@@ -60,8 +60,8 @@ DESCRIPTION_BYTES: Final = 128
 """The approximate size of the journal entry that describes a log with one segment."""
 
 DESCRIPTION_SHARE: Final = 512
-"""A checkpoint whose only purpose is to shorten recovery waits until the appended bytes reach this multiple of the
-bytes that the previous checkpoint wrote."""
+"""A new journal begins with the state of all logs, which is costly. If its only purpose is to shorten recovery, it
+therefore waits until the appended bytes reach this multiple of the size of that state."""
 
 
 class Committer:
@@ -130,7 +130,8 @@ class Committer:
         """New logs that take no appends yet, because files of a deleted log of the same name are still to be
         removed."""
         self.stalled: dict[str, Log] = {}
-        """Logs that were synced while the journal did not hold their last truncation yet, because the disk was full."""
+        """The logs whose `durable` offset could not advance after their sync, because a full disk has kept their last
+        truncation out of the journal. They are synced again once the journal has it."""
         self.checkpoint: Checkpoint | None = None
         self.since_checkpoint = 0
         """Bytes that rounds have covered since the current journal began."""
@@ -152,7 +153,8 @@ class Committer:
             self.flushes.schedule(log.name, now.mono + log.config.flush_ms * MS)
 
     def steady(self, log: Log, now: Now, out: Out) -> None:
-        """Handle the end of a rebuild or reset: the log's producer state is complete and can be journaled again."""
+        """Record the state of a log in the journal again, now that its producer state is complete after a truncation or
+        a reset. A checkpoint or a shutdown that has waited for the log continues."""
         self.recorder.describe_again(log, now)
         if self.checkpoint is not None:
             self.checkpoint.steady(log.name, out)
@@ -288,8 +290,12 @@ class Committer:
             self._close_further(now, out)
 
     def _postpones(self, now: Now) -> bool:
-        """Whether the round that follows a large append still waits for the next wake-up, which is due at once. An idle
-        driver wakes the node without a delay. A busy one first reads more batches, and these then share the sync."""
+        """Return whether the group commit that follows a large append is still delayed, so that more batches can share
+        its sync.
+
+        It waits for the node's next wake-up, which is due at once, but at most for `round_delay_ms_max`. An idle I/O
+        layer wakes the node without a delay; a busy one first reads more batches.
+        """
         if self.postponed is None:
             self.postponed = now.mono
         return now.mono - self.postponed < self.limits.round_delay_ms_max * MS
@@ -391,7 +397,8 @@ class Committer:
         self.checkpoint.begin(out)
 
     def _shorten_recovery(self, out: Out) -> None:
-        """Begin a new journal if one is overdue or recovery would have too much to scan, and nothing is in flight."""
+        """Replace the commit journal by a new one if that is overdue, or if a recovery would have too many bytes to
+        scan. Does nothing while a write or a sync of the journal or of a group commit is in flight."""
         recorder = self.recorder
         if self.checkpoint is not None or self.round is not None or recorder.busy or self.refusal or self.fullness.full:
             return
@@ -468,8 +475,9 @@ class Committer:
         self._expedite_cut(log)
 
     def _expedite_cut(self, log: Log) -> None:
-        """Make the next journal frame urgent if the log uses flushes and has a truncation that is not yet in a frame. A
-        flush counts only once the journal holds the log's last truncation."""
+        """Have the journal written without delay if it lacks a truncation of this log, and the log has `flush.ms` or
+        `flush.messages`. A flush makes records count as durable only once the journal holds the log's last
+        truncation."""
         if log.config.flushes and self.recorder.pending_cuts.get(log.name) == 0:
             self.recorder.urgent = True
 
@@ -494,14 +502,16 @@ class Committer:
         self.fullness.begin(now, out)
 
     def reserve_taken(self, out: Out) -> None:
-        """The reserve file was written, so the disk has free space again, also for the journal frames that failed."""
+        """Handle the successful write of the reserve file, which sets space aside for a full disk. It shows that the
+        disk has free space again, also for the journal writes that failed."""
         self.fullness.reserve_written(out)
         for name in self.recorder.pending_cuts:
             if name in self.logs:
                 self._expedite_cut(self.logs[name])
 
     def frame_refused(self, token: FrameWritten, now: Now, out: Out) -> None:
-        """ENOSPC on the journal: sync the files directly, and repeat the frame's entries in the next frame."""
+        """Handle ENOSPC on a write to the commit journal: sync the segment files themselves instead, and repeat the
+        entries of the failed write in the next one."""
         out.note(FRAME_REFUSED, at=token.at)
         self.fullness.begin(now, out)
         recorder = self.recorder

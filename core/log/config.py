@@ -16,7 +16,8 @@ class Durability(IntEnum):
     """An append is acknowledged after it has been written and synced by group commit."""
 
     REPLICATED = 1
-    """An append is acknowledged once it is in the page cache. It is synced in the background, at checkpoints."""
+    """An append is acknowledged once it is in the page cache. It is synced in the background, when a new commit journal
+    replaces the old one (a checkpoint)."""
 
     INTERVAL = 2
     """An append is acknowledged once it is in the page cache. It is synced in the background, at most `flush_ms`
@@ -67,8 +68,8 @@ class LogConfig:
     retention_ms: int = 7 * 24 * 3_600_000
     retention_bytes: int = -1
     tiered: bool = False
-    """Whether the log uses tiered storage. The quorum then moves the log start, and `local_retention_ms` and
-    `local_retention_bytes` move the local start, at most up to the tiered end."""
+    """Whether the log uses tiered storage. The controller then moves the log start offset. `local_retention_ms` and
+    `local_retention_bytes` move the first offset on the disk, at most up to the end of the uploaded records."""
     local_retention_ms: int = -1
     local_retention_bytes: int = -1
     retention_check_ms: int = 300_000
@@ -91,8 +92,8 @@ class LogConfig:
     """`message.timestamp.type` is LogAppendTime: the broker's time replaces the client's."""
 
     system: bool = False
-    """Whether this is the metadata log, `__consumer_offsets` or `__transaction_state`. These may use the reserve when
-    the disk is full."""
+    """Whether this is the metadata log, `__consumer_offsets` or `__transaction_state`. When the disk is full, these
+    logs may use the space that removing the reserve file has freed."""
 
     @flushes.default
     def _flushes(self) -> bool:

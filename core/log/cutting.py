@@ -70,7 +70,7 @@ def truncate(log: Log, to: Offset, now: Now, out: Out) -> None:
 
 
 def reset(log: Log, start: Offset, now: Now, out: Out) -> None:
-    """Empty the log, and let it begin at `start`. `Log.reset` has the contract."""
+    """Remove all records of the log, and let it begin at the offset `start`. This implements `Log.reset`."""
     log.generation = next(log.directory.generations)
     log.lagging = False
     log.quarantined = ""

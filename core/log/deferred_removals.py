@@ -15,7 +15,8 @@ from odradek.core.types import Instant
 
 
 class DeferredRemoval(NamedTuple):
-    """One deferred item: `effects` on the files of log `name`, which must not be performed before `due`."""
+    """A removal or truncation of files of the log `name` that waits until the commit journal durably records it. Its
+    `effects` must also not be performed before the time `due`."""
 
     due: Instant
     number: int
@@ -26,8 +27,11 @@ class DeferredRemoval(NamedTuple):
 
 
 class DeferredRemovals:
-    """This class is the queue of deferred items of one data directory. Every method except `withdraw` costs O(1) or
-    O(log n) for each item that it touches."""
+    """The queue of the removals and truncations of files that wait until the commit journal of their data directory
+    durably records them.
+
+    Every method except `withdraw` costs O(1) or O(log n) for each item that it touches.
+    """
 
     __slots__ = ("_counts", "_frames", "_number", "_ready", "_unrecorded", "deadline")
 
@@ -74,17 +78,20 @@ class DeferredRemovals:
         return sorted(withdrawn, key=lambda removal: removal.number)
 
     def frame_written(self, sequence: int) -> None:
-        """Assign all items added so far to the frame `sequence`, which records them."""
+        """Note that the write to the commit journal with the number `sequence` records all queued removals that no
+        earlier write has recorded."""
         if self._unrecorded:
             self._frames[sequence] = self._unrecorded
             self._unrecorded = []
 
     def frame_failed(self, sequence: int) -> None:
-        """The write of frame `sequence` failed, so the next frame must record its items."""
+        """Note that the write to the commit journal with the number `sequence` has failed, so that the next write must
+        record its removals."""
         self._unrecorded = self._frames.pop(sequence, []) + self._unrecorded
 
     def synced(self, sequence: int) -> None:
-        """Release the items of every frame up to `sequence`, which is now durable."""
+        """Let `take` return the removals that the commit journal has recorded in its writes up to the number
+        `sequence`, which are now durable."""
         if not self._frames:
             return
         for known in [known for known in self._frames if known <= sequence]:

@@ -1,7 +1,7 @@
-"""This module defines the facts that the logs of a data directory emit.
+"""This module defines the facts (internal messages) with which the logs of a data directory report their changes.
 
-The node routes each fact to the replica or group that it concerns.
-A log is named by its directory, see `store.log_name`.
+The node routes each fact to the replica or group that it concerns. A log is named by its directory, see
+`store.log_name`.
 """
 
 from typing import NamedTuple

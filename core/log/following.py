@@ -78,8 +78,8 @@ def _checked(log: Log, buffer: memoryview) -> list[Header]:
 
 
 def stage(log: Log, header: Header, batch: memoryview, now: Now, out: Out) -> None:
-    """Stage a validated batch in a log for which `is_ready` is true. The caller must then call `Log.write_staged`. A
-    batch that exceeds the segment size gets a segment of its own."""
+    """Add a validated batch to those that the log is about to write together. `is_ready` must be true for the log, and
+    the caller must then call `Log.write_staged`. A batch that exceeds the segment size gets a segment of its own."""
     segment, size, end = log.active, len(batch), header.next_offset
     if segment is None or log.must_roll(segment, header, size, now):
         log.write_staged(out)

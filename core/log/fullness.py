@@ -20,8 +20,8 @@ from odradek.core.types import MS, Buffer, FileName, Instant, Now
 RESERVE: Final[FileName] = "reserve"
 
 HEADROOM_DIVISOR: Final = 4
-"""A full disk must accept the reserve plus the reserve divided by this number. The reserve alone fits as soon as it was
-removed, and would leave no byte for records."""
+"""A disk stops counting as full only when it takes the reserve file plus that file's size divided by this number. The
+reserve file alone fits as soon as it was removed, and would leave no byte for records."""
 
 CALM_RETRIES: Final = 4
 """Free space is reported to the operator only when no append has failed for this many times `full_retry_ms`. Removing
@@ -53,12 +53,14 @@ class Fullness:
 
     @property
     def _reserve_file_bytes(self) -> int:
-        """The reserve is written in whole blocks."""
+        """The size of the file that sets space aside for a full disk. Above 1 MiB it is rounded down to whole MiB, the
+        blocks in which it is written."""
         size = self._limits.disk_reserve_bytes
         return size if size <= MIB else size - size % MIB
 
     def usable_bytes(self, free_bytes: int) -> int:
-        """How many of the free bytes of the file system records can take: those of a removed reserve do not count."""
+        """Return how many of the file system's free bytes are available for records. The space of the reserve file,
+        which is removed when the disk is full, does not count."""
         return max(0, free_bytes - self._limits.disk_reserve_bytes) if self.full else free_bytes
 
     def begin(self, now: Now, out: Out) -> None:

@@ -30,7 +30,8 @@ class IndexEntry(NamedTuple):
 
 
 class Summary(NamedTuple):
-    """A summary holds what is known of a segment without reading it. Its fields are those of `Segment`."""
+    """What is known of a segment without reading it, such as its offsets, size and timestamps. The fields mean the same
+    as in `Segment`."""
 
     base: Offset
     size: int

@@ -15,14 +15,16 @@ from odradek.core.log.segment import Segment
 from odradek.core.types import FileName, Offset
 
 LANDMARKS_MAX: Final = 8192
-"""Landmarks of all logs together, about 300 bytes each."""
+"""The most file positions (`Landmark`s) that are remembered for the offsets that readers search, in all logs together.
+Each takes about 300 bytes."""
 
 LandmarkKey = tuple[int, FileName, Offset]
 """The generation of a log, the file of a segment, and the offset that a reader searches."""
 
 
 class Landmark(NamedTuple):
-    """The last known batch boundary that is not after the batch with a searched offset."""
+    """What a disk read has found out about an offset that a reader searches: the closest known batch boundary at or
+    before the batch that holds it."""
 
     offset: Offset
     position: int

@@ -70,7 +70,8 @@ class JournalEntry(NamedTuple):
 
 
 class Frame(NamedTuple):
-    """An encoded frame, as `chunks` of `size` bytes in total."""
+    """One write to the commit journal: a header with a checksum, and entries. It is encoded as `chunks` of `size` bytes
+    in total."""
 
     chunks: tuple[Buffer, ...]
     size: int
@@ -90,7 +91,7 @@ class Parsed(NamedTuple):
     """Whether a frame is broken although a later frame records it as durable. A crash cannot cause this."""
     garbled: bool = False
     """Whether the journal has bytes other than complete frames and the beginning of one more frame. Killing the process
-    cannot cause this."""
+    leaves no such bytes, so they come from a power cut or from damage."""
     headless: bool = False
     """The journal does not begin with a whole frame."""
 
@@ -99,8 +100,8 @@ JOURNAL_NAME: Final = re.compile(r"journal/(\d{20})-([0-9a-f]{16})")
 
 
 def journal_file(journal_id: int, salt: int) -> FileName:
-    """Return the file name of a journal. The name contains the salt, so that a damaged first frame can be distinguished
-    from a torn one."""
+    """Return the file name of a commit journal. The name contains the salt, a random number that each of the journal's
+    frames repeats, so that a damaged first frame can be distinguished from a torn one."""
     return f"journal/{journal_id:020}-{salt:016x}"
 
 

@@ -83,7 +83,8 @@ class TimeLookup:
         self._result: FoundRecord | None = None
         self._candidate: CandidateBatch | None = None
         self._generation = log.generation
-        """The generation that the log had when the candidate batch was read."""
+        """The value of `Log.generation`, which changes with every truncation, when the batch that is being searched was
+        read."""
         self._base: Offset = -1
         """Base of the segment that is being searched; -1 before the first."""
         self._file = ""
@@ -116,7 +117,7 @@ class TimeLookup:
         return self._result
 
     def learn(self, probe: Probe, data: bytes, now: Now, out: Out) -> None:
-        """Search the bytes of a probe."""
+        """Search the batches in `data`, which the caller has read from the file range `probe` that `next` returned."""
         if self._done:
             return
         if probe.is_index:
@@ -243,7 +244,8 @@ class TimeLookup:
 
 
 class RecordSearch(Protocol):
-    """This is the interface of a lookup by time: a `TimeLookup` in the local log, or a lookup in both tiers."""
+    """The interface of a lookup by time: a `TimeLookup` in the local log, or a `TieredLookup` that also searches the
+    object store."""
 
     def next(self) -> Probe | CandidateBatch | FoundRecord | None: ...
 

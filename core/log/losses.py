@@ -1,6 +1,7 @@
-"""The record that a node keeps of data that an election gave up, and the format of its file.
+"""This module defines the list that a node keeps of the records that were lost in leader elections, and its file
+format.
 
-Earlier releases leave the file and the folder alone, as they do with every file that they do not know.
+Earlier releases leave the file and its folder alone, as they do with every file that they do not know.
 """
 
 import json
@@ -41,13 +42,15 @@ class LossList:
         self.by_number: dict[int, Loss] = {}
         self.last_number = 0
         self.unlisted = 0
-        """Losses that only the node's log names: the list was full, or the file was damaged."""
+        """The number of losses of records that are missing from this list, because it was full or its file was damaged.
+        Only the node's log lines name them."""
         self.reported_epochs: dict[str, int] = {}
         """For each log, the newest unclean election that was reported, so that a restart does not report it again."""
 
     @property
     def undismissed(self) -> list[Loss]:
-        """The losses that health reports, the oldest first."""
+        """The losses of records that no operator has dismissed yet, the oldest first. The node's health report shows
+        them."""
         return [loss for loss in self.by_number.values() if not loss.dismissed]
 
     def encode(self) -> bytes:

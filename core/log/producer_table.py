@@ -138,9 +138,9 @@ class ProducerTable(Mapping[int, Producer]):
             for producer_id, packed in self._packed_states.items()
             if read(packed, _TIMESTAMP_AT)[0] < timestamp
         ]
-        for one, state in self._objects.items():
+        for unpacked_id, state in self._objects.items():
             if state.timestamp < timestamp and state.txn_first == NO_OFFSET:
-                expired.append(one)
+                expired.append(unpacked_id)
         return expired
 
     def oldest(self, count: int) -> list[int]:

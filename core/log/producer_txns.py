@@ -182,7 +182,8 @@ class PartitionTxns:
         self._aborted = bytearray(data[middle:])
 
     def _position(self, offset: Offset) -> int:
-        """The position of the first aborted transaction whose marker is at `offset` or later."""
+        """Return the byte position in `_aborted` of the first aborted transaction whose marker is at `offset` or
+        later."""
         index, size = self._aborted, _ABORTED.size
         return size * bisect_left(range(0, len(index), size), offset, key=lambda at: _ABORTED.unpack_from(index, at)[2])
 

@@ -33,8 +33,8 @@ class Duplicate(NamedTuple):
 
 
 class Verdict(NamedTuple):
-    """The outcome for a batch that was not appended. It corresponds to the action Recognise (`duplicate` is set) or
-    Refuse of `specs/IdempotentProducer.tla`."""
+    """A record, for the simulator's checker, of a producer's batch that was not appended: it was a retry (`duplicate`
+    is set), or was rejected. These are the actions Recognise and Refuse of `specs/IdempotentProducer.tla`."""
 
     header: Header
     duplicate: Duplicate | None
@@ -50,8 +50,9 @@ class _Undo(NamedTuple):
 
 _UNKNOWN: Final = Producer(NO_EPOCH, (), -1)
 _PARTIAL: Final = b"P"
-"""The last byte of a snapshot's appendix if the state is `partial`. The encoded transactions before it have an even
-size, so an odd size shows that the byte is present."""
+"""The byte that ends the extra data of a producer snapshot if producers of uploaded records may be missing from it
+(`Producers.partial`). The encoded transactions before it have an even size, so an odd size shows that the byte is
+present."""
 
 
 def check(header: Header, producer: Producer | None) -> Duplicate | None:
@@ -141,7 +142,7 @@ class Producers:
         self.budget = budget
         self.undo_limit = undo_limit
         self.partial = False
-        """Producers whose last batches are only in the object store may be missing (see `adopt`)."""
+        """Whether the state may lack producers whose last batches are only in the object store. `adopt` adds them."""
         self.floor: Offset = 0
         """The lowest log end offset to which `undo` can roll the state back."""
         self._undo: list[_Undo] = []
@@ -194,11 +195,12 @@ class Producers:
         return self.at(end).encode(end, ended) if ended or len(self.table) else b""
 
     def put(self, producer_id: int, state: Producer, end_before: Offset, written: Offset, committed: Offset) -> None:
-        """Store the newest state of a producer; `end_before` is the log's end before the batch that led to it.
+        """Store the newest state of a producer, and remember its previous state for `undo`. `end_before` is the log's
+        end before the producer's batch.
 
-        States since `written` are kept for `undo` whatever their number: appends in flight are bounded by their bytes.
-        States below `committed` are not kept: they would take half a MB for each busy partition, for truncations that
-        do not happen.
+        Previous states from the offset `written` on are kept whatever their number: their appends may still fail, and
+        are bounded by their bytes. States below the offset `committed` are not kept: they would take half a MB for each
+        busy partition, for truncations that do not happen.
         """
         table = self.table
         undo = self._undo
@@ -238,8 +240,8 @@ class Producers:
         self.put(producer_id, state, header.base_offset, header.base_offset if written is None else written, committed)
 
     def adopt(self, producer_id: int, uploaded: Producer) -> None:
-        """Merge in a producer's state from the snapshot at the tiered end. A transaction that is open in that snapshot
-        has ended since."""
+        """Merge in a producer's state from the snapshot that was uploaded with the last segment in tiered storage. A
+        transaction that is open in that snapshot has ended since."""
         uploaded, known = uploaded._replace(txn_first=NO_OFFSET), self.table.find(producer_id)
         if self.table.put(producer_id, _continued(uploaded, known)) and self.budget is not None:
             self.budget.added += 1

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from odradek.core.log.log import Log
 
 WINDOWS_KEPT: Final = 4
-"""Number of probed ranges remembered for each log."""
+"""The number of recently read file ranges of each log whose batch boundaries are remembered."""
 
 INDEX_FILE_BYTES_MAX: Final = 1 << 30
 
@@ -212,7 +212,8 @@ def index_probe(log: Log, segment: Segment, goal: Offset = -1) -> Probe:
 
 
 def probed(log: Log, probe: Probe) -> Segment | None:
-    """The segment of a probe; None if it was truncated, deleted or compacted meanwhile."""
+    """Return the segment that the disk read `probe` was made for; None if it was truncated, deleted or compacted
+    meanwhile."""
     segment = log.segment_at(probe.base)
     if segment is None or probe.generation != log.generation:
         return None
@@ -220,8 +221,8 @@ def probed(log: Log, probe: Probe) -> Segment | None:
 
 
 def learn(log: Log, probe: Probe, data: bytes, out: Out) -> None:
-    """Remember the batch boundaries in `data`.  Stale probes are ignored.  If `data` holds no batches, the log is
-    quarantined."""
+    """Remember the batch boundaries in `data`, which was read for `probe`. If the segment was truncated, deleted or
+    compacted meanwhile, the data is ignored. If `data` holds no batches, the log is quarantined."""
     segment = probed(log, probe)
     if segment is None:
         return

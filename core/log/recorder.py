@@ -78,24 +78,27 @@ class Recorder:
         self._first = 1
         """Number of the first frame of this journal."""
         self.synced = 0
-        """Every frame up to this sequence that was not refused is durable."""
+        """The sequence number up to which the frames of the journal are durable, except those whose write failed on a
+        full disk."""
         self.settled = 0
         """The sequence number of the last frame whose sync has completed, even if its append failed because the disk
         was full."""
         self.deferred = DeferredRemovals()
         self.certificates: dict[str, Log] = {}
-        """Logs whose files are durable further than the journal records."""
+        """The logs, by name, whose files were synced further than the journal records. The next frame records that in
+        CERTIFICATE entries."""
         self.dropped: dict[str, int] = {}
-        """Maps the name of each deleted log to the id of the latest journal in which its DROP may be the last entry
-        about that log."""
+        """Maps the name of each deleted log to the id of the latest journal that may hold the entry of its deletion
+        (DROP). The name is forgotten when that journal is removed, or when a new log takes the name."""
         self.pending_cuts: dict[str, int] = {}
         """Maps each log whose truncation is not yet durable in the journal to the sequence number of the frame that
         records it, or to 0 while it is in no frame."""
         self.in_flight: dict[int, list[JournalEntry]] = {}
         """The entries to repeat if a frame is refused, for the frames whose append is not complete, by sequence."""
         self._derived: dict[int, list[JournalEntry]] = {}
-        """The log descriptions and certificates that `put` added to the frames in `in_flight`, by sequence number. If a
-        frame is refused, they are rebuilt and not repeated."""
+        """The entries that `put` derived from the state of the logs (their descriptions, and how far their files are
+        synced) for each frame in `in_flight`, by sequence number. If the write of a frame fails, they are derived anew
+        and not repeated."""
         self.starts: dict[int, dict[str, Offset]] = {}
         """Log starts in frames whose sync is not complete, by sequence."""
         self.urgent = False
@@ -109,7 +112,8 @@ class Recorder:
         self._starts: dict[str, Offset] = {}
         """Log starts for the next frame."""
         self._refused_frames: list[int] = []
-        """Sequences of refused frames whose sync is not complete: that sync proves nothing."""
+        """The sequence numbers of the frames whose write failed on a full disk, and whose sync is still in flight. The
+        success of that sync does not make them durable."""
 
     # Entries -------------------------------------------------------------------------------------------------------
 
@@ -241,8 +245,8 @@ class Recorder:
         self._first = self.sequence + 1
 
     def allow_growth(self) -> None:
-        """Let the journal, which so far holds descriptions of logs, grow by the same size again. Otherwise a journal
-        that begins with many producers would be replaced at once."""
+        """Let a new journal grow to at least twice its current size before it is replaced. So far it holds the states
+        of the logs; if those have many producers, it would otherwise be replaced at once."""
         self.size_max = max(self.limits.journal_bytes_max, 2 * self.size)
 
     def put(self, entries: list[JournalEntry], round_number: int, out: Out) -> int:
@@ -271,8 +275,8 @@ class Recorder:
         return sequence
 
     def _new_descriptions(self) -> list[JournalEntry]:
-        """New descriptions of logs whose older ones are void after a truncation, or out of date after retention.  They
-        include the producers whose records are no longer in the files."""
+        """Return journal entries with the current state of each log whose recorded state a truncation has invalidated,
+        or retention has outdated. They include the producers whose records are no longer in the files."""
         if not self._to_describe and not self.pending_cuts:
             return []
         names = dict.fromkeys([*self._to_describe, *(name for name, at in self.pending_cuts.items() if at == 0)])
@@ -320,11 +324,12 @@ class Recorder:
         return durable_starts
 
     def take_back_frames(self, token: FrameWritten, now: Now) -> bool:
-        """Take back a refused frame, and all later ones in flight, which are refused too.
+        """Handle a journal frame whose write failed on a full disk: queue its entries for the next frame, with those of
+        all later frames in flight, which fail too.
 
-        The next frame is the one that would have been written if these had not been tried, without their ranges: so it
-        does not grow while the disk stays full.  Returns True for the first refusal only: then the file must be
-        truncated to `size`.
+        The copies of segment bytes (RANGE entries) are left out, so that the next frame does not grow while the disk
+        stays full. Returns True only for the first of these failures: the caller must then truncate the journal to
+        `size`.
         """
         if token.sequence not in self.in_flight:
             return False

@@ -36,7 +36,8 @@ from odradek.core.types import FileName, Now, Offset
 
 
 class Fault(NamedTuple):
-    """The value that a boot script receives instead of a result when one of its effects has failed."""
+    """The value that a generator of the recovery (a boot script) receives instead of a result when one of its disk
+    operations has failed."""
 
     why: str
 
@@ -74,7 +75,7 @@ class Directory:
 
     @property
     def knows_log_starts(self) -> bool:
-        """Whether the journals or the marker record where each log starts."""
+        """Whether the commit journals or the clean-shutdown marker record where each log starts."""
         return self.clean is not None or (bool(self.journals) and not self.has_gaps)
 
     @property
@@ -272,7 +273,7 @@ def open_log(
 
 
 def _picture(directory: Directory, name: str) -> LogPicture:
-    """What the journals, or else the marker, record about a log."""
+    """Return what the commit journals, or else the clean-shutdown marker, record about a log's files and state."""
     picture = directory.pictures.logs.get(name)
     if picture is None:
         picture = LogPicture()
@@ -357,7 +358,8 @@ def _restored(
 
 
 class Scanner:
-    """A scanner reads the part of one log that no usable state describes, and checks the CRC of each batch."""
+    """Recovers the part of one log that was appended after its newest usable stored state, by reading it and checking
+    the CRC of each batch."""
 
     __slots__ = ("config", "directory", "durable_end", "log", "log_directory", "name", "now", "out", "picture")
 
@@ -427,8 +429,9 @@ class Scanner:
         return log_file(self.name, base, self._revision(base))
 
     def _mark_unsynced(self, segment: Segment) -> None:
-        """Lower a segment's durable mark to what was synced in its own file. The bytes that the state counts are proven
-        durable, but perhaps only by the journal: then the file must still be synced."""
+        """Lower `segment.durable` to the position up to which the segment's own file was synced. The log's stored state
+        may count further bytes that are durable only as a copy in the journal, and the file must still be synced for
+        those."""
         size = segment.size
         known = self.picture.files[segment.base]
         if known.synced.position < size:
@@ -436,8 +439,8 @@ class Scanner:
         segment.index_stored = segment.index_file in self.directory.files
 
     def _newest_usable_state(self) -> LogState | None:
-        """The newest state whose bytes are all proven durable.  Any other may describe more than the disk still
-        holds."""
+        """Return the newest state of the log that the journal has stored, among those whose bytes it also records as
+        durable. Any other state may describe more than the disk still holds."""
         for known in reversed(self.picture.states):
             proven = True
             for summary, _ in known.segments:
@@ -491,7 +494,8 @@ class Scanner:
             yield [Remove(file, None) for file in stale]
 
     def _verify_last(self, segment: Segment) -> Generator[list[Effect], Values, None]:
-        """Check that the last batch is the one that the tail certificate names."""
+        """Check that the segment's last batch is the one that the journal recorded when the file was synced (in a
+        CERTIFICATE entry)."""
         known = self.picture.files.get(segment.base)
         mark = known.synced if known is not None else segment.written
         if mark.position != segment.size or mark.last_at >= mark.position:
@@ -615,7 +619,8 @@ class Scanner:
         log.end = log.written = end
 
     def _is_proven(self, base: Offset, position: int) -> bool:
-        """Whether the byte at `position` of a segment is below the durable boundary."""
+        """Whether the journal records that the log was durable beyond the byte at `position` of the segment at `base`.
+        If so, a bad byte there is damage, and not a torn tail."""
         boundary = self.picture.proven_end
         return boundary is not None and (base, position) < boundary
 

@@ -33,7 +33,8 @@ class Picture:
 
     def __init__(self) -> None:
         self.synced = Mark(0, -1, 0, 0)
-        """The mark up to which the file itself was durable."""
+        """The batch boundary up to which the segment file itself was synced, as opposed to a copy of its bytes in the
+        journal."""
         self.proven = 0
         """The number of bytes that were durable, either in the file or in the journal."""
         self.runs: list[FileRange] = []
@@ -81,12 +82,13 @@ class LogPicture:
         self.end: Offset = 0
         """Where the log ended when it was quarantined."""
         self.files: dict[Offset, Picture] = {}
-        """The picture of each segment file, by base offset."""
+        """What the journals record about each segment file, by base offset."""
         self.gone: dict[Offset, None] = {}
         """The base offsets of the segments that were removed."""
         self.quarantined = ""
         self.revisions: dict[Offset, int] = {}
-        """The revision of each segment that compaction wrote, by base offset."""
+        """The revision of each segment that compaction wrote, by base offset. A revision is the number in a file's name
+        that tells the outputs of different compaction passes apart."""
         self.start: Offset = 0
         self.states: list[LogState] = []
         """The recorded states of the log that no later truncation has invalidated, the oldest first."""
@@ -123,8 +125,12 @@ class LogPicture:
                 return
 
     def swap(self, new: LogState) -> None:
-        """Apply a SWAP entry: replace the segments from `new.start` to `new.end` with their compacted copies. The
-        earlier states are updated too, because the next state may count bytes that were lost in a power cut."""
+        """Apply the journal entry (SWAP) of a compaction pass: replace the segments from `new.start` to `new.end` with
+        their compacted copies.
+
+        The log's earlier recorded states are updated too. Recovery falls back on them if the next state counts bytes
+        that were lost in a power cut.
+        """
         for base in [base for base in {**self.files, **self.revisions} if new.start <= base < new.end]:
             self.files.pop(base, None)
             self.revisions.pop(base, None)
@@ -176,7 +182,7 @@ def _reaches(known: LogState, base: Offset, position: int) -> bool:
 
 
 class Pictures:
-    """This class holds the pictures of all logs of a data directory."""
+    """What the commit journals record about all logs of a data directory, as one `LogPicture` for each log."""
 
     __slots__ = ("dropped", "logs", "outdated")
 
@@ -185,12 +191,16 @@ class Pictures:
         self.dropped: dict[str, None] = {}
         """The names of the logs whose last entry records their deletion."""
         self.outdated: set[str] = set()
-        """The names of the logs whose picture is discarded at the next entry about them (see `next_journal`)."""
+        """The names of the logs whose collected information comes from before a removed journal. It is discarded at the
+        next entry about that log (see `next_journal`)."""
 
     def next_journal(self, after_gap: bool) -> None:
-        """Prepare to fold the next journal. `after_gap` means that its predecessor was removed, together with the
-        truncations recorded there. This journal then describes anew the logs that were open, and older journals count
-        only for the other logs."""
+        """Prepare to apply the entries of the next journal.
+
+        `after_gap` means that its predecessor was removed, together with the truncations recorded there, so that older
+        journals may be wrong. They then count only for the logs that this journal has no entry about; it describes anew
+        all logs that were open.
+        """
         self.outdated = set(self.logs) if after_gap else set()
 
     def log(self, name: str) -> LogPicture:

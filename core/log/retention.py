@@ -66,7 +66,8 @@ def retain(log: Log, now: Now, high_watermark: Offset, out: Out) -> None:
 
 
 def _local_start(log: Log, now: Now, stable: Offset) -> Offset:
-    """The new local start of a tiered log: after the segments that are expired, uploaded, and read from the bucket."""
+    """Return the new first local offset of a tiered log. The segments before it are past local retention, are uploaded,
+    and were read back from the bucket."""
     if log.tier is None or log.remote is None or not continues(log, log.tier):
         return log.start
     ms, size = log.config.local_retention_ms, log.config.local_retention_bytes
@@ -77,7 +78,8 @@ def _local_start(log: Log, now: Now, stable: Offset) -> Offset:
 
 
 def _close_segment_with_future_time(log: Log, now: Now, out: Out) -> None:
-    """An active segment with a timestamp in the future ages only when it is closed (see `is_locally_older`)."""
+    """Roll the active segment of a tiered log if it has a timestamp in the future, and was created more than
+    `local.retention.ms` ago. Such a segment begins to age only when it is closed (see `is_locally_older`)."""
     active = log.active
     if active is None or active.max_time <= now.wall or not log.steady:
         return
@@ -103,8 +105,11 @@ def _expired_until(log: Log, now: Now, high_watermark: Offset, ms: int, size: in
 
 
 def _is_purged(log: Log, segment: Segment) -> bool:
-    """Whether all its records are before the log's start.  DeleteRecords leaves such a segment if it cannot roll
-    it.  It is removed whatever its age and the cleanup policy; Kafka keeps it until it is closed or expired."""
+    """Whether all records of the segment are before the log start offset. DeleteRecords leaves such a segment if it
+    cannot roll it.
+
+    Retention removes it whatever its age and the cleanup policy; Kafka keeps it until it is closed or expired.
+    """
     return segment.next <= log.start and 0 < segment.size == segment.written.position
 
 

@@ -15,11 +15,13 @@ from odradek.core.types import FileName, Offset
 
 
 def leftovers(files: Inventory, name: str, picture: LogPicture, knows_log_starts: bool) -> list[FileName]:
-    """Return the files of this log that are no part of it.
+    """Return the files in a log's folder that are not part of the log: inputs or outputs of compaction that a crash has
+    left.
 
-    `knows_log_starts` is False if journals are damaged or missing.  Then `picture` is given the newest revision of each
-    segment that it does not know: a compacted file is visible only when it is complete.  A file that begins inside a
-    known segment is the input or the output of a pass, and does not count.
+    `picture` is what the journals record about the log. `knows_log_starts` is False if journals are damaged or missing.
+    Each segment that `picture` does not know is then entered there with its newest compacted file, which is safe
+    because such a file is visible only when it is complete. A file that begins inside a known segment is the input or
+    the output of a compaction pass, and is not entered.
     """
     log_files = [(file, base_of(file), revision_of(file)) for file in files.of(name)]
     revisions = picture.revisions

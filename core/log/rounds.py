@@ -22,7 +22,8 @@ class FileSynced(NamedTuple):
 
 
 class FrameWritten(NamedTuple):
-    """Token of a journal append at byte `at`; `round` is 0 if no round waits for the frame."""
+    """Identifies, when it completes, an append to the commit journal at byte `at`. `round` is the number of the group
+    commit that waits for it, or 0 if none does."""
 
     journal_id: int
     at: int
@@ -53,7 +54,8 @@ class ReserveTaken(NamedTuple):
 
 
 class Vouched(NamedTuple):
-    """The token of the write that records the current boot id in the marker file (see `Store.vouch`)."""
+    """Identifies, when it completes, the write of the operating system's boot id to the clean-shutdown marker file (see
+    `Store.vouch`)."""
 
 
 class MarkerWritten(NamedTuple):
@@ -61,7 +63,8 @@ class MarkerWritten(NamedTuple):
 
 
 class Covered(NamedTuple):
-    """The part of a segment that a round makes durable: by a sync of the file if `direct`, else in the journal."""
+    """The part of a segment that a group commit makes durable: by a sync of the file if `direct`, and otherwise by a
+    copy in the commit journal."""
 
     segment: Segment
     mark: Mark
@@ -69,8 +72,8 @@ class Covered(NamedTuple):
 
 
 class RoundPart(NamedTuple):
-    """This is the part of a round that belongs to one log. When the round ends, the log is durable up to `end`, unless
-    its `generation` has changed."""
+    """The share of one log in a group commit. When the commit ends, the log is durable up to `end`, unless it was
+    truncated meanwhile, which changes its `generation`."""
 
     log: Log
     generation: int

@@ -84,8 +84,12 @@ class Segment:
         self.stale = False
         """The file was truncated and not synced since: a power cut may restore the removed bytes."""
         self.held: list[tuple[int, int, Buffer]] = []
-        """The (position, end position, bytes) of each append that may still be copied into the journal. The bytes of a
-        batch that is too large for the journal are not kept, so that its memory is freed once it is written."""
+        """The (position, end position, bytes) of each append that a group commit may still copy into the commit
+        journal.
+
+        The bytes of a batch that is too large for the journal are not kept, so that its memory is freed once it is
+        written.
+        """
         self.first_time: WallMs = NO_TIMESTAMP
         """The first batch's largest timestamp.  Time-based rolling counts from it, as in Kafka."""
         self.max_time: WallMs = NO_TIMESTAMP

@@ -30,7 +30,7 @@ class Cleaned(NamedTuple):
     end: Offset = 0
     """This replica has compacted everything before this offset."""
     thinned_end: Offset = 0
-    """The offset from which on compaction has removed no record. It is larger than `end` if this replica copied records
+    """Compaction has removed no record at or after this offset. It is larger than `end` if this replica copied records
     that the leader had already compacted."""
     horizon: WallMs = -1
     """The time by which all tombstones and transaction markers below `end` will have expired, or -1 if there are
@@ -57,7 +57,8 @@ class LogState(NamedTuple):
     producers: bytes
     """The snapshot of the producer state; empty if there is none."""
     revisions: tuple[tuple[Offset, int], ...] = ()
-    """(Base, revision) of the segments that compaction wrote."""
+    """The (base offset, revision) of each segment that compaction wrote. The revision is the number in the file's name
+    that tells the outputs of different passes apart."""
     cleaned: Cleaned = UNCLEANED
 
 

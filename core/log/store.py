@@ -41,8 +41,8 @@ from odradek.core.types import FileName, Instant, Now, TopicPartition
 
 
 class BootStep(NamedTuple):
-    """Token of an effect of the boot script. `position` is the index of the effect in the list that step `step`
-    yielded."""
+    """Identifies a disk operation that the recovery at boot has requested. The recovery is a generator that yields
+    lists of operations: `step` numbers the list, and `position` is the index in it."""
 
     step: int
     position: int
@@ -66,7 +66,8 @@ TOKENS: Final = frozenset(
         BootStep,
     }
 )
-"""The types of all tokens that `Store.done` and `Store.failed` take."""
+"""The types of the tokens that `Store.done` and `Store.failed` take. A token identifies a disk operation, and comes
+back with its completion."""
 
 Script = Generator[list[Effect], Values, Any]
 
@@ -121,7 +122,8 @@ class Store:
         """What recovery found; None before and after the boot."""
         self.boot_id = ""
         self._vouches = False
-        """Whether a call of `vouch` waits for the first journal frame of this run."""
+        """Whether `vouch` has been called, and its write of the boot id to the marker file still waits until the first
+        frame of this run's journal is durable."""
         self._jobs: deque[tuple[Callable[[Now, Out], Script], Callable[[Any, Now, Out], None]]] = deque()
         self._script: Script | None = None
         self._ending: Callable[[Any, Now, Out], None] | None = None
@@ -130,8 +132,8 @@ class Store:
         self._missing = 0
         """The number of effects of the current boot step that are not complete yet."""
         self._script_out = Out()
-        """The notes and facts of the boot script. The script runs over many steps, so it has an `Out` of its own, whose
-        contents are passed on in each step."""
+        """Collects the log lines (notes) and internal messages (facts) of the recovery at boot. The recovery spans many
+        events, so it has an `Out` of its own, whose contents are passed on after each event."""
 
     # Boot ----------------------------------------------------------------------------------------------------------
 
@@ -233,7 +235,8 @@ class Store:
             self._advance(None, now, out)
 
     def _advance(self, values: Values | None, now: Now, out: Out) -> None:
-        """Run the boot script up to its next effects, or to its end."""
+        """Resume the generator that recovers the directory or a log, with the results `values` of its last disk
+        operations. It runs until it requests more operations, or ends."""
         assert self._script is not None
         assert self._ending is not None
         try:
@@ -283,8 +286,8 @@ class Store:
         return log
 
     def delete(self, name: str, now: Now, out: Out) -> None:
-        """Remove a log with all its files, whether it is open or not.  The driver handles a `FileSlice` of them that is
-        still to be sent."""
+        """Remove a log with all its files, whether it is open or not. A response may still have to be sent from these
+        files; the I/O layer deals with that."""
         files: dict[FileName, None] = {}
         log = self.logs.get(name)
         if log is not None:
@@ -307,11 +310,13 @@ class Store:
         return self.committer.deadline
 
     def wake(self, now: Now, out: Out) -> None:
-        """Do the work that is due: certificates, interval flushes, delayed removals, the retry on a full disk."""
+        """Do the work that is due: record synced segments in the journal, flush logs by `flush.ms`, remove files whose
+        delay is over, and test whether a full disk has space again."""
         self.committer.wake(now, out)
 
     def settle(self, now: Now, out: Out) -> None:
-        """Begin a commit round if one is due.  Call it once at the end of each step, or of a batch of steps."""
+        """Begin a group commit if one is due. Call this once after the node has handled an event, or a batch of
+        events."""
         committer = self.committer
         if committer.dirty or committer.closing or committer.recorder.urgent:
             committer.settle(now, out)
@@ -340,7 +345,8 @@ class Store:
         self.committer.close(now, out, whole)
 
     def done(self, token: Any, value: Any, now: Now, out: Out) -> None:
-        """An effect of this directory is complete."""
+        """Handle the completion of a disk operation in this data directory. `token` identifies the operation, and
+        `value` is its result."""
         committer = self.committer
         if type(token) is BootStep:
             self._boot_value(token, value, now, out)

@@ -32,7 +32,8 @@ class Tier(NamedTuple):
     generation: int
     """The offset in the metadata log at which this tier began. Turning tiering off and on begins a new generation."""
     number: int
-    """The sequence number of the manifest within this generation."""
+    """Counts the versions of the manifest (the object that lists the uploaded segments) since tiering was switched
+    on."""
     start: Offset
     """The log start offset of the partition."""
     end: Offset
@@ -47,7 +48,8 @@ class Tier(NamedTuple):
     max_time: WallMs = NO_TIMESTAMP
     """An upper bound on the timestamps of the records in the tier."""
     producer_max: int = NO_PRODUCER
-    """The largest producer id in the snapshot at `end`."""
+    """The largest producer id in the snapshot of the producer state that was uploaded for the offset `end`. A producer
+    with a larger id has no state there."""
 
 
 class ObjectWaiter(Protocol):
@@ -94,7 +96,7 @@ class RemoteRecords(Protocol):
         lie in one chunk. Raises `Awaited` if a download is needed first."""
 
     def holds(self, file: FileName) -> bool:
-        """Whether this is a file of the cache, and not known to be damaged."""
+        """Whether this file is in the local cache of downloaded records, and is not known to be damaged."""
 
     def learn(self, probe: Probe | Unchecked, data: bytes, now: Now, out: Out) -> None:
         """Verify the whole batches that were read from a cache file. `data` is empty if the file could not be read."""
@@ -105,7 +107,8 @@ class RemoteRecords(Protocol):
         background; the log's retention then runs again."""
 
     def want_producers(self, log: Log) -> None:
-        """Request the missing producer state of a log whose producers are `partial`."""
+        """Request the download of the producer state that a log lacks because those producers' records are only in the
+        object store (`Producers.partial`)."""
 
     def aborted(self, file: FileName, first: Offset, upto: Offset) -> list[Aborted]:
         """Return the aborted transactions that overlap the offsets from `first` up to `upto`, in a cache file for which
@@ -121,8 +124,9 @@ def continues(log: Log, tier: Tier) -> bool:
 
 
 def may_restart_at_tiered_end(log: Log, now: Now) -> bool:
-    """Whether a log that does not continue its tier may be emptied: this broker has read from its own bucket all
-    uploaded offsets that the log has.  If it has not, it begins to."""
+    """Return whether a log that does not continue its partition's uploaded records may be emptied, to begin where they
+    end. That is so once this broker has read back from its bucket all uploaded offsets that the log has. If it has not,
+    this call starts that reading."""
     assert log.tier is not None
     assert log.remote is not None
     uploaded_end = min(log.end, log.tier.end)
@@ -135,10 +139,12 @@ def local_range(log: Log) -> tuple[Offset, Offset]:
 
 
 def may_restart_at(log: Log, leader_start: Offset, now: Now) -> bool:
-    """Whether a follower may empty its log, to replicate from `leader_start` or the tiered end, whichever is later.
+    """Return whether a follower may empty its log, to replicate from `leader_start` or from the end of the uploaded
+    records, whichever is later.
 
-    It does not get the records before that offset again.  So each of them must be deleted by a decision of the quorum,
-    or have been read from this broker's bucket.  If they were not read yet, that begins.
+    The follower does not get the records before that offset again. So each of them must be before the log start offset
+    that the controller has committed, or have been read back from this broker's bucket. If they were not read yet, this
+    call starts that reading.
     """
     tier = log.tier
     if tier is None:
@@ -164,8 +170,9 @@ def is_locally_older(log: Log, position: int, ms: int, now: WallMs) -> bool:
 
 
 def hold_back(log: Log, producer_id: int) -> None:
-    """Raise a retriable error if this producer may have batches in the object store, and request its state. A log whose
-    producers are `partial` cannot determine whether the batch of such a producer is a retry."""
+    """Raise a retriable error if this producer may have batches in the object store, and request the download of its
+    state. Call this while the log lacks the state of such producers, because it cannot tell then whether their batches
+    are retries."""
     if log.remote is not None and log.tier is not None and producer_id <= log.tier.producer_max:
         log.remote.want_producers(log)
         raise Refused(ErrorCode.KAFKA_STORAGE_ERROR, "the producers of uploaded records are being read from the bucket")

@@ -52,7 +52,8 @@ class Dropped(NamedTuple):
 
 
 class Removed(NamedTuple):
-    """Token of a `Remove` that the journal must record until it is complete."""
+    """Identifies, when it completes, the removal of a file. Until then the commit journal must keep its record of that
+    removal, so that a recovery can finish it."""
 
     file: FileName
 

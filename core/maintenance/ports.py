@@ -1,4 +1,5 @@
-"""This protocol is the view of the node for the periodic work on its logs (see `services.py`)."""
+"""This module declares the protocol that lists what retention, compaction and the scrub may use of their node (see
+`services.py`)."""
 
 from typing import Protocol
 
@@ -7,4 +8,4 @@ from odradek.core.replica.ports import ReplicaServices
 
 
 class MaintenanceServices(ImageServices, ReplicaServices, Protocol):
-    """The replicas of the node, and the committed metadata."""
+    """What the periodic work on logs may use of a node: its replicas, and the committed metadata."""

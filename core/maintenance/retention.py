@@ -24,8 +24,8 @@ class Retention:
         self._broker = broker
 
     def begin(self, now: Now) -> None:
-        """Schedule the first checks.  A check of retention also forgets idle producers, so they need a timer of their
-        own only if that is to happen more often."""
+        """Schedule the first check of retention, and that of idle producers. A check of retention also forgets idle
+        producers, so they get a timer of their own only if their interval is the shorter one."""
         config = self._broker.config
         self._schedule(now)
         if config.producer_id_expiration_check_interval_ms < config.log_retention_check_interval_ms:

@@ -26,13 +26,16 @@ from odradek.core.types import MS, FileName, Instant, Now, Offset, WallMs
 SCRUB_FILE: Final[FileName] = "scrub.state"
 
 READ_BYTES: Final = 256 * KIB
-"""Bytes of one read, unless a batch is larger.  Requests wait while it is checked."""
+"""The bytes that the background check of logs reads at once, unless a batch is larger. It is small because requests
+wait while the CRCs of these bytes are checked."""
 
 STEP_BYTES_MIN: Final = 4 * KIB
-"""A step that reads less is paced as if it had read this much."""
+"""If the background check of logs reads fewer bytes than this at once, it pauses as long as if it had read this
+many."""
 
 BYTES_PER_S_MIN: Final = MIB
-"""The lowest rate that a pass aims at. A node with little data ends its pass early, and is then idle."""
+"""The lowest rate at which the background check reads the logs. A node with little data thus finishes before the
+interval is over, and is then idle."""
 
 INTERVAL_MS_MIN: Final = 1_000
 SAVES_PER_PERIOD: Final = 1_000
@@ -59,7 +62,8 @@ class ScrubState(NamedTuple):
 
 
 class Scrub:
-    """This machine checks the logs in the order of their names, with one read for each expiry of its timer."""
+    """The background check that reads all logs of a node and verifies their CRCs. It takes the logs in the order of
+    their names, with one read for each expiry of its timer."""
 
     __slots__ = (
         "_broker",
@@ -97,8 +101,8 @@ class Scrub:
         self._save_at: Instant = 0
 
     def configure(self, now: Now) -> None:
-        """Schedule the scrub when the node begins to serve, or when its settings may have changed. Nothing is read at
-        once, because a start has other work."""
+        """Schedule the background check of logs when the node begins to serve, or when its settings may have changed.
+        Nothing is read at once, because a starting node has other work."""
         interval_ms = self._broker.config.log_scrub_interval_ms
         if interval_ms > 0:
             interval_ms = max(interval_ms, INTERVAL_MS_MIN)

@@ -24,7 +24,8 @@ from odradek.core.wire.schema import Records
 
 
 class Backing:
-    """This class implements `raft.ports.RaftLog`, where its methods are documented."""
+    """Presents the metadata log on disk to Raft. It implements `raft.ports.RaftLog`, where its methods are
+    documented."""
 
     __slots__ = ("_broker", "_probe", "_snapshots", "log", "moved", "tail")
 
@@ -36,7 +37,8 @@ class Backing:
         self.log = log
         self.tail = tail
         self.moved: Callable[[Now, Out], None] | None = None
-        """The callback `Raft.moved`. It is called when a look-up has finished, so that Raft tries again."""
+        """The callback `Raft.moved`. It is called when a disk read that locates or checks batches has finished, so that
+        Raft repeats the operation that needed them."""
 
     @property
     def start(self) -> Offset:
@@ -110,7 +112,8 @@ class Backing:
     # Finding where batches begin ---------------------------------------------------------------------------------
 
     def _look_up(self, probe: Probe | Unchecked, out: Out) -> None:
-        """Begin to read a range of the log, unless a look-up is in flight. The caller tries again after that one."""
+        """Begin the disk read `probe`, which the log needs to locate or check batches, unless such a read is in flight.
+        Raft repeats its operation when the read has finished."""
         if self._probe is None:
             self._probe = probe
             out.do(Read(probe.file, probe.at, probe.size, self._broker.expect_read(self)))

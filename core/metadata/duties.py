@@ -85,8 +85,8 @@ class ControllerTasks:
         self._fenced_below: dict[NodeId, Offset] = {}
         """For each broker whose session expired in this term: the end of the records that last fenced it."""
         self._fetch_deadlines: dict[NodeId, Instant] = {}
-        """For each node whose connection has closed or was not opened yet: the time by which it must fetch again. A
-        killed process misses this time, and its kernel closes its connections at once."""
+        """The time by which each node must fetch metadata again, if its connection has closed or was not opened yet.
+        This detects a killed process early: the kernel closes its connections at once, and no fetch follows."""
         for node in metadata.image.live_brokers():
             if node != config.node_id:
                 self._miss(node, config.broker_heartbeat_interval_ms, now)
@@ -152,8 +152,8 @@ class ControllerTasks:
         return applied >= min(self._fenced_below.get(node, self._term_start_offset), self._metadata.log.end)
 
     def is_overtaken(self, node: NodeId, conn: ConnId) -> bool:
-        """Whether the registered process of a broker may still run, and has used a newer connection than `conn`.
-        Connections are numbered in the order in which they were accepted."""
+        """Return whether a broker's request on `conn` may be outdated: the broker's registered process has used a newer
+        connection, and may still run. Connections are numbered in the order in which they were accepted."""
         newest = self._heartbeat_conns.get(node, conn)
         return conn < newest and (self.alive(node) or newest in self._broker.sessions)
 
@@ -169,8 +169,8 @@ class ControllerTasks:
             self._miss(node, self._broker.config.broker_heartbeat_interval_ms // REFETCH_DIVISOR, now)
 
     def _miss(self, node: NodeId, ms: int, now: Now) -> None:
-        """Expect a fetch from the node within `ms`, and probe its address. If that refuses connections, the wait
-        ends."""
+        """Give a node that has no connection `ms` to fetch metadata again, after which it counts as dead. Also try to
+        connect to it: if its address refuses connections, it counts as dead at once."""
         self._fetch_deadlines[node] = now.mono + ms * MS
         self._broker.timers.set(ProcessProbe(self._broker, node, self._gone), now.mono)
         self._schedule()

@@ -55,7 +55,7 @@ class MetadataWaiter(Protocol):
 
 
 class Loading:
-    """This machine reads one file after the other, and then replays the log.
+    """Loads the metadata at a start: it reads the vote file and the newest snapshot, and then replays the metadata log.
 
     `history` begins with the voters that the node was formatted with.
     """

@@ -59,7 +59,8 @@ from odradek.core.wire.narrowing import narrowed
 METADATA_LOG: Final = log_name(TopicPartition(TOPIC_ID, PARTITION))
 
 TOKENS: Final = frozenset({ElectionStored, SnapshotStored, SnapshotRemoved})
-"""The types of all tokens that belong to `MetadataLog.done` and `MetadataLog.failed`."""
+"""The types of the tokens that `MetadataLog.done` and `MetadataLog.failed` take. A token identifies a disk operation,
+and comes back with its completion."""
 
 FACTS: Final = (
     ports.SendResponse,
@@ -71,7 +72,7 @@ FACTS: Final = (
     ports.LogCut,
     ports.SnapshotInstalled,
 )
-"""The types of all facts that belong to `MetadataLog.on_fact`."""
+"""The types of the internal messages (facts) from Raft that the node passes to `MetadataLog.on_fact`."""
 
 SMALL_IMAGE: Final = 1_000
 """An image with at most this many partitions, ACLs and quotas together is encoded as a snapshot in one step."""
@@ -167,8 +168,8 @@ class MetadataLog:
         self.viewer = Controller(self.image, broker.config, broker.limits, Random(rng.getrandbits(64)))
         """A `Controller` over the committed image, for read-only queries. It must not decide anything."""
         self.controller: Controller | None = None
-        """The active controller, whose image is the draft. None unless this node leads the quorum and has applied
-        everything that was decided before."""
+        """The active controller, which decides on the committed metadata together with the uncommitted records. None
+        unless this node leads the quorum and has applied everything that was decided before."""
         self.controller_tasks: ControllerTasks | None = None
         """The background tasks of the active controller; None whenever `controller` is None."""
         self.snapshots = Snapshots()
@@ -308,8 +309,8 @@ class MetadataLog:
             self.raft.moved(now, out)
 
     def undone(self, to: Offset, now: Now, out: Out) -> None:
-        """Handle appends that were undone because the disk is full: drop the records from offset `to` onward from the
-        tail, and notify Raft."""
+        """Handle appends to the metadata log that were undone because the disk is full: forget the uncommitted records
+        from offset `to` onward, and notify Raft."""
         assert self.raft is not None
         self.tail.cut(to)
         self.raft.undone(to, now, out)
@@ -338,7 +339,8 @@ class MetadataLog:
                 self.raft.not_installed(token.id, "the disk is full", now, out)
 
     def on_fact(self, fact: Any, now: Now, out: Out) -> None:
-        """Handle a fact of the quorum."""
+        """Handle an internal message (a fact) from Raft, such as a request to send, a commit, or a change of the
+        leader."""
         self._fact_handlers[type(fact)](fact, now, out)
 
     def _send_response(self, fact: ports.SendResponse, now: Now, out: Out) -> None:
@@ -477,9 +479,12 @@ class MetadataLog:
         self._controller_known(now, out)
 
     def _write_levels(self, now: Now, out: Out) -> None:
-        """Write the feature levels to the log.  Up to release 0.3.0, the first voters of a quorum that may change got
-        the levels in the snapshot that their disks were formatted with; a node that joins reads only the log.  If that
-        snapshot has no levels and the cluster is new, they are chosen now, so that it needs no broker to have them."""
+        """Write the cluster's feature levels to the metadata log, if the quorum's voters can be changed (KIP-853).
+
+        Up to release 0.3.0, the first voters of such a quorum got the levels only in the snapshot that their disks were
+        formatted with, but a node that joins reads only the log. If that snapshot has no levels and the cluster is new,
+        they are chosen now, so that the cluster has levels before any broker registers.
+        """
         assert self.raft is not None
         assert self.controller is not None
         if self._broker.config.alone or not self.raft.history.level:
@@ -493,7 +498,8 @@ class MetadataLog:
             out.note("feature levels not written", why=str(refused))  # The next controller does it.
 
     def _rebuild_draft(self) -> None:
-        """Build the draft from the image and the tail, and create a controller that decides with it."""
+        """Build the draft, which is the committed metadata with all uncommitted records applied, and create a
+        controller that decides with it."""
         draft = self.expected()
         rng = Random(self._rng.getrandbits(64))
         labels: list[DecisionAction] | None = None if self.written is None else []
@@ -512,8 +518,8 @@ class MetadataLog:
         self.waiting.failed(0, ErrorCode.NOT_CONTROLLER, now, out)
 
     def _log_cut(self, fact: ports.LogCut, now: Now, out: Out) -> None:
-        """Handle the loss of the decisions from offset `fact.to` onward. The active controller rebuilds its draft, and
-        fails their waiters with KAFKA_STORAGE_ERROR."""
+        """Handle the loss of the uncommitted metadata records from offset `fact.to` onward. The active controller
+        rebuilds its metadata without them, and fails the requests that wait for them with KAFKA_STORAGE_ERROR."""
         if self.controller_tasks is not None:
             self._rebuild_draft()
             self.controller_tasks.start_sessions(now)

@@ -1,4 +1,5 @@
-"""This protocol is the view of the node for the metadata log and the active controller (see `services.py`)."""
+"""This module declares the protocol that lists what the metadata log and the active controller may use of their node
+(see `services.py`)."""
 
 from typing import Protocol
 

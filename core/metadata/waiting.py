@@ -38,7 +38,8 @@ class ProposedDecision(NamedTuple):
 
 
 class WrittenDecision(NamedTuple):
-    """This is a decision in the log, with the labels of its actions in the specification."""
+    """A batch of records that the controller has appended to the metadata log, with the names of the actions that it
+    stands for in the formal specification."""
 
     upto: Offset
     records: tuple[Metadata, ...]

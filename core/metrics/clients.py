@@ -66,7 +66,8 @@ def copied_topics(source: Source) -> Iterator[Topic | None]:
 
 
 def all_copied(source: Source) -> Iterator[Broker | Topic | None]:
-    """Every topic of `copied_topics`, and the broker, which holds the sums of deleted topics."""
+    """Yield each topic that has replication traffic on this node, and the `Broker`, which holds the replication traffic
+    of deleted topics."""
     yield source.node.broker
     yield from copied_topics(source)
 

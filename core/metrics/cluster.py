@@ -146,7 +146,8 @@ RAFT, FLAT_RAFT = "kafka_server_raftmetrics", "kafka_server_raft_metrics"
 
 
 def _raft(name: str, help: str, read: Callable[[MetadataLog], int | None], kind: Kind = Kind.GAUGE) -> Metric:
-    """Declare a metric of the quorum, with its name in both spellings (see `Metric.flat_name`)."""
+    """Declare a metric of the quorum. It gets two names, with the prefixes `RAFT` and `FLAT_RAFT`, because dashboards
+    for Apache Kafka use either (see `Metric.flat_name`)."""
     return Metric(f"{RAFT}_{name}", help, read, kind, f"{FLAT_RAFT}_{name}")
 
 

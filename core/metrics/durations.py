@@ -24,7 +24,8 @@ PERCENTILES: Final = (("0.50", 500), ("0.75", 750), ("0.95", 950), ("0.98", 980)
 """The percentiles that Apache Kafka reports: the label of each, and its value in thousandths."""
 
 BOUNDS: Final = tuple(2**bits for bits in range(17, 36))
-"""The bucket edges that a whole histogram shows, in nanoseconds: from 131 µs to 34 s."""
+"""The bucket edges, in nanoseconds, of a metric that is exposed as a histogram and not as percentiles: the powers of
+two from 131 µs to 34 s."""
 
 
 def bucket_of(duration: int) -> int:

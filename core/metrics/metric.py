@@ -49,13 +49,15 @@ class Metric(NamedTuple):
     """Returns the value for an item of the metric's table; None if the item has no value."""
     kind: Kind = Kind.GAUGE
     flat_name: str = ""
-    """The name in the second spelling that dashboards for Apache Kafka use, if it differs."""
+    """Another name of the metric, for those dashboards for Apache Kafka that spell it differently. It replaces `name`
+    if `http.metrics.names` is `flat`; empty if both are the same."""
     aggregate_labels: Labels = ()
     """The labels of a value that belongs to no single item: a sum or a peak."""
 
 
 class NamedReading(NamedTuple):
-    """A value that carries its own metric, because the metric is not known in advance."""
+    """A value together with the declaration of its metric, for metrics that are not known in advance, such as those
+    that clients push."""
 
     metric: Metric
     labels: Labels
@@ -69,8 +71,11 @@ class Table(NamedTuple):
     """
 
     items: Callable[[Any], Iterable[Any]]
-    """Returns the items of a `Source`: a copy, or copies of parts, because they may change during the walk.  It yields
-    None in place of an item that it skips, so that a long search is interrupted too."""
+    """A function that returns this table's items, such as topics or replicas, from a `Source`.
+
+    It must copy the collection, whole or in parts, because the node runs and may change it while the items are read. It
+    yields None in place of an item that it skips, so that the reader can also pause during a long search.
+    """
     labels: tuple[str, ...] = ()
     """The names of the labels of the metrics in `each`."""
     key: Callable[[Any], Key] = lambda item: ()

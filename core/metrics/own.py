@@ -172,7 +172,7 @@ LINKS = Table(
 
 
 def noted(name: str, help: str, *texts: str, flat: str = "") -> Metric:
-    """A counter of how often any of the notes with these `texts` occurred."""
+    """Declare a counter of how often the node has logged a line (a note) with any of these `texts`."""
     return Metric(name, help, lambda notes: sum(notes.get(text, 0) for text in texts), Kind.COUNTER, flat)
 
 

@@ -16,7 +16,7 @@ ITEMS_AT_ONCE: Final = 64
 
 GROUPS_MAX: Final = 200
 OTHERS: Final = "others"
-"""The label value under which all groups beyond `GROUPS_MAX` are counted."""
+"""The label value under which items are counted once a metric has `GROUPS_MAX` different sets of labels."""
 
 LabelFormatter = Callable[[tuple[str, ...]], Callable[[list[Key]], list[str]]]
 """Formats labels for the output. It takes the names of labels, and returns a function that formats them with the values
@@ -99,7 +99,8 @@ def _formatted(labels: Labels, formatter: LabelFormatter) -> str:
 
 
 def _count(groups: dict[Labels, int], group: Labels | None) -> None:
-    """Count one item of a group.  Clients may choose the labels, so the number of groups is bounded."""
+    """Count one item under the set of labels `group`. Clients may choose the labels, so new sets beyond `GROUPS_MAX`
+    are counted under `OTHERS`."""
     if group is None:
         return
     if group not in groups and len(groups) >= GROUPS_MAX:

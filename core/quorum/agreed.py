@@ -47,15 +47,15 @@ def agree(view: View, newcomer: NodeId) -> list[r.Metadata]:
 
 
 def kept_when_replaced(view: View) -> dict[str, str]:
-    """Return the cluster-wide settings that are kept when an AlterConfigs request omits them, because a tool written
-    for Kafka does not know them."""
+    """Return the cluster-wide settings of Odradek's own that an AlterConfigs request keeps even if it omits them. That
+    request replaces all settings, and a tool written for Kafka does not know these."""
     cluster_settings = view.image.settings(BROKER_RESOURCE, "")
     return {name: cluster_settings[name] for name in OWN if name in cluster_settings and len(view.image.brokers) > 1}
 
 
 def check_agreed(view: View, broker: str, overrides: Mapping[str, str]) -> None:
-    """Raise INVALID_CONFIG if `overrides` would let brokers differ in one of these settings. `broker` is a node id, or
-    '' for the defaults of the cluster."""
+    """Raise INVALID_CONFIG if `overrides` would let brokers differ in `durability` or `min.insync.replicas`. `broker`
+    is a node id, or '' for the defaults of the cluster."""
     if len(view.image.brokers) < 2:
         return
     old = view.image.settings(BROKER_RESOURCE, broker)

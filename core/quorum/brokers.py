@@ -178,7 +178,8 @@ def _other_live_brokers(image: Image, node_id: NodeId) -> frozenset[NodeId]:
 
 
 def _having(image: Image, node_id: NodeId, every: bool = False) -> Iterator[tuple[TopicImage, int, PartitionImage]]:
-    """The partitions that the broker leads or could lead; with `every`, all of which it has a replica."""
+    """Yield the partitions that have the broker in their ISR or among their eligible leader replicas (ELR); with
+    `every`, all of which it has a replica."""
     for entry in image.partitions():
         partition = entry[2]
         if node_id in partition.isr or node_id in partition.elr or (every and node_id in partition.replicas):

@@ -82,9 +82,11 @@ class Controller:
     ) -> None:
         self._voters = voters
         self.image = image
-        """The draft of the metadata. The controller reads it, and never writes it."""
+        """The metadata with all appended records applied, committed or not (the draft). The controller reads it, and
+        never writes it."""
         self.labels = labels
-        """If this is a list, it receives the actions of the last decision, for a checker."""
+        """If this is a list, it receives the actions of the formal specification that the last decision stands for, so
+        that a checker can compare the two."""
         self._static = config
         self._config = config
         self._layers: tuple[dict[str, str], dict[str, str]] = ({}, {})

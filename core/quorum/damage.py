@@ -34,10 +34,11 @@ def can_do_without(partition: PartitionImage, node: NodeId) -> bool:
 def _give_up(
     changes: PartitionChanges, topic: TopicImage, number: int, node: NodeId, live: frozenset[NodeId]
 ) -> ErrorCode:
-    """Mark a replica that is about to delete its log as catching up, so that it is not the last resort of an election.
+    """Mark a replica that is about to delete its damaged log as catching up, so that an election without any eligible
+    replica prefers the replicas that have kept their logs.
 
-    A replica that is not eligible is marked only while there is a leader.  Without one it has nothing to copy from, and
-    its damaged log may be the best that is left.
+    A replica outside of the ISR and the ELR is marked only while the partition has a leader. Without one it has nothing
+    to copy from, and its damaged log may be the best that is left.
     """
     partition = changes.partition(topic, number)
     if node in (*partition.isr, *partition.elr):

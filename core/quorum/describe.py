@@ -93,13 +93,13 @@ def effective_broker(
 ) -> list[DescribedSetting]:
     """All settings of this broker, by name: its own, those that only Kafka implements, and all others that are set."""
     layers, entries = _layers(image, config), []
-    listed = {name: row for name, row in _broker_settings().items() if row.listed}
+    listed = {name: definition for name, definition in _broker_settings().items() if definition.listed}
     configured = {name: broker_setting_named(name) for _, layer in layers[:-1] for name in layer}
-    for row in _chosen(listed | configured, names):
-        synonyms = _synonyms(layers, row.name)
+    for setting in _chosen(listed | configured, names):
+        synonyms = _synonyms(layers, setting.name)
         text = synonyms[0].value if synonyms else None
-        value = None if text is None else canonical(row, text)
-        entries.append(_entry(row, value, synonyms, _is_read_only(row)))
+        value = None if text is None else canonical(setting, text)
+        entries.append(_entry(setting, value, synonyms, _is_read_only(setting)))
     return entries
 
 
@@ -137,12 +137,12 @@ def _broker_settings() -> dict[str, Setting]:
 def _defaults(alone: bool) -> dict[str, str]:
     from odradek.core.config.kafka import UNIMPLEMENTED  # noqa: PLC0415 - start-up time
 
-    rows = [
+    settings = [
         setting
         for name, setting in _broker_settings().items()
         if setting.listed or (name in UNIMPLEMENTED and name != _DIRS_RATE)
     ]
-    defaults = {setting.name: setting.default for setting in rows if setting.default is not None}
+    defaults = {setting.name: setting.default for setting in settings if setting.default is not None}
     defaults |= SINGLE_NODE_DEFAULTS if alone else {}
     return defaults | {"transaction.state.log.replication.factor": defaults["offsets.topic.replication.factor"]}
 
@@ -158,10 +158,10 @@ def _chosen(table: Mapping[str, Setting], names: Collection[str] | None) -> Iter
 
 
 def _layers(image: Image, config: BrokerConfig) -> Layers:
-    """Return the sources of this broker's settings, the strongest first.
+    """Return the sources of this broker's settings, in order of precedence.
 
-    The controller stores this node's `durability` for the cluster (`agreed`).  No client set that value, so it is shown
-    with the source that it came from.
+    The controller stores this node's `durability` as a cluster-wide setting (see `agreed`). No client set that value,
+    so it is shown with its original source, such as the configuration file.
     """
     static = {**config.ignored, **config.properties}
     if "node.id" in static or "broker.id" in static:

@@ -29,13 +29,14 @@ TRANSACTION_VERSION: Final = "transaction.version"
 (KIP-890)."""
 
 GROUP_VERSION: Final = "group.version"
-"""At level 1, consumers may use the protocol of KIP-848."""
+"""The name of the feature that, at level 1, lets consumers use the group protocol of KIP-848."""
 
 STREAMS_VERSION: Final = "streams.version"
-"""At level 1, Kafka Streams may use the protocol of KIP-1071."""
+"""The name of the feature that, at level 1, lets Kafka Streams use the group protocol of KIP-1071."""
 
 SHARE_VERSION: Final = "share.version"
-"""At level 1, there are share groups (KIP-932); at level 2, they can have dead-letter topics (KIP-1191)."""
+"""The name of the feature that enables share groups at level 1 (KIP-932), and their dead-letter topics at level 2
+(KIP-1191)."""
 
 _SINCE: Final = {
     SHARE_VERSION: level.CONSUMER_GROUPS,
@@ -43,7 +44,7 @@ _SINCE: Final = {
     GROUP_VERSION: level.CONSUMER_GROUPS,
     STREAMS_VERSION: level.CONSUMER_GROUPS,
 }
-"""For each of these features, the first level of `odradek.version` at which a node supports it."""
+"""Maps a Kafka feature to the level of Odradek's own feature, `odradek.version`, from which nodes support it."""
 
 FEATURES: Final[Mapping[str, tuple[int, int]]] = {
     "eligible.leader.replicas.version": (1, 1),
@@ -64,7 +65,8 @@ it. Such a node supports only this level. For features that are not listed here,
 UPGRADE = 1
 
 EVERY_LEVEL: Final = 32_767
-"""The highest level in the registration that stands for an unregistered controller (see `unregister`)."""
+"""The highest feature level there can be. A controller whose registration cannot be removed yet is recorded as
+supporting this level, so that it blocks no upgrade (see `unregister`)."""
 
 Ranges = tuple[tuple[str, int, int], ...]
 """The features that a node supports: name, lowest and highest level."""
@@ -86,12 +88,12 @@ def levels(image: Image) -> dict[str, int]:
 
 
 def bootstrap(image: Image, limits: Limits, newcomer: Ranges | None = None) -> tuple[r.Metadata, ...]:
-    """Return the records with the feature levels of a new cluster: the highest that this node, all registered
-    controllers and `newcomer`, the first broker, support. There are none if the cluster has levels: only `update`
-    raises these.
+    """Return the metadata records that set the feature levels of a new cluster. Each feature gets the highest level
+    that this node, all registered controllers and the first broker support; `newcomer` has that broker's ranges. If the
+    cluster already has levels, no records are returned, because only `update` raises levels.
 
-    A cluster with brokers and without levels is not new: the first release wrote the levels only on the disks of the
-    first voters.  It has the lowest levels.
+    A cluster that has brokers but no levels is not new: Odradek's first release wrote the levels only on the disks of
+    the first voters. Such a cluster gets the lowest levels.
     """
     if image.features:
         return ()
@@ -124,7 +126,7 @@ def check(image: Image, kind: str, features: Ranges) -> None:
 
 
 def _registered(image: Image) -> Iterator[tuple[str, Ranges]]:
-    """Every node as error messages name it, with the levels that it supports."""
+    """Yield each registered node: its name for error messages, and the feature levels that it supports."""
     for broker in image.brokers.values():
         yield f"Broker {broker.node_id}{', which is down,' if broker.fenced else ''}", broker.features
     for controller in image.controllers.values():
@@ -212,8 +214,8 @@ def update(
 
 
 def _why_voter_unknown(image: Image, wanted: FeatureUpdateKey, voters: Sequence[NodeId]) -> str | None:
-    """Why a level must wait for a voter that is not registered; None if it need not.  Such a voter may run a release
-    that cannot read the level, and the quorum would lose its vote."""
+    """Return an error message if the request raises a feature level while one of `voters` is not registered; otherwise
+    None. Such a voter may run a release that cannot read data of the new level, and the quorum would lose its vote."""
     if wanted.max_version_level <= levels(image).get(wanted.feature, IMPLICIT_LEVELS.get(wanted.feature, 0)):
         return None
     for voter in voters:
@@ -228,8 +230,9 @@ def _why_voter_unknown(image: Image, wanted: FeatureUpdateKey, voters: Sequence[
 
 
 def _why_too_early(image: Image, wanted: FeatureUpdateKey, request: UpdateFeaturesRequest) -> str | None:
-    """Why a feature must wait for a higher level of `odradek.version`; None if it need not.  The release of the current
-    level refuses to run in a cluster that has a feature it does not know, so that feature would end the way back."""
+    """Return an error message if the request raises a feature that needs a higher level of `odradek.version` than the
+    cluster will have; otherwise None. An older release refuses to run in a cluster with a feature that it does not
+    know, so raising the feature would make a downgrade impossible."""
     needed = _SINCE.get(wanted.feature, level.FIRST)
     requested = [update.max_version_level for update in request.feature_updates if update.feature == level.FEATURE]
     is_raised = wanted.max_version_level > image.features.get(wanted.feature, 0)

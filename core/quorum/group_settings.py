@@ -34,7 +34,8 @@ def check_name(name: str) -> None:
 
 
 class GroupSettingsCheck:
-    """Checks the groups that one request changes."""
+    """This class validates the new group settings in one AlterConfigs or IncrementalAlterConfigs request, and counts
+    the groups that have settings."""
 
     def __init__(self, view: View) -> None:
         self._view = view

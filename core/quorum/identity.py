@@ -20,7 +20,8 @@ class Identity(NamedTuple):
     users: tuple[UserScramCredentialRecord, ...] = ()
     """The SCRAM users that a new cluster begins with (KIP-900)."""
     users_at_any_start: bool = False
-    """Whether an existing cluster also gets `users`, if it has no users."""
+    """Whether the SCRAM users in `users` are also created in an existing cluster that has no users, and not only in a
+    new cluster."""
 
 
 def new_topic_id(rng: Random, taken: Container[TopicId]) -> TopicId:
@@ -40,7 +41,7 @@ def new_cluster_id(rng: Random) -> str:
 
 
 def new_identity(rng: Random) -> Identity:
-    """The identity of the first directory of a new cluster."""
+    """Return a new random cluster id and directory id, for the first data directory of a new cluster."""
     return Identity(new_cluster_id(rng), new_topic_id(rng, ()))
 
 

@@ -49,7 +49,8 @@ class PartitionImage(NamedTuple):
     """The eligible leader replicas (KIP-966). They are not in the ISR but have all committed records, because the high
     watermark has not moved since they left it."""
     last_known_elr: tuple[NodeId, ...] = ()
-    """While there is no leader: the last leader or, if its log is lost, the replicas that come next."""
+    """The replicas that may be elected as a last resort while the partition has no leader: its last leader or, if that
+    one has lost its log, the replicas that are most likely to have records. Empty while there is a leader."""
     recovering: bool = False
     """Whether the leader was elected although it may lack committed records (KIP-704)."""
     catching_up: tuple[NodeId, ...] = ()
@@ -59,7 +60,8 @@ class PartitionImage(NamedTuple):
     unclean_epoch: int = -1
     """The newest leader epoch whose leader may have lacked committed records of earlier epochs; -1 if there is none."""
     last_leader_returned: bool = False
-    """The leader of `unclean_epoch` was the last leader, back from a power cut, and no replica had lost its log."""
+    """Whether the last unclean election (that of `unclean_epoch`) merely re-elected the previous leader after a power
+    cut, while no replica had lost its log."""
 
 
 class TopicImage:
@@ -161,7 +163,8 @@ class Image:
         """The topics by name. `topics_by_id` has the same objects by id."""
         self.topics_by_id: dict[TopicId, TopicImage] = {}
         self.colliding: dict[str, str] = {}
-        """The topic names that contain '.' or '_', by their name in metrics."""
+        """Maps a topic's name as metrics show it, where '.' and '_' are the same character, to its real name. It holds
+        only names with one of these characters, and is used to reject a new topic whose name would collide."""
         self.partition_count = 0
         self.replica_counts: dict[NodeId, int] = {}
         """The number of replicas on each broker, for the placement of new partitions."""
@@ -178,11 +181,12 @@ class Image:
         self.features: dict[str, int] = {}
         self.producer_ids: AssignedProducerIds | None = None
         self.incarnation = b""
-        """The random id below which this cluster keeps its objects (`IncarnationRecord`); empty until a broker with an
-        object store requests it."""
+        """The random id that prefixes this cluster's objects in the object store of tiered storage
+        (`IncarnationRecord`). It is empty until a broker with an object store requests it."""
         self.tiers: dict[TopicPartition, Tier] = {}
         self.reshapes = 0
-        """A counter of the changes to topics, replicas and registrations. It is not part of the image's content."""
+        """Counts the changes to topics, replicas and registrations that were applied to this object. It is not
+        metadata, so it is ignored when two images are compared."""
 
     def copy(self) -> "Image":
         """An independent copy.  It shares all immutable parts: with 10,000 partitions in 1,000 topics a copy takes
@@ -392,7 +396,8 @@ class Image:
         return topic
 
     def _count(self, partition: PartitionImage, by: int) -> None:
-        """Add a partition to the counts of its brokers, or with -1 remove it."""
+        """Update the per-broker counts of replicas and preferred leaders for one partition: `by` is 1 to add the
+        partition, and -1 to remove it."""
         self.reshapes += 1
         for counts, nodes in (
             (self.replica_counts, partition.replicas),
@@ -417,7 +422,8 @@ class Image:
         return topic
 
     def _end_reset_tier(self, record: AnyMirrorRecord) -> None:
-        """Remove the tier of a partition that its mirror resets, because the reset voids the uploaded records too."""
+        """If `record` resets a mirrored partition, drop that partition's tiered storage state. A reset discards the
+        partition's log, including the records that were uploaded to the object store."""
         if isinstance(record, MirrorPartitionRecord):
             topic_partition = TopicPartition(bytes(record.topic_id), record.partition_index)
             if record.resets != self.mirrors.partition(topic_partition).resets:

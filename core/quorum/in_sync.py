@@ -107,7 +107,8 @@ def _check_epochs(old: PartitionImage, leader: NodeId, wanted: AlterPartitionReq
 
 
 def _check_isr(old: PartitionImage, isr: Sequence[NodeId], recovering: bool) -> None:
-    """Reject an ISR that no correct leader requests."""
+    """Raise `Refused(INVALID_REQUEST)` for a proposed ISR that has duplicates or brokers that are not replicas. A
+    leader may report that it is `recovering` (KIP-704) only if it already was, and only with at most one ISR member."""
     if len(dict.fromkeys(isr)) != len(isr) or any(node not in old.replicas for node in isr):
         raise Refused(ErrorCode.INVALID_REQUEST)
     if recovering and (len(isr) > 1 or not old.recovering):

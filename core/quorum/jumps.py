@@ -1,4 +1,5 @@
-"""These constants say how far `log recover-quorum` skips ahead, past the numbers that lost voters may have used."""
+"""These constants say how far the command `log recover-quorum` advances offsets, epochs and producer ids. It rebuilds a
+quorum that has lost voters, and must not reuse numbers that those voters may have issued."""
 
 from typing import Final
 

@@ -70,8 +70,9 @@ def _elect_one(
 
 
 def balance(view: View, preferred: bool) -> Decision[bool]:
-    """Elect a leader for partitions without one; with `preferred`, also the preferred replica where another one leads.
-    See `Controller.balance_leaders`."""
+    """Elect a leader for each partition that has none. With `preferred`, also move leadership back to preferred
+    replicas that are in the ISR. The reply is True if the limit on elections in one call was reached (see
+    `Controller.balance_leaders`)."""
     changes = PartitionChanges(view)
     live = frozenset(view.image.live_brokers())
     elected = 0

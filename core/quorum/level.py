@@ -38,8 +38,8 @@ NEWEST: Final = 4
 
 
 SETTINGS_OF_KAFKA: Final = 2
-"""The level that allows the topic settings that the first release does not know (`config.topic.WITHOUT_EFFECT`), and an
-empty `cleanup.policy`."""
+"""The level of `odradek.version` that allows an empty `cleanup.policy`, and the Kafka topic settings that Odradek's
+first release did not know (`config.topic.WITHOUT_EFFECT`)."""
 
 COMPACTION: Final = 2
 """The level that allows compacted topics, whose logs have gaps between offsets and segments that replace others."""
@@ -66,8 +66,9 @@ RANGES_OF_KAFKA: Final = 3
 (`config.released`)."""
 
 SHARD_HISTORY: Final = 3
-"""The level from which the coordinators' logs keep their old records instead of advancing the log start offset. Earlier
-releases would replay such a log in full, and serve no request in the meantime."""
+"""The level of `odradek.version` from which coordinators keep the old records in their internal topics, instead of
+advancing the log start offset. Earlier releases would replay such a log in full, and serve no request in the
+meantime."""
 
 UNREGISTER_CONTROLLER: Final = 3
 """The level that allows the metadata record that removes the registration of a controller."""
@@ -80,16 +81,18 @@ CONSUMER_GROUPS: Final = 3
 `__share_group_state`, and the settings of groups."""
 
 STREAMS_TAGS: Final = 4
-"""The client tags in the record of a streams group's epoch.  A node of level 3 would take them for a changed setting,
-and rebalance the group after each fail-over."""
+"""The level of `odradek.version` that allows client tags in the record that stores a streams group's epoch. A node of
+level 3 would take the tags for a changed setting, and rebalance the group after each fail-over."""
 
 SHARE_STATE_EPOCHS: Final = 4
-"""The summary of a share partition's state has the leader epoch -1 after a reset.  Nodes of level 3 answer 0, so a
-leader cannot tell in which epoch the state was written."""
+"""The level of `odradek.version` from which the share coordinator reports the leader epoch -1 for a share partition
+whose state was reset. Nodes of level 3 report 0, so a partition leader cannot tell in which epoch the state was
+written."""
 
 
 def current(image: Image) -> int:
-    """The level of the cluster.  `FIRST` is never written to the log: nodes of the first release would not start."""
+    """Return the cluster's level of the feature `odradek.version`, or `FIRST` if it has none. `FIRST` is never written
+    to the metadata log, because nodes of the first release would then not start."""
     return image.features.get(FEATURE, FIRST)
 
 

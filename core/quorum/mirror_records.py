@@ -20,19 +20,24 @@ ID_RANGE_BITS: Final = 40
 
 @record(versions=(0, 0), flexible=0)
 class MirroringRecord:
-    """This record exists once the cluster has had a mirrored topic."""
+    """This metadata record holds the cluster-wide state of mirrored topics, which are copies of topics elsewhere: the
+    highest generation, and the producer ids that this cluster issues. It is first written with the first mirrored
+    topic."""
 
     generation: int = int64()
-    """The highest generation that any topic has had, including deleted topics."""
+    """The highest generation that any mirrored topic has had, including deleted topics. Generations fence mirroring
+    clients: only the client with a topic's newest generation may append to it."""
     low_ids: int = int64()
     """The cluster issued the producer ids below this number before its first mirrored topic."""
     id_range: int = int64()
-    """The number of the range from which the cluster has issued producer ids since then."""
+    """The index of the range of 2 ** ID_RANGE_BITS producer ids from which the cluster has issued ids since it got its
+    first mirrored topic."""
 
 
 @record(versions=(0, 0), flexible=0)
 class MirrorRecord:
-    """The state of a topic, its source, and the client that may append to it (see `wire.mirrors`)."""
+    """This metadata record describes a mirrored topic, which is a copy of a topic elsewhere: its mirroring state, its
+    source, and the one client that may append to it (see `wire.mirrors`)."""
 
     topic_id: bytes = uuid()
     state: int = int8()
@@ -53,22 +58,25 @@ class StoredEpoch:
 
 @record(versions=(0, 0), flexible=0)
 class MirrorPartitionRecord:
-    """This record holds the last reset of a partition, and the last checkpoint of its leader."""
+    """This metadata record describes one partition of a mirrored topic: when its log was last discarded and started
+    again (a reset), and the last checkpoint, which is the state that its next leader needs after an election."""
 
     topic_id: bytes = uuid()
     partition_index: int = int32()
     version: int = int64()
-    """The number of such records that were written for the partition."""
+    """The number of `MirrorPartitionRecord`s that have been written for this partition."""
     resets: int = int32()
     reset_epoch: int = int32()
-    """A log whose leader epochs are all below this epoch is void, and begins again at `start_offset`."""
+    """The leader epoch of the mirrored partition's last reset. A replica whose log has only lower epochs discards the
+    log, and starts it again at `start_offset`."""
     start_offset: int = int64()
     source_epochs: tuple[StoredEpoch, ...] = array(StoredEpoch)
     shares_ids: bool = boolean()
     source_end: int = int64(default=-1)
     current_ms: int = int64(default=-1)
     sealed_epoch: int = int32(default=-1)
-    """The leader epoch in which the partition was sealed; -1 if it is not sealed."""
+    """The leader epoch in which the leader sealed the log, that is, did its part of promoting the mirrored topic to a
+    writable one; -1 if it has not."""
 
 
 AnyMirrorRecord = MirroringRecord | MirrorRecord | MirrorPartitionRecord
@@ -109,7 +117,7 @@ class Mirrors:
         return 0 <= producer_id < self.cluster.low_ids or producer_id >> ID_RANGE_BITS == self.cluster.id_range
 
     def apply(self, mirror_record: AnyMirrorRecord) -> None:
-        """Apply one record."""
+        """Update the state of the mirrored topics with one metadata record."""
         if isinstance(mirror_record, MirroringRecord):
             self.cluster = mirror_record
         elif isinstance(mirror_record, MirrorRecord):

@@ -26,8 +26,9 @@ from odradek.core.types import NodeId, TopicId, TopicPartition
 
 
 class Electable(Enum):
-    """The kind of an election determines which replicas may be elected. The last leader may always come back if no
-    other replica is left (KIP-966)."""
+    """The kind of a leader election, which determines the replicas that may be elected. A "whole" replica has all
+    committed records. In every kind, the partition's last leader may be re-elected if no other replica is left
+    (KIP-966)."""
 
     ONLINE = "the leader there is, else any replica that is whole"
     PREFERRED = "the first replica if it is whole, else as ONLINE"
@@ -41,7 +42,8 @@ class ElectionSettings(NamedTuple):
     unclean: bool
     """The value of `unclean.leader.election.enable`."""
     synced: bool
-    """Whether replicas sync what they acknowledge, so that a replica is whole even after an unclean stop."""
+    """Whether replicas sync records to disk before they acknowledge them, so that a replica has all committed records
+    even after an unclean shutdown."""
 
 
 class PartitionChanges:
@@ -67,7 +69,8 @@ class PartitionChanges:
         return settings
 
     def label(self, topic: TopicImage, number: int, action: str, *witnesses: Any) -> None:
-        """Record why a partition is about to change (see `view.DecisionAction`)."""
+        """Record which action of the TLA+ specification the next change of this partition corresponds to, so that a
+        checker can compare the two. `witnesses` are the action's arguments (see `view.DecisionAction`)."""
         self._view.label(TopicPartition(topic.topic_id, number), action, *witnesses)
 
     def partition(self, topic: TopicImage, number: int) -> PartitionImage:
@@ -83,8 +86,9 @@ class PartitionChanges:
         election: Electable | None = None,
         lost: NodeId | None = None,
     ) -> PartitionImage:
-        """Change a partition to the state `wanted`, as far as the rules allow (see `settled`). The result has the
-        epochs that it will have in the image. Without an `election`, the topic's settings determine its kind."""
+        """Give a partition the ISR and the replicas of `wanted`, as far as the rules allow, and elect a leader among
+        the brokers in `live` (see `settled`). Returns the new state, with the epochs that it will have in the metadata
+        image. If `election` is None, the topic's settings determine whether the election may be unclean."""
         settings = self.election_settings(topic)
         old = self.partition(topic, number)
         if election is None:
@@ -124,8 +128,9 @@ class PartitionChanges:
         self.change(topic, number, wanted._replace(empty=(*wanted.empty, node_id)), live, lost=node_id)
 
     def damaged(self, topic: TopicImage, number: int, node_id: NodeId, live: Container[NodeId]) -> None:
-        """Take out a replica that is about to delete its damaged log.  It is marked as in `emptied`, but may still
-        have records."""
+        """Remove from the ISR and the eligible leader replicas a replica that is about to delete its damaged log. It is
+        marked as catching up, so that it does not lead before it is in the ISR again while others may have more
+        records. Unlike in `emptied`, it is not assumed to have no records."""
         self.change(topic, number, _without_log(self.partition(topic, number), node_id), live, lost=node_id)
 
     def records(self) -> list[r.Metadata]:

@@ -107,8 +107,9 @@ class Placer:
         return [pair[0] for pair in pairs] + [pair[1] for pair in pairs if len(pair) == 2]
 
     def _replicas(self, leader: NodeId, factor: int, rotation: deque[NodeId]) -> list[NodeId]:
-        """Return the leader and the next followers of the rotation, each on a rack with as few replicas as any. Brokers
-        that were skipped stay at the front of the rotation."""
+        """Return the `factor` replicas of a new partition: `leader`, then followers taken from `rotation`, the
+        round-robin queue of brokers. Each follower is on a rack with the fewest replicas so far. Chosen brokers move to
+        the back of the queue, and skipped ones stay at its front."""
         followers: list[NodeId] = []
         used = {self._racks[leader]: 1}
         taken = [self._machines[leader]]
@@ -122,8 +123,9 @@ class Placer:
         return [leader, *followers]
 
     def _follower(self, rotation: deque[NodeId], taken: list[int], used: dict[str | None, int]) -> NodeId:
-        """Return the first broker of the rotation that is on a free machine and on the least used rack; a live one if
-        possible."""
+        """Choose the next follower of a new partition: the first broker in the queue `rotation` whose host
+        (`broker.machine`) is not in `taken`, and whose rack has the fewest replicas in `used`. Among those, an unfenced
+        broker is preferred."""
         ideal = (0 if len(used) < self._rack_count else min(used.values()), False)
         ranks = {}
         for node_id in rotation:

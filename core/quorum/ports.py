@@ -1,4 +1,5 @@
-"""These protocols are the view of the node for machines that read the committed metadata (see `services.py`)."""
+"""These protocols declare what a state machine of the node needs from the node in order to read the committed metadata
+(see `services.py`)."""
 
 from typing import Protocol
 
@@ -7,7 +8,8 @@ from odradek.core.services import NodeServices
 
 
 class CommittedMetadata(Protocol):
-    """The metadata log, for a machine that only reads what is committed."""
+    """This protocol gives read access to the metadata image, which is the result of all committed records of the
+    metadata log."""
 
     image: Image
 

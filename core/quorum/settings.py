@@ -165,7 +165,7 @@ def _changed(view: View, resource: ResourceChange) -> dict[str, str]:
 
 
 def _base_settings(view: View, kind: int, name: str) -> dict[str, str]:
-    """The settings of the resource when no client sets any."""
+    """Return the overrides that a resource has even if no client sets any. Only internal topics have such overrides."""
     if kind != TOPIC_RESOURCE:
         return {}
     return internal_settings(name, view.config, len(view.image.topics[name].partitions[0].replicas))

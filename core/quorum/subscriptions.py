@@ -25,7 +25,8 @@ def setting_definitions() -> Mapping[str, Setting]:
 
 
 class SubscriptionChanges:
-    """Checks the subscriptions that one request changes."""
+    """This class validates the client metrics subscriptions (KIP-714) that one request changes, and enforces the limit
+    on their number."""
 
     def __init__(self, image: Image) -> None:
         self._image = image

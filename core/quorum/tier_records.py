@@ -45,10 +45,11 @@ TIERING_TYPES: Final[dict[int, tuple[Any, int]]] = {1000: (IncarnationRecord, 0)
 
 
 def tier_record(partition: TopicPartition, tier: Tier) -> TierRecord:
-    """The record that gives a partition this tier."""
+    """Return the metadata record that sets a partition's tiered storage state to `tier`."""
     return TierRecord(topic_id=partition.topic_id, partition_id=partition.partition, **tier._asdict())
 
 
 def tier_in(struct: Any) -> Tier:
-    """Build a `Tier` from the fields of the same names in a metadata record or a proposal."""
+    """Build a `Tier`, the tiered storage state of a partition, from the fields of the same names in `struct`. That is a
+    metadata record, or a proposal to change the state."""
     return Tier._make([getattr(struct, field) for field in Tier._fields])

@@ -43,7 +43,7 @@ from odradek.core.wire.topics import (
 
 FACTOR_MAX = 32_767
 _NEWER_SETTINGS = (*WITHOUT_EFFECT, *(row.name for row in OF_TOPICS))
-"""The topic settings that the first release does not know."""
+"""The names of the topic settings that were added after Odradek's first release, whose nodes do not know them."""
 
 
 class _Batch:
@@ -59,8 +59,8 @@ class _Batch:
         self.partitions = 0
         """The number of partitions that the request has created so far."""
         self.checked: dict[tuple[tuple[str, str], ...], tuple[CreatableTopicConfigs, ...]] = {}
-        """The overrides that were validated, each with the settings that the response shows for them. This saves work,
-        because most topics of a request have the same overrides."""
+        """A cache that maps each set of config overrides already validated in this request to the settings that the
+        response lists for it. Most topics of a request have the same overrides."""
 
 
 def create(

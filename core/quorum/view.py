@@ -16,8 +16,8 @@ Reply = TypeVar("Reply")
 
 
 class DecisionAction(NamedTuple):
-    """Describes a decision about a broker or a partition as an action of `specs/Controller.tla`. `witnesses` are the
-    values with which the action is taken."""
+    """This value names the action of the TLA+ specification `specs/Controller.tla` that a controller's decision about a
+    broker or a partition corresponds to. `witnesses` are the arguments of the action."""
 
     partition: TopicPartition | None
     action: str
@@ -33,7 +33,8 @@ class View(NamedTuple):
     limits: Limits
     rng: Random
     labels: list[DecisionAction] | None = None
-    """Collects the actions that are decided, if a checker needs them."""
+    """If a checker compares the controller with its TLA+ specification, this list collects the specification's action
+    for each decision. Otherwise it is None."""
 
     def label(self, partition: TopicPartition | None, action: str, *witnesses: Any) -> None:
         """Record which action of `specs/Controller.tla` is being decided. Does nothing if `labels` is None."""

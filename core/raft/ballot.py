@@ -125,7 +125,8 @@ class Ballot:
             out.note("quorum message dropped, its vote is not durable yet", held=self.held_max)
 
     def withdraw(self, kind: type) -> None:
-        """Drop the messages of the class `kind` that are still waiting for a state to become durable."""
+        """Drop the outgoing messages of the class `kind` that are still held back until the election state is
+        durable."""
         self.held = deque(pair for pair in self.held if not isinstance(pair[1], kind))
 
     def stored(self, token: ElectionStored, out: Out) -> None:

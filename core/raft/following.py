@@ -36,10 +36,8 @@ CONNECTION_FAILURES_MAX: Final = 5
 
 
 def act(raft: Raft, role: RaftFollower, now: Now, out: Out) -> Due:
-    """Do what is due as a follower: send the next request, or look for another leader after the fetch timeout.
-
-    Returns the times at which more will be due.
-    """
+    """Do the follower's pending work: send the next request to the leader, or look for another leader after the fetch
+    timeout. Returns the times at which this function must be called again."""
     _commit(raft, role, out)
     if role.deadline <= now.mono:
         if raft.may_campaign:
@@ -148,9 +146,11 @@ def on_fetch_response(raft: Raft, token: Token, response: f.FetchResponse, now: 
 
 
 def _commit(raft: Raft, role: RaftFollower, out: Out) -> None:
-    """Advance the high watermark to the leader's, but not beyond the records that are written here.
+    """Advance this follower's high watermark to the leader's, but not beyond the records that have been written to its
+    own log file.
 
-    A full disk may still undo an append that is not written, and then the same records are fetched again.
+    An append that is not written yet may still be rolled back because the disk is full, and its records are then
+    fetched again.
     """
     raft.commit(min(role.leader_high_watermark, raft.log.written), out)
 
@@ -189,7 +189,8 @@ def truncate(raft: Raft, epoch: int, end: Offset, now: Now, out: Out) -> bool:
 
 
 def may_cut(raft: Raft, to: Offset) -> bool:
-    """Return whether a truncation to `to` keeps all committed records. If not, the leader has lost data itself."""
+    """Return whether truncating the log to the offset `to` keeps all committed records. A leader that demands a
+    truncation below the high watermark has lost committed records itself."""
     return to >= raft.high_watermark
 
 

@@ -20,7 +20,8 @@ BEFORE_THE_LOG: Final[Offset] = -1
 
 
 class VoterHistory:
-    """The history lists the voter sets and the levels of the log, with the offsets of their records."""
+    """This class lists every voter set and every `kraft.version` in the metadata log, each with the offset of the
+    record that set it."""
 
     __slots__ = ("entries", "levels")
 

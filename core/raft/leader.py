@@ -63,7 +63,8 @@ class ParkedFetch(NamedTuple):
     """A parked fetch waits at the leader for new records, a higher high watermark, or its timeout."""
 
     ticket: Any
-    """The handle with which the response finds its request."""
+    """The opaque handle of the Fetch request. It is passed back with the response, so that the response reaches the
+    right requester."""
     part: FetchPartition
     size: int
     """The bound on the bytes of records in the response."""
@@ -91,7 +92,8 @@ class VoterChange:
         self.key = key
         self.endpoints = endpoints
         self.ticket = ticket
-        """The handle with which the response finds its request."""
+        """The opaque handle of the AddRaftVoter or RemoveRaftVoter request. It is passed back with the response, so
+        that the response reaches the right requester."""
         self.expires = expires
         self.responds_before_commit = responds_before_commit
         """Whether to respond as soon as the record is appended, without waiting for its commit."""
@@ -132,7 +134,8 @@ class RaftLeader:
         """When to send the next BeginQuorumEpoch to each voter."""
         self.change: VoterChange | None = None
         self.announced = False
-        """Whether the fact `Leading` has been emitted, which makes this node the active controller."""
+        """Whether Raft has told the rest of the node, with a `Leading` notification, that this node is now the active
+        controller."""
         self.wants_to_resign = False
         """Whether the leader must resign, because no majority fetches or because its own removal is committed."""
 

@@ -47,7 +47,7 @@ def begin(raft: Raft, leader: RaftLeader, granting: tuple[ReplicaKey, ...], now:
 
 
 def act(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> Due:
-    """Do everything that is due as the leader, and return the times at which more will be due."""
+    """Do the Raft leader's pending work, and return the times at which this function must be called again."""
     majority_heard_at = leader.majority_fetched_at(raft.voters, raft.key, now.mono)
     timeout = raft.config.fetch_timeout_ms * MS * CHECK_QUORUM[0] // CHECK_QUORUM[1]
     resign_at = None if majority_heard_at is None else majority_heard_at + timeout
@@ -69,7 +69,8 @@ def act(raft: Raft, leader: RaftLeader, now: Now, out: Out) -> Due:
 
 
 def stale(resign_at: Instant, now: Now) -> bool:
-    """Return whether the check-quorum deadline has passed, so that the voters may long have had another leader."""
+    """Return whether the time `resign_at` has come, at which a leader must resign because no majority has fetched from
+    it. The voters may have elected another leader by then."""
     return resign_at <= now.mono
 
 
@@ -200,7 +201,8 @@ def _where(raft: Raft, part: f.FetchPartition) -> f.PartitionData | None:
 
 
 def _agrees_at_start(raft: Raft, epoch: int) -> bool:
-    """Whether `epoch` is the epoch of the record before the log's start, as far as the snapshot or the log shows."""
+    """Whether the record just before this log's start offset had the leader epoch `epoch`, judged by the latest
+    snapshot or by the log's epochs. If so, a replica whose log ends there in `epoch` has not diverged."""
     latest, start = raft.snapshots.latest, raft.log.start
     if latest is not None and latest == SnapshotId(start, epoch):
         return True

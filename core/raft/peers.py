@@ -13,8 +13,8 @@ from odradek.core.raft.ports import Token
 from odradek.core.types import Instant, NodeId, made
 
 FAILURES_BEFORE_BACKOFF: Final = 50
-"""The backoff begins to grow after this many consecutive requests without a response. They take about a second, in
-which nodes that start together find each other at once."""
+"""The backoff for a peer begins to grow after this many consecutive requests without a response. These requests take
+about a second, during which nodes that were started together find each other without delay."""
 
 DOUBLINGS: Final = 5
 """The backoff doubles at most this many times."""

@@ -81,7 +81,8 @@ class RaftLog(Protocol):
         """As follower: append whole batches as the leader wrote them, the first at `end`.  May raise `Refused`."""
 
     def truncate(self, to: Offset, now: Now, out: Out) -> bool:
-        """Remove everything from `to` on. Returns False if a look-up is needed first; call again after `Raft.moved`."""
+        """Remove all records from the offset `to` on. Returns False if the file position of `to` must first be read
+        from the disk; call again after `Raft.moved`."""
 
     def reset(self, at: SnapshotId, now: Now, out: Out) -> None:
         """Remove everything: the log is empty and begins at the end of the snapshot."""
@@ -122,7 +123,8 @@ class SnapshotStore(Protocol):
 
 
 class Token(NamedTuple):
-    """A token identifies a request. The owner passes it back to `Raft.on_response` or `Raft.on_no_response`."""
+    """A token identifies a request that Raft has sent. The code that runs Raft passes it back to `Raft.on_response` or
+    `Raft.on_no_response`."""
 
     to: NodeId
     number: int
@@ -141,17 +143,16 @@ class SendRequest(NamedTuple):
 
 
 class SendResponse(NamedTuple):
-    """Send `body`, a response of the protocol, for the request with `ticket`."""
+    """Raft emits this to have the node send `body` as the response to an incoming request. `ticket` is the opaque
+    handle that came with that request."""
 
     ticket: Any
     body: Any
 
 
 class LeaderKnown(NamedTuple):
-    """`leader` leads `epoch` from now on; -1 means that no leader is known.
-
-    The fact is emitted again when the leader's address becomes known.
-    """
+    """Raft emits this notification when it learns that `leader` leads `epoch`; -1 means that no leader is known. It
+    emits it again when the leader's address becomes known."""
 
     leader: NodeId
     epoch: int

@@ -58,7 +58,8 @@ from odradek.core.wire import snapshots as s
 from odradek.core.wire.versions import ApiVersionsResponse
 
 ROLE_CHANGES_MAX: Final = 8
-"""The bound on changes of role in one step. A single voter passes through four roles."""
+"""The most changes of role that handling one input may cause. The only voter of a quorum passes through four roles at
+once to become the leader."""
 
 
 class Raft:
@@ -119,7 +120,7 @@ class Raft:
         self.high_watermark: Offset = 0
         """The high watermark: every record below it is committed."""
         self.applied_to: Offset = 0
-        """The owner has applied every record below this offset."""
+        """The offset below which the node has applied every record of the log to its metadata."""
         self.role: Role = Unattached(0)
         self.stopping = False
         self.retry_at: Instant | None = None
@@ -220,7 +221,8 @@ class Raft:
     # Completions -------------------------------------------------------------------------------------------------
 
     def stored(self, token: ElectionStored, now: Now, out: Out) -> None:
-        """Continue, now that the election state is durable."""
+        """Handle a completed write of the election state (epoch, vote and leader), and do the work that waited for
+        it."""
         self.ballot.stored(token, out)
         self._drive(now, out)
 
@@ -393,7 +395,8 @@ class Raft:
         self._become(role, election._replace(leader=leader), out)
 
     def prospect(self, now: Now, out: Out) -> None:
-        """Become Prospective, and so begin a pre-vote. No durable state changes (KIP-996)."""
+        """Enter the role Prospective, in which the replica requests pre-votes before it starts an election. This
+        changes no durable state (KIP-996)."""
         role = Prospective(self.random_timeout_at(now))
         self._become(role, self.ballot.election, out)
         self.vote_for_self(role.poll)

@@ -112,11 +112,11 @@ class Poll:
 
     @property
     def split(self) -> bool:
-        """Whether some voters cannot be reached, and others have rejected.
+        """Whether this election or pre-vote has both an unreachable voter and a voter that rejected.
 
-        Then the poll does not wait for the unreachable ones: if a node has died and the others compete, that would take
-        the whole election timeout.  While no voter has rejected, the poll waits, because nodes that start together
-        become reachable one after the other.
+        If so, the replica does not wait for the unreachable voters: when a node has died and the others compete,
+        waiting would take the whole election timeout. While no voter has rejected, it does wait, because nodes that
+        start together become reachable one after the other.
         """
         return bool(self.unreachable and self.rejected)
 

@@ -63,7 +63,8 @@ def act_unattached(raft: Raft, role: Unattached, now: Now, out: Out) -> Due:
 
 
 def act_prospective(raft: Raft, role: Prospective, now: Now, out: Out) -> Due:
-    """Run for election if a majority would vote for this replica."""
+    """Do the pending work of a replica in a pre-vote: become a candidate if a majority has granted it, give up if it is
+    lost or has timed out, and otherwise request the missing pre-votes."""
     if role.poll.won(raft.voters):
         raft.become_candidate(now, out)
     elif role.poll.lost(raft.voters) or role.deadline <= now.mono:
@@ -101,7 +102,8 @@ def _backoff(raft: Raft, now: Now) -> Instant:
 
 
 def act_resigned(raft: Raft, role: Resigned, now: Now, out: Out) -> Due:
-    """Send EndQuorumEpoch to the voters. After the deadline, enter a new epoch, so that no node fetches from here."""
+    """Do the pending work of a leader that has resigned: send EndQuorumEpoch to the voters that have not acknowledged
+    it. After the role's deadline, enter a new epoch, so that no node keeps fetching from this one."""
     if role.deadline <= now.mono and not raft.stopping:
         raft.become_unattached(raft.epoch + 1, now, out)
         return ()
@@ -250,10 +252,9 @@ def end_epoch(raft: Raft, request: q.EndQuorumEpochRequest, ticket: Any, now: No
 
 
 def _successor_delay_ns(raft: Raft, part: q.EndQuorumEpochRequestPartitionData) -> Instant:
-    """Return how many nanoseconds to wait before running for election after the leader has resigned.
-
-    The first successor does not wait, and each later one waits twice as long as the one before.
-    """
+    """Return how many nanoseconds this replica waits before it runs for election after the leader has resigned. The
+    EndQuorumEpoch request lists the preferred successors: the first on the list does not wait, and the delay doubles
+    with each later position."""
     keys = [ReplicaKey(NodeId(c.candidate_id), bytes(c.candidate_directory_id)) for c in part.preferred_candidates]
     if not keys:
         keys = [ReplicaKey(NodeId(node), raft.key.directory) for node in part.preferred_successors]

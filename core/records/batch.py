@@ -32,7 +32,7 @@ _CRC: Final = Struct(">I")
 _LENGTH_AND_CRC: Final = Struct(">8xi5xI")
 _ATTRIBUTES: Final = Struct(">h")
 _PLACE: Final = Struct(">qiibIhi")
-"""The header up to and including the last offset delta."""
+"""Unpacks the leading fields of a batch header, from the base offset up to and including the last offset delta."""
 
 header_fields: Final = _HEADER.unpack_from
 
@@ -207,9 +207,11 @@ class Damage(Exception):
 
 
 def check_all(buffer: Buffer) -> list[EpochRun]:
-    """Verify consecutive batches, and return their leader epochs, which cannot be verified here. Raises `Damage`.
+    """Verify the consecutive batches in `buffer`, and return the offset range of each leader epoch in them. No CRC
+    covers the epochs, so this function cannot verify them. Raises `Damage`.
 
-    Every CRC must be right.  No CRC covers the base offset, so each batch must begin where the one before it ends.
+    Every CRC must be right. No CRC covers the base offset either, so each batch must begin where the one before it
+    ends.
     """
     view = memoryview(buffer)
     unpack = _PLACE.unpack_from

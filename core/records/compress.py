@@ -54,8 +54,8 @@ SNAPPY_RATIO_MAX: Final = 22
 ZSTD_WINDOW_LOG_DEFAULT: Final = 23
 
 ZSTD_IDLE_BYTES_MAX: Final = 256 * 1024
-"""The most consecutive input that may give no output. A block has at most 128 KiB, and a run of empty frames takes 25
-ms per MB."""
+"""The most consecutive bytes of zstd input that may decompress to nothing. Real data stays below this, because a block
+has at most 128 KiB. Without the limit, a long run of empty frames would block the node for 25 ms per MB."""
 
 PACKED_PIECE_BYTES: Final = 8 * 1024
 """The number of bytes that `packing` compresses in one slice of work. The highest compression levels take up to 4 µs
@@ -63,8 +63,8 @@ per byte."""
 
 ZSTD_FAST_LEVEL_MAX: Final = 9
 ZSTD_SLOW_SOURCE_BYTES: Final = 512 * 1024
-"""Above `ZSTD_FAST_LEVEL_MAX`, `packing` sizes zstd's tables for at most this much data, because larger tables take
-long to clear."""
+"""At zstd levels above `ZSTD_FAST_LEVEL_MAX`, the compressor's tables are sized for at most this many bytes of input,
+because larger tables take long to clear."""
 
 _BLOCK_SIZE: Final = Struct(">i")
 
@@ -124,7 +124,8 @@ def unpack(data: Buffer, codec: int, cap: int, *, zstd_window_log_max: int = ZST
 
 
 def unpacking(data: Buffer, codec: int, cap: int, zstd_window_log_max: int = ZSTD_WINDOW_LOG_DEFAULT) -> Sliced[Buffer]:
-    """Decompress like `unpack`, in slices."""
+    """Decompress like `unpack`, but as a generator that yields between slices of work, so that the node can serve other
+    requests meanwhile."""
     if codec == NONE:
         if len(data) > cap:
             raise _too_large(cap)
@@ -159,8 +160,8 @@ def pack(data: Buffer, codec: int, level: int | None = None) -> Buffer:
 
 
 def packing(data: Buffer, codec: int, level: int | None, cap: int) -> Sliced[Buffer]:
-    """Compress like `pack`, in slices. Once the output exceeds `cap` bytes, it stops and returns that incomplete
-    output."""
+    """Compress like `pack`, but as a generator that yields between slices of work, so that the node can serve other
+    requests meanwhile. Once the output exceeds `cap` bytes, it stops and returns that incomplete output."""
     fast = codec in (NONE, SNAPPY) or (codec == LZ4 and level in (None, LZ4_LEVEL_DEFAULT))
     if codec == ZSTD:
         fast = level is None or level <= ZSTD_LEVEL_DEFAULT

@@ -29,7 +29,8 @@ DECOMPRESSED_BYTES_DEFAULT: Final = 64 * 1024 * 1024
 """The maximum decompressed size of one batch, unless the caller sets a lower limit."""
 
 HEADERS_DEFAULT: Final = 1_000_000
-"""The default bound on the record headers in a batch that is walked: twice as many as fit into 1 MiB."""
+"""The default limit on the number of record headers in a batch whose records are validated one by one: twice as many as
+fit into 1 MiB."""
 
 SLICE_ITEMS: Final = 512
 """The number of records or record headers that are read in one slice of work. Each takes about 1 µs."""
@@ -65,10 +66,9 @@ def body_of(
 
 
 def searching(batch: Buffer, wanted: Callable[[Offset, WallMs], bool]) -> Sliced[tuple[Offset, WallMs] | None]:
-    """Find, in slices, the offset and timestamp of the first record that is `wanted`; None if there is none.
-
-    Keys, values and headers are skipped.  Raises `Refused` as `records` does.
-    """
+    """Return the offset and timestamp of the first record in `batch` for which `wanted` is true; None if there is none.
+    This is a generator that yields between slices of work. It does not read keys, values or headers. Raises `Refused`
+    as `records` does."""
     header = whole(batch)
     body = yield from _unpacking_body(batch, header)
     for index, (offset, timestamp, _, _) in enumerate(_record_heads(body, header)):
@@ -112,7 +112,8 @@ def keys_and_values(batch: Buffer, offsets: Collection[Offset], bytes_max: int) 
 
 
 def _unpacking_body(batch: Buffer, header: Header) -> Sliced[Buffer]:
-    """Like `body_of`, but in slices."""
+    """Return the decompressed record bytes of a batch. Unlike `body_of`, this is a generator that yields between slices
+    of work."""
     packed = memoryview(batch)[HEADER_BYTES : header.size]
     if not header.compression:
         return packed

@@ -35,7 +35,8 @@ from odradek.core.records.varint import get_varint, put_varint
 from odradek.core.types import NO_TIMESTAMP, Buffer, Offset, WallMs
 
 FILLER_OFFSETS_MAX: Final = 1 << 31
-"""The most offsets that one filler can cover, because the last offset delta of a batch has 32 bits."""
+"""The most offsets that one filler can cover. A filler is an empty batch that stands for the offsets of batches that
+compaction removed, and its last offset delta has 32 bits."""
 
 _NULL: Final = 1
 """The length -1 as a varint."""
@@ -168,10 +169,8 @@ def is_thinned(header: Header) -> bool:
 
 
 def any_thinned(batches: Buffer) -> bool:
-    """Return whether any of these consecutive batches is thinned.
-
-    This must be fast, because a follower calls it for everything that it fetches.
-    """
+    """Return whether compaction has removed records from any of these consecutive batches. This must be fast, because a
+    follower calls it for everything that it fetches."""
     at, last = 0, len(batches) - HEADER_BYTES
     while at <= last:
         length, delta, count = _SIZES.unpack_from(batches, at)
@@ -197,8 +196,6 @@ def _marked(header: Header, horizon: bool) -> int:
 
 
 def _wrapped(number: int) -> int:
-    """Wrap a number to a signed 64-bit integer.
-
-    This can be necessary, because records from before the topic was compacted were never validated one by one.
-    """
+    """Wrap a timestamp or timestamp delta to a signed 64-bit integer. It can be out of range because records that were
+    written before the topic became compacted were never validated one by one."""
     return (number + (1 << 63)) % (1 << 64) - (1 << 63)

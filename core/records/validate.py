@@ -67,7 +67,8 @@ _BEGINNINGS: Final = {GZIP: b"\x1f\x8b\x08\0", LZ4: b"\x04\x22\x4d\x18", ZSTD: b
 begins with the length of the data."""
 
 COPIED_RECORD_BYTES: Final = 2048
-"""Records smaller than this on average are copied before a walk, because bytes are read faster than a memoryview."""
+"""If the records of a batch are smaller than this on average, they are copied into a `bytes` object before they are
+validated one by one, because Python reads `bytes` faster than a memoryview."""
 
 _CLIENT_BITS: Final = COMPRESSION_MASK | TRANSACTIONAL_BIT
 
@@ -116,10 +117,11 @@ class Rules:
     records are not fully parsed."""
 
     walked_records_max: int = 100_000
-    """Maximum number of records in a batch that is walked, at about 1 µs each; a batch with more is too large."""
+    """The most records in a batch whose records are validated one by one, at about 1 µs each. A batch with more is
+    rejected as too large."""
 
     walked_headers_max: int = HEADERS_DEFAULT
-    """Maximum number of record headers in a batch that is walked, over all its records."""
+    """The most record headers, summed over all records, in a batch whose records are validated one by one."""
 
     decompressed_bytes_max: int = DECOMPRESSED_BYTES_DEFAULT
     """Maximum size of the records of one batch after decompression."""
@@ -230,7 +232,9 @@ def check_header(records: Buffer, rules: Rules) -> Header:
 
 
 def _refuse_shape(header: Header, given: int, rules: Rules) -> None:
-    """Reject a wrong magic, an incomplete batch, several batches, a base offset or a size, in Kafka's order."""
+    """Raise `Refused` for a produced batch that is already known to be invalid, with the error that Kafka would find
+    first: a magic other than 2, an incomplete batch, more than one batch, a base offset other than 0, or a size above
+    the limit."""
     _refuse_magic(header.magic)
     if header.length < LENGTH_MIN or header.size > given:
         code = ErrorCode.CORRUPT_MESSAGE if header.length < LENGTH_MIN else ErrorCode.INVALID_RECORD
@@ -376,9 +380,10 @@ def _refuse_large(body: Buffer, count: int, bytes_max: int) -> Sliced[None]:
 
 
 def _refuse_records(body: Buffer, header: Header, rules: Rules, now_ms: WallMs) -> Sliced[None]:
-    """Raise `InvalidRecords` with the records that break a rule.
+    """Raise `InvalidRecords`, listing the records that lack a required key or whose timestamp is too far from `now_ms`.
 
-    There may be none, and then this returns: a record without a timestamp (-1) has no age.
+    It returns normally if there are none. That can happen because a record without a timestamp (-1) is exempt from the
+    timestamp limits.
     """
     errors: list[RecordError] = []
     total = 0

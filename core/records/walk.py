@@ -24,24 +24,29 @@ from odradek.core.records.varint import get_varint
 from odradek.core.types import Buffer, made
 
 RUN_MIN: Final = 12
-"""The fewest records for which `_alike` is used. For fewer, comparing columns costs more than it saves."""
+"""The fewest consecutive records of equal layout that are validated together, by comparing their bytes position by
+position (`_alike`). For fewer records, that costs more than it saves."""
 
 COLUMNS_PER_RECORD: Final = 8
 COLUMNS_MAX: Final = 512
-"""Columns are compared only if a record's headers have at most this many bytes. Each costs about one unit of work."""
+"""Records of equal layout are validated together (`_alike`) only if the headers of one record have at most this many
+bytes. Each byte position is compared across the records, and costs about one unit of work."""
 
 FEW_RECORDS: Final = 2
-"""For a batch with at most this many records, learning a layout of headers is not worth its cost."""
+"""In a batch with at most this many records, the layout of a record's headers is not remembered to speed up the
+validation of later records, because that would cost more than it saves."""
 
 HEADERS_LEARNED_MAX: Final = 16
 LAYOUTS_MAX: Final = 256
 CAREFUL_WORK: Final = 4
 
 _FAR: Final = 1 << 63
-"""This number is beyond any timestamp delta, and so is the initial value of their bounds."""
+"""A number larger than any timestamp delta. The search for the smallest and the largest delta of a batch starts from
+it."""
 
 _BEYOND: Final = 1 << 40
-"""The fast paths add this to a position for a byte that they cannot decode, which puts it outside of every batch."""
+"""A length larger than any batch. The fast validation loops use it for a varint that they cannot decode, so that their
+bounds check fails and the record is parsed field by field instead."""
 
 _LOW: Final = tuple([_BEYOND if byte & 1 else (byte & 0x7F) >> 1 for byte in range(256)])
 _HIGH: Final = tuple([byte << 6 if 0 < byte < 0x80 else _BEYOND for byte in range(256)])
@@ -56,14 +61,15 @@ _NOT_LAST: Final = b"\1" + _MORE[1:]
 _EVEN: Final = bytes(range(0, 0x80, 2))
 _FIRST_BYTES: Final = bytes(range(0x80, 0x100, 2)) * 128
 _SECOND_BYTES: Final = b"".join([bytes((high,)) * 64 for high in range(128)])
-"""These are the expected columns of offset deltas, by the index of the record. Deltas below 64 have one byte (`_EVEN`),
-and those below 8,192 have two (`_FIRST_BYTES`, `_SECOND_BYTES`)."""
+"""These tables hold the varint bytes that the offset delta of each record must have, by the record's index in the
+batch. Deltas below 64 have one byte (`_EVEN`), and those below 8,192 have two (`_FIRST_BYTES`, `_SECOND_BYTES`)."""
 
 Spans = list[tuple[int, int]]
 
 
 class Walked(NamedTuple):
-    """The result of a walk over well-formed records; the deltas are relative to the batch's base timestamp."""
+    """The result of validating every record of a batch. The timestamp deltas are relative to the batch's base
+    timestamp."""
 
     delta_min: int
     delta_max: int
@@ -101,8 +107,8 @@ class RecordWalk:
         self.at = self.index = self.keyless = self.headers = 0
         self.low, self.high = _FAR, -_FAR
         self.layouts: dict[int, tuple[Callable[[Buffer, int], tuple[bytes, ...]], tuple[bytes, ...], int]] = {}
-        """The known layouts of headers, by their size in bytes. Each has a function that reads the fixed bytes, the
-        expected value of these bytes, and the number of headers."""
+        """The layouts of record headers seen so far in the batch, by the headers' total size in bytes. Each entry has a
+        function that reads the headers' lengths and keys, the values that it must return, and the number of headers."""
 
     def saw(self, time: int) -> None:
         """Include a record's timestamp delta, given in its zigzag encoding, in the bounds `low` and `high`."""
@@ -124,7 +130,8 @@ def walk(body: Buffer, count: int) -> Walked:
 
 
 def walking(body: Buffer, count: int, headers_max: int = HEADERS_DEFAULT) -> Sliced[Walked]:
-    """Check like `walk`, in slices. More than `headers_max` headers are rejected with MESSAGE_TOO_LARGE."""
+    """Validate the records in `body` like `walk`, but as a generator that yields between slices of work. Raises
+    `Refused(MESSAGE_TOO_LARGE)` if they have more than `headers_max` headers."""
     if count * RECORD_BYTES_MIN > len(body):
         raise Refused(ErrorCode.INVALID_RECORD, f"{count} records announced in {len(body)} bytes")
     state = RecordWalk(body)
@@ -226,8 +233,8 @@ def _too_many_headers(headers_max: int) -> Refused:
 
 
 def _learn(state: RecordWalk, layout: RecordLayout) -> None:
-    """Remember this record's layout of headers, so that `_lean` accepts headers that differ only in their values'
-    bytes."""
+    """Remember the lengths and keys of this record's headers, so that the fast validation loop (`_lean`) accepts later
+    records whose headers differ only in the bytes of their values."""
     if layout.headers > HEADERS_LEARNED_MAX or len(state.layouts) >= LAYOUTS_MAX:
         return
     begin = at = layout.fixed[3][0]
@@ -240,9 +247,10 @@ def _learn(state: RecordWalk, layout: RecordLayout) -> None:
 
 
 def _alike(state: RecordWalk, layout: RecordLayout, upto: int) -> bool:
-    """Advance over the following records that have `layout`, by comparing columns.
+    """Validate and skip the following records that have the same `layout`, up to the index `upto`. Such records have
+    equal sizes, so each byte position is compared across all of them at once, as a strided slice.
 
-    Returns whether the run was long enough to make another attempt worthwhile.
+    Returns whether there were enough such records to make another attempt worthwhile.
     """
     body, index = state.body, state.index
     time_at, offset_at, fixed, headers, stop = layout
@@ -276,9 +284,10 @@ def _alike(state: RecordWalk, layout: RecordLayout, upto: int) -> bool:
 
 
 def _pass_times(state: RecordWalk, body: bytes | bytearray, positions: range, stride: int, count: int) -> int:
-    """Read the timestamp deltas of up to `count` records, while their varints occupy exactly `positions`.
+    """Include the timestamp deltas of up to `count` records of `stride` bytes each in the bounds that `state` keeps. It
+    stops at the first record whose delta has a varint of another length.
 
-    `positions` are those of the first record.  Returns the number of records that were read.
+    `positions` are the byte positions of the first record's delta. Returns the number of records that were read.
     """
     if len(positions) == 1 and (column := body[positions[0] : positions[0] + count * stride : stride]).isascii():
         for time in dict.fromkeys(column):
@@ -298,8 +307,9 @@ def _pass_times(state: RecordWalk, body: bytes | bytearray, positions: range, st
 
 
 def _behind_plain_headers(body: Buffer, at: int) -> int:
-    """Return the position after a few headers with short ASCII keys. For other headers it returns `_BEYOND` or more, or
-    raises IndexError."""
+    """Return the position after the record headers that begin at `at`, if there are at most `HEADERS_LEARNED_MAX` and
+    their keys are short and ASCII. Otherwise it returns a position beyond any batch (`_BEYOND` or more), or raises
+    IndexError."""
     count = _LOW[body[at]]
     if count > HEADERS_LEARNED_MAX or body[at] > 0x7F:
         return _BEYOND
@@ -317,7 +327,8 @@ def _behind_plain_headers(body: Buffer, at: int) -> int:
 
 
 def _lean(state: RecordWalk, upto: int) -> None:
-    """Advance over records until the index `upto`, or until a record needs `_careful`."""
+    """Validate and skip records in a fast loop, up to the index `upto`. It stops early at a record that it cannot
+    accept, which `_careful` must then parse field by field."""
     body, at, layouts, last_time = state.body, state.at, state.layouts, -1
     size, low, high, passed, keyless, headers = len(body), _LOW, _HIGH, state.at, 0, 0
     try:

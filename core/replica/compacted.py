@@ -19,12 +19,14 @@ UNPACKED_BYTES_MAX: Final = 16 << 20
 expired."""
 
 RESPONSE_WORK_MAX: Final = 5_000
-"""The budget of work (see `work`) for the batches of one response. Further batches are left to the next fetch."""
+"""The most CPU work, in the units of the module `work`, that a follower spends on searching the compacted batches of
+one fetch response for expired tombstones. Further batches are left to the next fetch."""
 
 
 def continuing(batches: memoryview, end: Offset) -> memoryview:
-    """Return the batches as they continue a log that ends at `end`. If `end` is inside a leading filler, the filler is
-    shortened to begin there."""
+    """Return fetched batches in a form that can be appended to a log that ends at the offset `end`. If the first batch
+    is a filler (an empty batch for offsets that compaction removed) and `end` is inside it, it is shortened to begin at
+    `end`."""
     header = parse(batches)
     if not (thin.is_filler(header) and header.base_offset < end < header.next_offset and check_crc(batches)):
         return batches

@@ -32,7 +32,8 @@ class ReplicaConfig:
     timeout_ms: int = 30_000
     """`replica.socket.timeout.ms`: a response that takes longer counts as lost."""
     batches_per_step: int = Limits().replica_batches_per_step
-    """The number of batches of one response after which a follower leaves the remaining partitions to the next step."""
+    """After appending this many batches of one fetch response, a follower lets the node do other work before it
+    processes the remaining partitions."""
 
     def backoff_ns(self, errors: int) -> Instant:
         """How long to pause after this many errors in a row, in nanoseconds.  The first pauses are short, since a new

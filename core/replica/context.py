@@ -55,16 +55,16 @@ class ReplicaContext:
         self.disk_full = False
         """Whether the disk of this node is full. Its replicas then accept no records, and should lead no partition."""
         self.announces_emptying = False
-        """Whether the node passes `ReplicaDamaged` on to a controller. If so, followers wait for that before they empty
-        a log."""
+        """Whether this node reports damaged replicas (`ReplicaDamaged`) to a controller. If so, a follower does not
+        delete its log until the controller has received the report."""
         self.brokers = brokers
         """The registrations by node id. This is the table of the metadata image itself, never a copy."""
         self.config = config
         self.isr_shrinks = 0
         self.isr_expands = 0
         self.promised: dict[Leader, Offset] = {}
-        """Maps a leader to an offset that is not committed yet, but up to which its clients already expect to be able
-        to read (see `Leader.promise`)."""
+        """Maps a partition's leader to the end offset of the records that it has acknowledged to clients before they
+        were committed. Those clients expect to be able to read up to that offset (see `Leader.promise`)."""
 
     def count_change(self, old: tuple[NodeId, ...], new: tuple[NodeId, ...]) -> None:
         """Count a committed change of the ISR of a partition that this node leads."""

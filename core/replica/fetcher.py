@@ -42,7 +42,8 @@ class NodeLink(Protocol):
 
 
 def asked_by(follower: Follower, sent: PartitionRequest) -> bool:
-    """Whether the position `sent` came from this follower, and not from its predecessor in an older epoch."""
+    """Whether the partition's entry `sent` in a Fetch request was made by this `Follower` object, and not by the object
+    that followed the partition in an older leader epoch."""
     return sent.follower is follower
 
 
@@ -94,7 +95,8 @@ class Fetcher:
         self.deadline: Instant | None = None
         """When `wake` must be called next; None for never."""
         self._unprocessed: deque[tuple[TopicPartition, PartitionData]] = deque()
-        """The partitions of the last response that have not been processed yet, and are left for the next step."""
+        """The partitions of the last fetch response that have not been processed yet. A large response is processed in
+        portions, so that it does not block the node."""
         self._fetches_completed = 0
         """The number of fetches that have ended, with or without a response. They end in the order of their sending."""
 
@@ -195,16 +197,16 @@ class Fetcher:
         self._continue(now, out)
 
     def _process_some(self, effects_max: int | None, now: Now, out: Out) -> None:
-        """Process the partitions of the last response until they have caused `effects_max` effects, one for each
-        batch."""
+        """Pass the remaining partitions of the last fetch response to their followers, until they have requested
+        `effects_max` I/O operations, one for each appended batch. None means no limit."""
         unprocessed, before = self._unprocessed, len(out.effects)
         while unprocessed and (effects_max is None or len(out.effects) - before < effects_max):
             self._process_partition(*unprocessed.popleft(), now, out)
 
     def _continue(self, now: Now, out: Out) -> None:
-        """Process the next part of the last response, and send the next fetch once all of it is processed.
+        """Process the next portion of the last fetch response, and send the next fetch once all of it is processed.
 
-        A response with very many small batches takes several steps.
+        A response with very many small batches takes several calls, so that it does not block the node.
         """
         self._process_some(self._context.config.batches_per_step, now, out)
         if self._unprocessed:

@@ -95,15 +95,18 @@ class Follower:
         """The controller knows that this log is about to be deleted and copied again, so the replica will not win an
         election against one that has kept its log."""
         self.missed_tombstones = False
-        """The log lacks tombstones that expired at the leader. It is emptied after `emptying_announced`."""
+        """Whether this log lacks tombstones that have already expired at the leader, so that it might keep deleted
+        records. It is deleted and replicated again once the controller knows (`emptying_announced`)."""
         self.damage_unconfirmed = True
-        """Whether the leader has yet to respond to a report of damage in this epoch. Until then it may have proposed an
-        ISR with this replica, or may never serve: a broker that has lost its disk stays eligible until it registers."""
+        """Whether the leader has not yet responded, in this epoch, to a fetch that reports this log as damaged. Until
+        it has, the log must be kept. The leader may have proposed an ISR with this replica, or may have no data itself,
+        because a broker that has lost its disk stays electable until it registers again."""
         self.backoff_until: Instant = 0
         self._leader_start: Offset = log.start
         """The leader's log start offset, from which a damaged log would be replicated again."""
         self._start_to_follow: Offset = 0
-        """The log start in the leader's last response while the logs agreed."""
+        """The leader's log start offset, from its last response in which the two logs had not diverged. This follower
+        deletes its records before that offset."""
         self.listeners: dict[ReadListener, None] = {}
         self._reads = reads
         self._errors = 0
@@ -116,8 +119,8 @@ class Follower:
         self._append_refused = False
         """Whether the log has refused to append records from the leader, and this has already been logged."""
         self.copied_before = NO_EPOCH
-        """Batches with a leader epoch below this one came from a mirror, so they may lack records before they are
-        committed."""
+        """Batches with a leader epoch below this one were mirrored from a topic elsewhere. Unlike other batches, they
+        may have gaps from compaction before they are committed here."""
         self.cut_to: Offset | None = None
         """The offset to which the log will be truncated. It is set while the file position of that offset is being
         looked up."""
@@ -126,12 +129,14 @@ class Follower:
         """The leader epoch of the last unclean election. Records of earlier epochs may be committed although the leader
         lacks them."""
         self.keep_records: Callable[[Follower, Now, Out], None] | None = None
-        """Sets aside the records from `cut_to` on, and then calls `records_kept`."""
+        """A callback that is run before a truncation that may remove committed records. It saves the records from the
+        offset `cut_to` on, and then calls `records_kept`."""
         self._kept = False
-        """Whether `keep_records` has finished for the present `cut_to`."""
+        """Whether the records that the pending truncation to `cut_to` removes have been saved by `keep_records`."""
 
     def start(self, now: Now, out: Out, high: Offset = 0) -> None:
-        """Begin to follow. `high` is the one that this node knew before, as leader or follower."""
+        """Begin to follow. `high` is the partition's high watermark as this node knew it before, as leader or
+        follower."""
         self.high_watermark = self.leader_high_watermark = max(self.log.start, min(high, self.log.written))
 
     # Fetch requests ----------------------------------------------------------------------------------------------
@@ -220,8 +225,9 @@ class Follower:
         self.moved(out)
 
     def follow_start(self, now: Now, out: Out) -> None:
-        """Delete the records before the leader's log start.  A tiered log follows only as far as the quorum has
-        decided: after the recovery of a quorum, a leader may report its local start although nothing was deleted."""
+        """Delete the records before the leader's log start offset. With tiered storage, delete only up to the start
+        offset in the committed metadata: after a lost quorum was recovered, a leader may report the start of its local
+        files although nothing was deleted."""
         tier = self.log.tier
         start = self._start_to_follow if tier is None else min(self._start_to_follow, tier.start)
         if start > self.log.start:
@@ -280,7 +286,8 @@ class Follower:
         return True
 
     def _copy_again(self, start: Offset, now: Now, out: Out) -> None:
-        """The log lacks tombstones that have expired at the leader: empty it, once the controller knows."""
+        """Empty this log and replicate it again from the offset `start`, because it lacks tombstones that have expired
+        at the leader. If the controller does not know that yet, report it and back off instead."""
         self.missed_tombstones = not self.emptying_announced
         if self.missed_tombstones:
             out.emit(ReplicaDamaged(self.partition))
@@ -359,11 +366,13 @@ class Follower:
 
     @property
     def waits_for_tier(self) -> bool:
-        """Whether the leader of this damaged log begins after the tiered end that this node knows."""
+        """Whether the leader's log starts after the end of the records that this node knows to be in tiered storage. A
+        damaged log that was deleted and replicated again now would have a gap there."""
         return self.log.tier is not None and self._leader_start > self.log.tier.end
 
     def is_ready_to_recopy(self, now: Now) -> bool:
-        """Whether `recopy` may be called. The intact part of a damaged log may be the last copy of uploaded records."""
+        """Whether the damaged log may be deleted now and replicated again (`recopy`). Besides `may_recopy`, tiered
+        storage must allow it, because the intact part of the log may be the last copy of records that were uploaded."""
         return self.may_recopy and may_restart_at(self.log, self._leader_start, now)
 
     def recopy(self, now: Now, out: Out) -> None:
@@ -397,7 +406,8 @@ class Follower:
         return first < log.end and (first < self.high_watermark or 0 <= log.epochs.at(first) < self.unclean_epoch)
 
     def records_kept(self, now: Now, out: Out) -> None:
-        """The loss is recorded, and the records are set aside as far as possible: cut them."""
+        """Carry out the pending truncation, which may remove committed records. `keep_records` calls this once it has
+        recorded the loss and saved as many of the records as it could."""
         self._kept = True
         self._cut(now, out)
 

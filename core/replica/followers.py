@@ -84,10 +84,13 @@ class Followers:
         return node in self.isr or node in self.proposed_isr
 
     def weigh(self, now: Instant) -> None:
-        """Determine for which followers the high watermark waits: the maximal ISR, and those that are about to join it.
-        Without the latter, a follower that is always slightly behind a busy leader could never join.  A follower that
-        is not allowed to join is left out: otherwise nothing would be committed until it counts as lagging
-        (KAFKA-15021)."""
+        """Determine the followers that the high watermark waits for: the members of the committed or the proposed ISR,
+        and the followers that are about to join it.
+
+        Without waiting for those about to join, a follower that is always slightly behind a busy leader could never
+        join. A follower that is not allowed to join is left out: otherwise nothing would be committed until it counts
+        as lagging (KAFKA-15021).
+        """
         since = now - self.context.config.lag_ms * MS
         self.awaited = tuple(
             [

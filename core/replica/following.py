@@ -28,7 +28,7 @@ class Following:
         self._link_to = link_to
         self._fetchers: dict[NodeId, Fetcher] = {}
         self._fetch_due: dict[NodeId, None] = {}
-        """The leaders whose fetchers got a new partition in this step; `settle` sends their fetches."""
+        """The leaders whose fetchers got a new partition since the last call of `settle`, which sends their fetches."""
 
     def follow(self, follower: Follower, leader: NodeId) -> None:
         """Follow this partition on `leader`, and on no other node.  Call `settle` at the end of the step."""
@@ -56,7 +56,8 @@ class Following:
             self._fetchers[known[0]].moved(follower, now, out)
 
     def settle(self, now: Now, out: Out) -> None:
-        """Send the fetches that are due.  Call it once at the end of each step that began to follow a partition."""
+        """Send the fetches for newly followed partitions. Call it once after a series of `follow` calls, so that the
+        partitions of one leader share a fetch."""
         for leader in self._fetch_due:
             self._fetchers[leader].fetch_if_due(now, out)
         self._fetch_due.clear()

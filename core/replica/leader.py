@@ -63,8 +63,9 @@ class Wait(NamedTuple):
 
 
 class StartGuard(Protocol):
-    """A start guard decides whether a leader's log start proves that the records before it were deleted.  After the
-    recovery of a quorum it may be only the local start of a tier that the metadata has lost."""
+    """A start guard decides whether followers may delete their records before the leader's log start offset. After a
+    lost quorum was recovered, the metadata may have lost the partition's tiered storage state. The offset may then be
+    only the start of the leader's local files, and no proof of a deletion."""
 
     def holds(self) -> bool:
         """Whether replicas must keep the records before the leader's start."""
@@ -134,8 +135,8 @@ class Leader:
         self.leading_since: Instant = 0
         """When this node began to lead in this epoch."""
         self.reports_high_watermark = False
-        """Whether to emit a fact for each change of the high watermark, because a machine keeps its state in this
-        log."""
+        """Whether to notify the rest of the node of each change of the high watermark, because a state machine of the
+        broker keeps its state in this partition."""
         self.throttle: Throttle | None = None
         """The replication throttle, if the topic's settings name this replica. Followers that are not in sync wait for
         it."""
@@ -152,10 +153,10 @@ class Leader:
     # Metadata ----------------------------------------------------------------------------------------------------
 
     def start(self, now: Now, out: Out, high: Offset = 0) -> None:
-        """Begin to lead. `high` is the one that this node knew as a follower.
+        """Begin to lead. `high` is the high watermark that this node knew as a follower.
 
-        With a single replica, everything in the log is committed that is as safe as its durability promises.  With more
-        replicas, records beyond `high` are committed once the whole ISR has fetched them.
+        With a single replica, every record in the log is committed that is as safe as the topic's durability setting
+        promises. With more replicas, records beyond `high` are committed once the whole ISR has fetched them.
         """
         log = self.log
         self._begin_epoch()
@@ -176,8 +177,9 @@ class Leader:
         return self.high_watermark < self.epoch_start_offset
 
     def _begin_epoch(self) -> None:
-        """Begin this leader's epoch in the log.  Followers may have records of an epoch that this log does not have:
-        they must find a later epoch here."""
+        """Record in the log that this leader's epoch starts at the log's end, even before any append. A follower may
+        have records of an earlier epoch that this log lacks, and it detects the divergence only if it finds a later
+        epoch here."""
         if self.epoch > self.log.latest_epoch:
             self.log.begin_epoch(self.epoch)
 
@@ -493,9 +495,9 @@ class Leader:
             self._settled(now, out)
 
     def isr_refused(self, proposal: IsrProposed, code: ErrorCode, now: Now, out: Out) -> None:
-        """The controller rejected the change.  The maximal ISR stays in force until it is certain that the change
-        was not made and never will be.  If that is unknown, newer metadata settles it, or the same request is sent
-        again."""
+        """Handle the controller's rejection of a proposed ISR. The high watermark keeps waiting for both the old and
+        the proposed ISR until it is certain that the change was not made and never will be. If `code` leaves that open,
+        the leader waits for newer metadata, or sends the same request again."""
         if not self._awaits(proposal):
             return
         out.note(ISR_CHANGE_REFUSED, topic=self.name, partition=self.partition.partition, code=code.name)
@@ -505,7 +507,8 @@ class Leader:
             out.emit(proposal)
 
     def _awaits(self, proposal: IsrProposed) -> bool:
-        """Whether a response is about the current state of this leader; newer metadata may have arrived first."""
+        """Whether this leader still waits for the controller's response to the ISR change `proposal`. It does not if
+        newer metadata has arrived first."""
         return (
             self.followers is not None
             and bool(self.followers.proposed_isr)

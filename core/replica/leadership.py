@@ -30,13 +30,14 @@ REQUEST_TIMEOUT_MS: Final = 2_000
 """The timeout of a request to a replica. After it, the request is repeated on another connection."""
 
 CONFIRMATION_TIMEOUT_MS: Final = 10_000
-"""The timeout of a confirmation. It is longer than a broker's session (`broker.session.timeout.ms`): after this time a
-silent replica has left the ISR, or another node leads."""
+"""How long a leader waits for the other replicas to confirm that it still leads. This is longer than a broker's session
+(`broker.session.timeout.ms`), so by then a silent replica has left the ISR, or another node leads."""
 
 CHECKS_PER_REQUEST: Final = 1_000
 
 NOT_LATER: Final = (ErrorCode.OFFSET_OUT_OF_RANGE, ErrorCode.UNKNOWN_LEADER_EPOCH)
-"""The errors of a replica that is in the leader epoch of the request, or in an earlier one."""
+"""The error codes with which a replica confirms a leader: they show that the replica is in the leader epoch of the
+request or in an earlier one, and so knows of no later leader."""
 
 
 class ControllerSession(Protocol):
@@ -86,12 +87,10 @@ class LeadershipCheck:
 
     @property
     def session_suffices(self) -> bool:
-        """Whether a valid session with the controller can stand in for the missing confirmations.
-
-        It can if none of the unconfirmed replicas can be elected while this broker is not fenced. However, a controller
-        may have been replaced without knowing it. So for a request that changes something, the unconfirmed replicas
-        must also be too few to commit records.
-        """
+        """Whether this broker's valid session with the controller is enough to prove that it still leads, although some
+        replicas have not confirmed that. It is enough if none of those replicas can be elected while this broker is not
+        fenced. However, a controller may have been replaced without knowing it. So for a request that changes
+        something, those replicas must also be too few to commit records."""
         followers, missing = self.leader.followers, self.missing
         if followers is not None and any(followers.in_maximal_isr(node) for node in missing):
             return False
@@ -99,8 +98,8 @@ class LeadershipCheck:
 
 
 class Witness:
-    """A witness sends the confirmation requests to one other node. One request is in flight at a time; confirmations
-    that begin meanwhile go into the next request."""
+    """This class sends one other node the requests that confirm that the leaders on this node have not been replaced.
+    One request is in flight at a time; confirmations that begin meanwhile go into the next request."""
 
     __slots__ = ("_in_flight", "_leadership", "_link", "_node", "_waiting")
 

@@ -1,4 +1,5 @@
-"""This protocol is the view of the node for machines that work with its replicas (see `services.py`)."""
+"""This protocol declares what a state machine of the node needs from the node in order to work with its replicas (see
+`services.py`)."""
 
 from typing import Protocol
 

@@ -58,8 +58,8 @@ class Progress:
         """The leader's log end at the time `last_fetch_at`."""
         self.session: Clock | None = None
         self.copying = False
-        """The follower's log was empty or lacked committed records, and has not reached a record of this epoch
-        since."""
+        """Whether the follower is still rebuilding its log: the log was empty or lacked committed records, and has not
+        reached a record of the current leader epoch since."""
         self.accepts_records = True
         """Whether the follower has disk space for records; if not, it requests no bytes."""
 

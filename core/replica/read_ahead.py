@@ -19,8 +19,8 @@ from odradek.core.services import DiskServices
 from odradek.core.types import MS, Instant, Now, Offset
 
 LOGS_MAX: Final = 256
-"""The largest number of logs that wait for a check. With the defaults of clients, a response has large slices of no
-more logs than that."""
+"""The most logs that may wait to have the CRCs of their next records checked ahead of a fetch. With the default
+settings of clients, one fetch response does not carry large amounts of data from more logs than this."""
 
 
 class NextFetch(NamedTuple):
@@ -32,7 +32,8 @@ class NextFetch(NamedTuple):
 
 
 class ReadAhead:
-    """This class runs the advance checks of one node. It is its own timer and its own `FileReader`."""
+    """This class reads the records that consumers are expected to fetch next, so that their CRCs are checked before the
+    fetch arrives. The node calls it both as a timer and as the `FileReader` that gets the results of its reads."""
 
     __slots__ = ("broker", "expected", "reading")
 
@@ -42,8 +43,9 @@ class ReadAhead:
         self.reading: tuple[Log, Unchecked] | None = None
 
     def expect(self, slices: list[tuple[Log, Offset, int]], budget: int, since: Instant) -> None:
-        """Expect the next fetch of a reader to which a large response is being sent. It will request these logs,
-        offsets and sizes, as far as its `budget` of bytes reaches. The check begins at the next wake-up."""
+        """Schedule a CRC check of the records that a reader will fetch after the large response that it is being sent.
+        `slices` has the log, offset and size of each expected read. They are taken in order until `budget`, the
+        reader's limit in bytes, is used up. The check begins when the timer next fires."""
         for log, offset, size in slices:
             if budget > 0 and (len(self.expected) < LOGS_MAX or log.name in self.expected):
                 self.expected[log.name] = NextFetch(offset, size, since)

@@ -78,12 +78,14 @@ class Replicas:
         self.leader_throttle = Throttle()
         self.follower_throttle = Throttle()
         self.set_aside: SetAside | None = None
-        """The keeper of records that unclean elections gave up; None on a node that has never lost any."""
+        """The object that saves the records which replicas must truncate after an unclean election; None on a node that
+        has never lost records in that way."""
         self._reads = reads
         self._review_at: Instant | None = None
         """When to check next whether followers keep up; None while no leader here has followers."""
         self._unreviewed: dict[TopicPartition, None] = {}
-        """The replicas that the current check has not reached yet. The check continues at `_continue_at`."""
+        """The replicas that the running check for ISR changes has not reached yet. The check is done in portions, and
+        continues at the time `_continue_at`."""
         self._continue_at: Instant | None = None
 
     def assign(
@@ -98,9 +100,10 @@ class Replicas:
         min_isr: int = 1,
         tells: bool = False,
     ) -> Leader | Follower:
-        """Apply the committed metadata of a partition that has a replica here; returns the replica in its role.
+        """Apply the committed metadata of a partition that has a replica here, and return its `Leader` or `Follower`.
 
-        `tells` is passed on to a new `Leader`.  Call `Following.settle` at the end of the step.
+        With `tells`, a new `Leader` reports each change of its high watermark to the rest of the node. After assigning
+        all changed partitions, call `Following.settle`, which sends the fetches of new followers.
         """
         current = self.by_partition.get(partition)
         if current is not None and current.epoch == state.leader_epoch:
@@ -164,8 +167,9 @@ class Replicas:
             self.following.moved(follower, now, out)
 
     def emptying_announced(self, partition: TopicPartition, now: Now, out: Out) -> None:
-        """The controller has answered the report that this replica will delete its log.  A replica that is still
-        electable here is reported again when the metadata has changed."""
+        """Handle the controller's response to the report that this replica will delete its log. The follower may now do
+        so, unless the metadata on this node still shows it as electable. In that case it is reported again when the
+        metadata has changed."""
         follower = self.by_partition.get(partition)
         if isinstance(follower, Follower) and not follower.electable:
             follower.emptying_announced = True
@@ -198,7 +202,8 @@ class Replicas:
             replica.fail(code, out)
 
     def moved(self, log: str, now: Now, out: Out) -> None:
-        """Handle `LogMoved`."""
+        """Notify the leader or follower of the log named `log` that more of it has been written or made durable
+        (`LogMoved`)."""
         replica = self.by_log.get(log)
         if isinstance(replica, Leader):
             replica.moved(out)
@@ -206,8 +211,8 @@ class Replicas:
             self.following.moved(replica, now, out)
 
     def deleted(self, log: str, now: Now, out: Out) -> None:
-        """Handle `StartKept`.  A leader may complete waits for deletion; a follower reports its log start to its
-        leader."""
+        """Handle the news that a higher start offset of the log named `log` has become durable (`StartKept`). A leader
+        may then complete DeleteRecords requests; a follower reports its new log start to its leader."""
         replica = self.by_log.get(log)
         if isinstance(replica, Leader):
             replica.deleted(out)
@@ -255,7 +260,8 @@ class Replicas:
         self._review_some(now, out)
 
     def _review_some(self, now: Now, out: Out) -> None:
-        """Check the next `REVIEWS_PER_STEP` replicas, so that requests are served in between when there are many."""
+        """Check for the next `REVIEWS_PER_STEP` replicas whether their ISR must change. The check is done in portions,
+        so that requests are served in between when there are many replicas."""
         unreviewed = self._unreviewed
         for partition in list(islice(unreviewed, REVIEWS_PER_STEP)):
             del unreviewed[partition]

@@ -40,7 +40,8 @@ ELECTED: Final = "this replica was elected although it may lack committed record
 DELETED: Final = "records that were set aside are deleted"
 
 Continuation = Callable[[Any, Now, Out], None]
-"""Gets the result of a disk effect, or an `EffectFailed`."""
+"""The type of a callback that is run when a disk operation has ended. It gets the operation's result, or an
+`EffectFailed`."""
 
 
 class EffectFailed:
@@ -75,7 +76,9 @@ class _Completion:
 
 
 class SetAside:
-    """The losses of one node, and their files.  Created at the first loss, or at a start that finds earlier ones."""
+    """This class keeps the list of losses on one node, and the files with their records. A loss is a range of possibly
+    committed records that a replica had to truncate after an unclean election. The object is created at the first loss,
+    or when the node starts and finds earlier ones."""
 
     def __init__(self, broker: ReplicaServices) -> None:
         self.losses = LossList()
@@ -83,7 +86,8 @@ class SetAside:
         self._loading = False
         self._after_load: list[Callable[[Now, Out], None]] = []
         self._followers: deque[Follower] = deque()
-        """The followers that wait to cut their logs.  The records of the first are being copied."""
+        """The followers that wait to truncate their logs until the records that they will lose are saved. The records
+        of the follower at the front are being copied."""
         self._saving = False
         self._unsaved = False
         self._after_save: list[Continuation] = []
@@ -124,7 +128,8 @@ class SetAside:
         self.expire(now, out)
 
     def _save(self, out: Out, then: Continuation | None = None) -> None:
-        """Write the losses.  One write is in flight, and the next one has all changes made meanwhile."""
+        """Write the list of losses to `LOSSES_FILE`, and then call `then`. Only one write is in flight at a time; the
+        next write includes all changes made meanwhile."""
         self._unsaved = True
         if then is not None:
             self._after_save.append(then)
@@ -189,7 +194,8 @@ class SetAside:
     # Copying -----------------------------------------------------------------------------------------------------
 
     def keep(self, follower: Follower, now: Now, out: Out) -> None:
-        """Copy the follower's records from its `cut_to` on, and then call its `records_kept`."""
+        """Save to a file the records that the follower is about to truncate, from its offset `cut_to` on. Then call its
+        `records_kept`, so that it truncates them."""
         if self._loading:
             self._after_load.append(partial(self.keep, follower))
             return
@@ -210,7 +216,8 @@ class SetAside:
         self._copy(Loss(number, follower.name, partition, first, follower.log.end, now.wall, file, first), now, out)
 
     def _free_bytes(self, loss: Loss) -> int:
-        """How many more bytes the file of this loss may get.  It never takes more than half of the free disk."""
+        """Return how many more bytes of truncated records may be saved in the file of `loss`. All such files together
+        are limited by `log.set.aside.bytes`, and one file never takes more than half of the free disk space."""
         broker = self._broker
         if broker.store.committer.fullness.full or len(self.losses.by_number) >= LOSSES_MAX:
             return 0
@@ -218,7 +225,8 @@ class SetAside:
         return (free if broker.space.usable < 0 else min(free, broker.space.usable // 2)) - loss.size
 
     def _copy(self, loss: Loss, now: Now, out: Out) -> None:
-        """Read the next batches, or finish."""
+        """Start reading the next batches that are to be saved in the file of `loss`. If none is left, or no more can be
+        read or stored, finish the file instead."""
         follower, free = self._followers[0], self._free_bytes(loss)
         found: Slice | Probe | None = None
         if follower.failure is None and free > 0 and loss.kept_end < loss.end:
@@ -283,13 +291,15 @@ class SetAside:
     # Deleting ----------------------------------------------------------------------------------------------------
 
     def disk_full(self, out: Out) -> None:
-        """Delete every file with records that were set aside. Their losses are still reported."""
+        """Free disk space by deleting every file with records that were saved from a truncation after an unclean
+        election. The losses themselves are still reported."""
         for loss in list(self.losses.by_number.values()):
             if loss.file:
                 self._delete(loss, "the disk is full", out)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Delete the files that are too old, and repeat a write for which the disk had no space."""
+        """Delete the files of saved records that are older than `log.set.aside.ms`, and retry a write that failed
+        because the disk was full."""
         if self._broker.store.committer.refusal:
             return
         if self._broker.store.committer.fullness.full:

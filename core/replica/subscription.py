@@ -34,7 +34,8 @@ class PartitionRequest(NamedTuple):
     follower: Follower
     position: FetchPartition
     since: int
-    """The number of the first fetch with this position. Responses to earlier fetches are not for this position."""
+    """The sequence number of the first Fetch request that carried this fetch position. A response to an earlier request
+    belongs to an older position of the partition."""
 
 
 class Subscription:

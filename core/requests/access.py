@@ -52,8 +52,8 @@ def _describe(read: Callable[[Broker, Any], Any], broker: Broker, call: Call, no
 
 
 def _acls(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Serve a DescribeAcls request. A long response is built over several turns, so each resource pattern is listed
-    with the ACLs that it has when the listing reaches it."""
+    """Serve a DescribeAcls request. A long response is built in portions, with other requests served in between, so
+    each resource pattern is listed with the ACLs that it has when the listing reaches it."""
     acl_filter = AclFilter(*of_fields(call.body, FILTER))
     try:
         acl_filter.check()

@@ -91,7 +91,8 @@ _PARTITION_COUNT: Final = BoundedBy("the number of partitions")
 
 
 def _on_each_config_resource(operation: Operation) -> tuple[Need, ...]:
-    """The settings of a topic or of a group need the right on that resource, and all others need it on the cluster."""
+    """Return the rights that a config API needs for `operation`: the right on the topic or group for the settings of a
+    topic or group, and the right on the cluster for all other settings."""
     own_rights = (TOPIC_RESOURCE, configs.GROUP)
     cases = {
         ResourceType.TOPIC: When("of a topic", lambda _, entry: entry.resource_type == TOPIC_RESOURCE),

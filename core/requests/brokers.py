@@ -41,15 +41,15 @@ def register(broker: Broker, call: Call, now: Now, out: Out) -> None:
     is_local = call.session.conn == INTERNAL_CONN
 
     def decide(controller: Controller) -> Decision[BrokerRegistrationResponse]:
-        duties, node = metadata.controller_tasks, NodeId(body.broker_id)
-        assert duties is not None
+        controller_tasks, node = metadata.controller_tasks, NodeId(body.broker_id)
+        assert controller_tasks is not None
         old = controller.image.brokers.get(node)
         restarts = old is not None and old.log_dirs == body.log_dirs and old.incarnation != body.incarnation_id
-        if restarts and duties.is_overtaken(node, call.session.conn):
+        if restarts and controller_tasks.is_overtaken(node, call.session.conn):
             # The network delayed the request of a process that has ended.  It must not replace its successor.
             raise Refused(ErrorCode.DUPLICATE_BROKER_REGISTRATION, f"A later process of broker {node} is registered.")
-        decision = controller.register(body, metadata.log.end, duties.alive(node), is_local)
-        duties.renew_session(node, decision.reply.broker_epoch, call.session.conn, now)
+        decision = controller.register(body, metadata.log.end, controller_tasks.alive(node), is_local)
+        controller_tasks.renew_session(node, decision.reply.broker_epoch, call.session.conn, now)
         out.note("broker registers", broker=body.broker_id, broker_epoch=decision.reply.broker_epoch)
         levels = controller.bootstrap(body).records
         users = _first_users(broker, controller.image, levels, out)
@@ -59,8 +59,9 @@ def register(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def _first_users(broker: Broker, image: Image, levels: tuple[Metadata, ...], out: Out) -> tuple[Metadata, ...]:
-    """Return the records of the SCRAM users of `--add-scram`, if they are to be written now. They are written with the
-    registration of the first broker, so that a user that is deleted later does not come back."""
+    """Return the metadata records that create the SCRAM users given with the option `--add-scram`, or nothing if they
+    must not be written now. As a rule they are written only with the registration of the cluster's first broker, so
+    that a user that is deleted later does not come back."""
     identity = broker.identity
     if not identity.users or image.credentials.users or (image.brokers and not identity.users_at_any_start):
         return ()
@@ -90,15 +91,15 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
     node = NodeId(body.broker_id)
 
     def decide(controller: Controller) -> Decision[BrokerHeartbeatResponse]:
-        duties = metadata.controller_tasks
-        assert duties is not None
-        decision = controller.heartbeat(body, duties.handover_known(node, body.broker_epoch))
-        duties.renew_session(node, body.broker_epoch, call.session.conn, now)
-        if not duties.knows_its_fencing(node, body.current_metadata_offset + 1):
+        controller_tasks = metadata.controller_tasks
+        assert controller_tasks is not None
+        decision = controller.heartbeat(body, controller_tasks.handover_known(node, body.broker_epoch))
+        controller_tasks.renew_session(node, body.broker_epoch, call.session.conn, now)
+        if not controller_tasks.knows_its_fencing(node, body.current_metadata_offset + 1):
             decision.reply.is_caught_up = False
             out.note("broker may not have read that it was fenced", level="debug", broker=node)
         if body.want_shut_down:
-            duties.begin_shutdown(node, body.broker_epoch, metadata.log.end + len(decision.records))
+            controller_tasks.begin_shutdown(node, body.broker_epoch, metadata.log.end + len(decision.records))
         return decision
 
     respond(broker, call, decide, now, out)
@@ -109,10 +110,10 @@ def unregister(broker: Broker, call: Call, now: Now, out: Out) -> None:
     body: UnregisterBrokerRequest = call.body
 
     def decide(controller: Controller) -> Decision[UnregisterBrokerResponse]:
-        duties, node = broker.metadata.controller_tasks, NodeId(body.broker_id)
-        assert duties is not None
+        controller_tasks, node = broker.metadata.controller_tasks, NodeId(body.broker_id)
+        assert controller_tasks is not None
         records = controller.unregister_broker(node).records
-        duties.forget(node)
+        controller_tasks.forget(node)
         return Decision(records, UnregisterBrokerResponse())
 
     respond(broker, call, decide, now, out, SPREAD_MS)

@@ -28,7 +28,8 @@ one that stays open. So while a transaction stays open, each request for the las
 
 
 class CommitWait:
-    """This is a parked call that waits until its partitions have committed the records written before it."""
+    """This object holds back a request until its partitions have committed the records that were written before the
+    request arrived."""
 
     __slots__ = ("awaited", "broker", "call", "then")
 
@@ -55,8 +56,9 @@ class CommitWait:
         out.emit(CallUnblocked(self.call, self.then))
 
     def expire(self, now: Now, out: Out) -> None:
-        """Serve the call although some partitions took too long. They are removed from `promised`, so that fetches wait
-        for them again only after they acknowledge another uncommitted record."""
+        """Serve the request although some partitions have not committed in time. Their leaders are removed from
+        `ReplicaContext.promised`, so that later fetches do not wait for them too, until they acknowledge another
+        uncommitted record."""
         for leader in self.awaited.values():
             leader.context.promised.pop(leader, None)
         self.abandon(out)
@@ -72,10 +74,11 @@ class CommitWait:
 def when_committed(
     broker: Broker, call: Call, leaders: Iterable[Leader | None], timeout_ms: int, then: Handler, now: Now, out: Out
 ) -> None:
-    """Serve a call with `then` when these leaders have committed everything written so far. None stands for a partition
-    that this node does not lead, and is skipped.
+    """Run the handler `then` for the request once these leaders have committed everything written so far. None stands
+    for a partition that this node does not lead, and is skipped.
 
-    The client's timeout applies to other replicas, and may be 0.  The call waits for this node's own disk even then.
+    The client's `timeout_ms` limits only the wait for other replicas, and may be 0. Even then, the request waits for
+    this node's own disk.
     """
     ends = {leader: leader.log.end for leader in leaders if leader is not None and leader.is_committing}
     when_reached(broker, call, ends, timeout_ms, then, now, out)
@@ -84,7 +87,8 @@ def when_committed(
 def when_reached(
     broker: Broker, call: Call, ends: Mapping[Leader, Offset], timeout_ms: int, then: Handler, now: Now, out: Out
 ) -> None:
-    """Like `when_committed`, but wait for the offsets in `ends`, which must be above the high watermarks."""
+    """Run the handler `then` for the request once each leader in `ends` has committed its log up to the given offset,
+    which must be above its high watermark. `timeout_ms` applies as in `when_committed`."""
     behind = [leader for leader in ends if len(leader.isr) == 1 or timeout_ms > 0]
     alone = all(len(leader.isr) == 1 for leader in behind)
     wait_ms = COMMIT_WAIT_MS if alone else min(timeout_ms, COMMIT_WAIT_MS)
@@ -98,7 +102,7 @@ def when_reached(
 
 
 class StableOffsetWait:
-    """This is a parked call that waits until the last stable offset of each of its partitions has reached a given
+    """This object holds back a request until the last stable offset of each of its partitions has reached a given
     offset."""
 
     __slots__ = ("awaited", "broker", "call", "then")
@@ -157,9 +161,12 @@ def after_markers(leaders: Iterable[Leader | None], wait_ms: int, then: Handler)
 def when_stable(
     ends: Mapping[Leader, Offset], wait_ms: int, then: Handler, broker: Broker, call: Call, now: Now, out: Out
 ) -> None:
-    """Serve a call with `then` when the transactions that begin below the offsets in `ends` have ended, or after
-    `wait_ms`. The only broker of a cluster does not wait: it writes the markers in the step in which it acknowledges
-    the end of a transaction."""
+    """Run the handler `then` for the request once the transactions that begin below the offsets in `ends` have ended,
+    or after `wait_ms`.
+
+    The only broker of a cluster does not wait, because it writes a transaction's markers at the same moment as it
+    acknowledges the transaction's end.
+    """
     if ends and wait_ms > 0 and len(broker.metadata.image.brokers) > 1:
         waiting = StableOffsetWait(broker, call, ends, then)
         if waiting.awaited and broker.park(call, waiting, now.mono + wait_ms * MS):

@@ -42,7 +42,8 @@ LOGGERS_APART = "Change loggers with an IncrementalAlterConfigs request that has
 
 
 def _is_for_node_state(request: DescribeConfigsRequest) -> bool:
-    """Whether the request is for the pseudo-setting `NODE_STATE` and nothing else."""
+    """Whether a DescribeConfigs request asks only for the pseudo-setting `odradek.node.state`, through which the
+    commands of release 0.3 get a node's health report."""
     if len(request.resources) != 1:
         return False
     resource = request.resources[0]
@@ -167,8 +168,8 @@ def _send_changes(broker: Broker, call: Call, results: Sequence[Altered], out: O
 
 
 def _blank(resources: Sequence[Replacement | ResourceChange]) -> tuple[Altered, ...]:
-    """Return a result without an error for each resource. These carry the error code if the controller makes no
-    decision."""
+    """Return a placeholder result without an error for each resource. If the controller cannot decide the request at
+    all, the response is built from these placeholders and that error code."""
     return tuple(
         Altered(ErrorCode.NONE, None, resource.resource_type, resource.resource_name) for resource in resources
     )

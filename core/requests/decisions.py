@@ -63,8 +63,8 @@ class DecisionCall:
             self.responder(self.broker, self.call, self.reply, None, out)
 
     def failed(self, code: ErrorCode, now: Now, out: Out) -> None:
-        """The decision was not committed. Even the errors in its reply may depend on records that were lost, so the
-        error code replaces all results."""
+        """Respond with the error `code`, because the metadata records of the controller's decision were not committed.
+        The code replaces all results, because even the errors among them may depend on records that were lost."""
         self.responder(self.broker, self.call, self.reply, code, out)
 
 
@@ -81,11 +81,11 @@ def settle(
     out: Out,
     spread_ms: int = SPREAD_MS,
 ) -> None:
-    """Make a decision and write it to the metadata log. Respond through `responder` when it is committed and has
-    reached the live brokers (see `DecisionCall`).
+    """Run `decide` on the active controller, and append the resulting records to the metadata log. When they are
+    committed and have reached the live brokers, `responder` sends the decision's reply (see `DecisionCall`).
 
-    If the decision is rejected, for example because this node is not the active controller, `responder` gets `blank` in
-    place of the reply.
+    If the request is rejected as a whole, for example because this node is not the active controller, `responder` gets
+    the error code, and the placeholder `blank` in place of the reply.
     """
     try:
         decision = decide(controller_of(broker))
@@ -97,7 +97,8 @@ def settle(
 
 
 def respond(broker: Broker, call: Call, decide: Decide, now: Now, out: Out, spread_ms: int = 0) -> None:
-    """Like `settle`, for an API whose response is the decision's reply itself. An error rejects the whole request."""
+    """Run `decide` on the active controller, and send its reply unchanged as the response once its metadata records are
+    committed (see `settle`). An error rejects the whole request."""
     try:
         decision = decide(controller_of(broker))
     except Refused as refused:

@@ -42,7 +42,8 @@ class AnsweredBy(NamedTuple):
     controller: bool
     """Whether the request is forwarded to the active controller (KIP-590)."""
     unless: Callable[[Any], bool] | None = None
-    """Picks the requests of a forwarded API that the receiving node answers itself."""
+    """For an API that is forwarded to the active controller: a predicate that is true for those requests that the
+    receiving node answers itself."""
 
 
 THIS_NODE: Final = AnsweredBy(controller=False)
@@ -70,7 +71,8 @@ class Level(NamedTuple):
 
     level: int
     subject: str
-    """What needs the level, as the error message and the manual name it."""
+    """The name of the feature that needs this level of `odradek.version`, as the error message and the manual show
+    it."""
     code: ErrorCode = ErrorCode.UNSUPPORTED_VERSION
 
 
@@ -85,14 +87,16 @@ STORES_NOTHING: Final = AnyLevel("it stores nothing")
 
 
 class InPieces(NamedTuple):
-    """A long request is cut into short ones, which the handler gets in separate turns (`requests/pieces.py`)."""
+    """Declares that a request with a long list of entries is split into several short requests. The handler gets them
+    one at a time, with other clients served in between (`requests/pieces.py`)."""
 
     entry_work: int
     """The work of one entry, in about microseconds.  Where topics contain partitions, an entry is a partition."""
 
 
 class BoundedBy(NamedTuple):
-    """Declares that the handler gets each request whole, and what keeps its work short."""
+    """Declares that an API's requests are never split into shorter ones, and states what limits the work of one request
+    instead."""
 
     reason: str
 
@@ -104,14 +108,16 @@ CLUSTER_SIZE: Final = BoundedBy("the number of nodes")
 
 
 class Order(NamedTuple):
-    """When a request on a listener for clients is served, if earlier ones of its connection are not answered yet.
+    """Declares whether a request of this API may be served before the earlier requests of its client connection have
+    been answered.
 
-    In general it waits for their responses, as in Kafka, and so it sees their effects.  It need not wait for a request
-    whose effects it sees anyway.  Responses are always sent in the order of the requests.
+    By default it waits for their responses, as in Kafka, and so it sees their effects. It need not wait for a request
+    whose effects it sees anyway. Responses are always sent in the order of the requests.
     """
 
     overtakes: tuple[ApiKey, ...]
-    """The APIs whose earlier requests it does not wait for."""
+    """A request of this API does not wait for the responses to earlier requests of these APIs on the same
+    connection."""
 
 
 IN_ORDER: Final = Order(overtakes=())
@@ -125,17 +131,19 @@ class Api(NamedTuple):
     listeners: Listeners
     answered_by: AnsweredBy
     rights: tuple[Need, ...] | NoRights
-    """All rights that it needs, in the order of the checks.  Where it has several operations, each has its own."""
+    """All ACL rights that a request of this API needs, in the order in which they are checked. If the API has several
+    operations, each operation has its own rights."""
     quota: Quota | PartitionQuota | Exempt
     level: Level | AnyLevel
     work: InPieces | BoundedBy
     order: Order
     advertised_if: Callable[[Broker], bool] | None = None
-    """Leaves the API out of ApiVersions while this is false.  It is served all the same."""
+    """A predicate on the broker. While it is false, the API is left out of the ApiVersions response, although its
+    requests are still served."""
 
     @property
     def needs(self) -> tuple[Need, ...]:
-        """The rights that it needs; empty if every client may use it."""
+        """The ACL rights that a request of this API needs; empty if every client may use the API."""
         return () if isinstance(self.rights, NoRights) else self.rights
 
 

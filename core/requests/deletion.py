@@ -38,8 +38,9 @@ class AwaitedDeletion(NamedTuple):
 
 
 class DeleteRecordsCall:
-    """This is one DeleteRecords request in progress. The log start offset on this node moves at once, or in a tiered
-    topic when the quorum has decided it. The call then waits for confirmations."""
+    """This is one DeleteRecords request in progress. The log start offset on this node moves at once or, with tiered
+    storage, when the change is committed in the metadata log. The response then waits until the deletion is durable on
+    every live replica."""
 
     __slots__ = ("awaited", "began", "broker", "call", "count", "response")
 
@@ -50,7 +51,8 @@ class DeleteRecordsCall:
         self.call = call
         self.response = DeleteRecordsResponse()
         self.awaited: dict[int, AwaitedDeletion] = {}
-        """The partitions whose other replicas, or whose journal, have not confirmed the deletion yet."""
+        """The partitions whose new log start offset is not yet confirmed by the other replicas, or not yet durable in
+        this node's journal. The key identifies the wait at the partition's leader."""
         self.count = 0
         """The last key used in `awaited`."""
 
@@ -100,7 +102,8 @@ class DeleteRecordsCall:
         self._respond_if_done(out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
-        """This node can no longer confirm the deletion in one partition: another leader decides its outcome."""
+        """Fail the partition with the key `index` with the error `code`, because this node can no longer confirm its
+        deletion. Whether the records stay deleted depends on the next leader."""
         self.awaited.pop(index).result.error_code = code
         self._respond_if_done(out)
 

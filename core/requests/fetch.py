@@ -211,20 +211,20 @@ class FetchCall:
         self.session = session
         self.incremental = incremental
         self.replicas: dict[TopicPartition, tuple[Replica, Key, CachedPartition]] = {}
-        """The partitions that the last round found on this node."""
+        """The partitions that were found on this node when the fetch last read all of its partitions."""
         self.available: dict[TopicPartition, int] = {}
         """The bytes of each partition that count towards `min_bytes`."""
         self.probes: dict[int, tuple[Replica, Probe | Unchecked]] = {}
-        """The file reads that must complete before the next round, by their ticket."""
+        """The file reads, by ticket, that must complete before the fetch reads its partitions again."""
         self.compacted: dict[Replica, CompactedRead] = {}
-        """The state of the read in each partition in whose compacted part a client reads."""
+        """The read state of each partition in which the client reads the compacted range of the log."""
         self.further: list[tuple[Log, Offset, int]] = []
         """For read-ahead: the log, offset and byte limit with which the client will continue after each large slice."""
         self.passed_over: list[tuple[Log, Offset, int]] = []
         """For read-ahead: the partitions that did not fit into the response. They come first in the client's next
         fetch."""
         self.searches: tuple[Task, ...] = ()
-        """The tasks that search the records of batches that compaction has thinned."""
+        """The tasks that search inside batches from which compaction has removed records."""
         self.rounds = 0
         self.overdue = False
         """Whether the fetch must respond as soon as its reads are complete, without waiting for more records."""
@@ -255,7 +255,7 @@ class FetchCall:
         self.begin(now, out)
 
     def among(self, leaders: Collection[Leader]) -> list[Leader]:
-        """Return those of these leaders whose partitions the fetch reads, by walking the shorter list."""
+        """Return those of `leaders` whose partitions this fetch reads. It iterates over the smaller collection."""
         wanted = self.session.cached
         if len(wanted) < len(leaders):
             return led_among(self.broker, wanted, leaders)

@@ -24,8 +24,8 @@ from odradek.core.wire.registry import APIS
 from odradek.core.wire.structs import decode_versioned, encode_versioned
 
 LANE: Final = "clients"
-"""Forwarded requests have their own lane, because they may take as long as their clients allow.  They must not delay
-the requests of the broker itself."""
+"""The name of the separate connection on which forwarded client requests go to the controller. They may take as long as
+their clients allow, and must not delay the requests of the broker itself."""
 
 FORWARD_MS: Final = 60_000
 """The longest wait for an active controller, and for its response. It is longer than the timeouts of most clients."""
@@ -161,8 +161,9 @@ class ForwardedCall:
 
 
 class DecidedSession(Session):
-    """The session of a request that this node serves itself, as the active controller. If it is no longer the active
-    controller when the decision should be committed, the request is forwarded, and the client does not notice."""
+    """The session of a client's request that this node serves itself, without forwarding, because it is the active
+    controller. If the node loses that role before the request's metadata records are committed, this session forwards
+    the request to the new controller, and the client does not notice."""
 
     __slots__ = ("forwarded",)
 

@@ -57,8 +57,8 @@ def _serve(needs: tuple[Need, ...], handler: Handler, broker: Broker, call: Call
 
 
 def _producing(needs: tuple[Need, ...], handler: Handler) -> Handler:
-    """Return the equivalent of `_serve` for Produce, with a fast path for a request without a transaction whose topics
-    are all allowed."""
+    """Wrap the Produce handler in the check of its ACL rights, `needs`. A request without a transactional id whose
+    topics are all allowed goes straight to the handler; any other gets the general check (`_serve`)."""
     _, written = needs
     operation, resource = int(written.operation), int(written.resource)
 
@@ -78,7 +78,8 @@ def _producing(needs: tuple[Need, ...], handler: Handler) -> Handler:
 
 
 def _check(needs: tuple[Need, ...], broker: Broker, call: Call, out: Out) -> Any:
-    """Check all needs. Return the response if nothing is left for the handler, and otherwise None."""
+    """Check each ACL right in `needs` for a request, and remove the entries that are denied. Returns the finished
+    response if the whole request or all of its entries are denied, and None if the handler must still run."""
     for need in needs:
         if need.instead is not None and broker.authorizer.allows(call.session, need.instead, CLUSTER, CLUSTER_NAME):
             continue

@@ -1,4 +1,5 @@
-"""This module handles DismissLosses. Each broker dismisses only the losses that it has recorded itself."""
+"""This module handles DismissLosses, with which an operator clears the reports of records lost in unclean elections.
+Each broker dismisses only the reports that it has recorded itself."""
 
 from typing import Any
 

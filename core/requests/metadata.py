@@ -128,8 +128,8 @@ def _on_cluster(broker: Broker, call: Call) -> int:
 
 
 def _respond(broker: Broker, call: Call, errors: dict[str, ErrorCode], out: Out) -> None:
-    """Send the Metadata response, over several turns if it is large. `errors` has the topics that could not be
-    created."""
+    """Send the Metadata response. A large one is built in portions, with other requests served in between. `errors` has
+    the error code of each topic that could not be created automatically."""
     requested_topics = call.body.topics
     items: Callable[[], Iterable[Any]]
     describe: Callable[[Any, Out], tuple[Any, int]]

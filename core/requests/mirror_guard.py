@@ -14,8 +14,9 @@ from odradek.core.quorum.image import Image
 REFUSAL: Final = "The topic is a mirror, or is being restored: make this change at its source, or after its promotion."
 
 GUARDED_SETTINGS: Final = ("cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "remote.storage.enable")
-"""The topic settings that other clients may not change, because they can remove records of a mirrored topic. Retention
-cannot, because it is suspended until the promotion."""
+"""The settings of a mirrored topic that only the mirroring client may change, because they can make the broker remove
+records. Retention settings are not included, because retention is suspended until the topic is promoted to an ordinary
+one."""
 
 
 def is_closed_to(call: Call, image: Image, topic_name: str) -> bool:

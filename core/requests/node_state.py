@@ -66,8 +66,9 @@ def _visible_name(broker: Broker, session: Session, name: str) -> str:
 
 
 def _visible_loss(loss: Loss, visible_name: Callable[[str], str]) -> Loss:
-    """Return a loss as the client may see it. If its topic is hidden, so is the path of its file, which contains the
-    topic's name."""
+    """Return the report of records lost in an unclean election, as this client may see it. If the client may not
+    describe the topic, its name is hidden, and so is the path of the file with the saved records, which contains that
+    name."""
     topic = visible_name(loss.topic)
     return loss if topic == loss.topic else loss._replace(topic=topic, file=loss.file and HIDDEN_NAME)
 
@@ -101,7 +102,8 @@ def _state(broker: Broker, visible_name: Callable[[str], str]) -> dict[str, obje
 
 
 def _waiting(broker: Broker, visible_name: Callable[[str], str]) -> Iterator[tuple[str, int, tuple[int, ...]]]:
-    """The partitions that have a running replica and no leader, each with the brokers that it waits for."""
+    """Yield (topic name, partition index, broker ids) for each partition that has no leader although one of its
+    replicas is on a live broker. The ids are those of the replicas that could be elected if they returned."""
     live = broker.metadata.image.live_brokers()
     for topic, number, partition in broker.metadata.image.partitions():
         if partition.leader == NO_LEADER and any(node in live for node in partition.replicas):

@@ -60,8 +60,8 @@ TIMEOUT_SINCE = 10
 PARTITION_WORK = 5
 READ_WORK = 50
 READ_BYTES_PER_WORK = 50
-"""The bytes of a read that count as one unit of work. It is low because a read may consist of the smallest batches,
-whose headers are all parsed."""
+"""How many bytes of a file read are charged as one unit of work, about a microsecond, to the scheduler's budget. The
+number is low because the bytes may be many tiny batches, whose headers are all parsed."""
 
 OVER_BUDGET = "a lookup by time is refused, the batches that it meets take too long to search"
 
@@ -89,17 +89,20 @@ class ListOffsetsCall:
         self.late = False
         """Whether the time to wait for the object store is over."""
         self.partial: Sliced[Any] | None = None
-        """The search in the records of a batch, if the end of a turn has interrupted it."""
+        """The unfinished search in the records of a batch, if the scheduler interrupted it to serve other requests;
+        otherwise None."""
         self.budget = broker.limits.request_work_floor
         """The work that the lookups may still spend on searching records."""
 
     def schedule(self, now: Now, out: Out) -> None:
-        """Run this task, now or in the next turn."""
+        """Have the scheduler run this ListOffsets task: now if its work budget allows, and otherwise after other
+        requests have been served."""
         self.broker.scheduler.run(self.call.session.conn, self, now, out)
 
     def advance(self, now: Now, out: Out) -> bool:
-        """Do one lookup after the other, and respond when none is left. Returns False if the turn ended first; True if
-        the response is sent, or the task waits for a read."""
+        """Run the request's lookups one after the other, and respond when none is left. Returns False if the
+        scheduler's work budget ran out first, so that it must call again; True if the response is sent, or the task
+        waits for a read."""
         turns = self.broker.scheduler
         while self.unseen:
             name, requested, result = self.unseen.popleft()
@@ -148,7 +151,8 @@ class ListOffsetsCall:
             self.schedule(now, out)
 
     def _look_up(self, leader: Leader, lookup: RecordSearch, result: ListOffsetsPartitionResponse, out: Out) -> bool:
-        """Take one step of a lookup.  Returns whether its result is known."""
+        """Do the next action of a lookup by timestamp, such as starting a file read or searching one batch. Returns
+        whether `result` is now complete."""
         if leader.failure is not None:
             result.error_code = leader.failure
             return True
@@ -356,8 +360,8 @@ def _set_result(result: ListOffsetsPartitionResponse, offset: int, timestamp: in
 
 
 def _old_style(leader: Leader, requested: ListOffsetsPartition) -> tuple[int, ...]:
-    """Return the offsets for version 0, which requests several, newest first. It gets at most the two ends of the log,
-    and at most `max_num_offsets`."""
+    """Return the offsets for a ListOffsets v0 response, which has a list of offsets for each partition, newest first.
+    The list has at most the high watermark and the log start offset, and at most `max_num_offsets` entries."""
     ends = [leader.high_watermark, leader.log.earliest] if requested.timestamp == LATEST else [leader.log.earliest]
     return tuple(dict.fromkeys(ends))[: max(0, requested.max_num_offsets)]
 

@@ -32,10 +32,12 @@ from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.refusal import Answered, lists_of, refusal
 
 PIECE_WORK: Final = 7_500
-"""The work of one piece, in the units of `base/work.py`."""
+"""A long request is split into short ones, called pieces. This is the most work that one piece may take, in units of
+about a microsecond (`base/work.py`)."""
 
 PARTITIONS_PER_ENTRY: Final = 2
-"""An entry that creates or deletes partitions counts as one more entry for every this many partitions."""
+"""When a long request is split by the work of its entries, an entry that creates or deletes partitions counts as one
+more entry for every this many partitions."""
 
 TOO_LARGE: Final = "The response is too large: ask for less in one request."
 
@@ -49,8 +51,8 @@ _LISTS: Final[dict[tuple[int, int], list[Answered]]] = {}
 
 
 def _serve(declared: Api, entry_work: int, handler: Handler, broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Serve a short request at once if the turn has budget left. Queue any other request as a task, so that a flood of
-    short requests waits for turns too."""
+    """Serve a short request at once if the scheduler has work budget left. Queue any other request as a task, which
+    splits it if it is long. So neither a long request nor a flood of short ones blocks other clients."""
     api, turns = (call.api_key, call.version), broker.scheduler
     if api not in _LISTS:
         _LISTS[api] = lists_of(call.body, call.version)
@@ -78,7 +80,8 @@ def _serve(declared: Api, entry_work: int, handler: Handler, broker: Broker, cal
 
 
 class PiecewiseCall:
-    """This is the task that serves one request piece by piece (see `work.Task`)."""
+    """This task splits a request with a long list of entries into short requests (pieces), passes them to the handler
+    one at a time, and joins their responses (see `work.Task`)."""
 
     __slots__ = (
         "advancing",
@@ -114,14 +117,15 @@ class PiecewiseCall:
         self.list_fields = list_fields
         """Describes the list that is split: its field in the request, and its field in the response."""
         self.split = split
-        """False for a short request, which only waits for a turn and is then served whole."""
+        """Whether the request is split into several short ones. False for a request that is short already: it only
+        waits for the scheduler, and is then served whole."""
         self.entries: deque[list[Any]] | None = None
         """The entries that are not served yet, grouped by the resource that they name. None before the grouping."""
         self.spliced = SplicedResponse(call, list_fields.told)
         self.piece: Call | None = None
-        """The call of the piece that the handler is serving."""
+        """The short request, cut from the client's long one, that the handler is serving now; None if there is none."""
         self.last: Any = None
-        """The response to the last piece."""
+        """The handler's response to the most recent of the short requests into which the client's request was split."""
         self.partial: Sliced[Any] | None = None
         self.advancing = False
         """True while `advance` runs the handler. A response that arrives later must schedule the task again."""
@@ -185,7 +189,8 @@ class PiecewiseCall:
             self.broker.scheduler.add(call.session.conn, self)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Never called: each piece has its own time limit."""
+        """Never called: the split request has no timeout of its own, because each of the short requests cut from it has
+        one."""
         raise AssertionError("a request in pieces is not timed")
 
     def abandon(self, out: Out) -> None:
@@ -225,8 +230,9 @@ class PieceSession(Session):
 
 
 def _grouped(entries: Sequence[Any], list_fields: Answered, key: int, entry_work: int) -> deque[list[Any]]:
-    """Group the entries by the resource that they name. A group keeps at most two, which is enough for a handler to
-    reject duplicates. A topic with more partitions than fit into a piece becomes several entries."""
+    """Group the entries of a long request by the resource that they name, so that a group is never split between the
+    short requests (pieces) that the handler gets. A group keeps at most two entries, which is enough for the handler to
+    reject duplicates. A topic with more partitions than fit into one piece becomes several entries."""
     if list_fields.inner is not None:
         field, inner_max = list_fields.inner.asked, PIECE_WORK // entry_work
         parts: deque[list[Any]] = deque()

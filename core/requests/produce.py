@@ -65,8 +65,8 @@ RECORD_ERRORS_PER_CALL: Final = 1000
 per-record errors."""
 
 CLOSED: Final = ConnId(-1)
-"""The scheduler lane for requests with acks=0 whose connections closed before they were appended. Such a client may
-close without waiting, and still expects its records to be written."""
+"""The id of the scheduler queue for Produce requests with acks=0 whose connections closed before their records were
+appended. Such a client may close without waiting, and still expects its records to be written."""
 
 CROWDED: Final = "too many requests are waiting, nothing was appended; try again"
 OVER_BUDGET: Final = (
@@ -82,7 +82,8 @@ class TxnGuard(Protocol):
         """Refuse a batch that may not be appended now."""
 
     def pause(self) -> None:
-        """Note that the request's remaining batches will be appended in later steps."""
+        """Note that the Produce request is interrupted: other requests will be served before its remaining batches are
+        appended."""
 
     def end(self) -> None:
         """Note that the request has no more batches to append."""
@@ -197,14 +198,15 @@ class ProduceTask:
         self.results: list[PartitionProduceResponse] = []
         """The results so far for the partitions of the topic in progress."""
         self.partial: Sliced[Any] | None = None
-        """The validation of a batch's records, if the end of a turn has interrupted it."""
+        """The unfinished validation of a batch's records, if the scheduler interrupted it to serve other requests;
+        otherwise None."""
         self.crowded = self.body.acks != 0 and broker.parked_limit_reached
         """Whether too many requests are waiting on this node. The remaining batches are then rejected."""
         self.work = self.record_errors = 0
 
     def advance(self, now: Now, out: Out) -> bool:
-        """Append batches while the turn lasts, and return whether all are done. A request with a single batch whose
-        records need no validation never waits for a turn."""
+        """Append batches until the scheduler's work budget is used up, and return whether all are appended. A request
+        with a single batch whose records need no validation is appended even if no budget is left."""
         broker, pending, turns = self.broker, self.pending, self.broker.scheduler
         topics, by_id = self.body.topic_data, pending.call.version >= TOPIC_IDS_SINCE
         resumed, has_appended = self.partial is not None, False
@@ -310,8 +312,11 @@ class ProduceTask:
         return result
 
     def _check_work_budget(self) -> None:
-        """Raise Refused if the request has spent its work budget, or Interrupted if the turn is over. The budget is
-        tested between batches, so each retry of a request makes progress."""
+        """Raise `Refused` if this request has used up the work allowed to one request, or `Interrupted` if it must
+        pause so that other requests are served.
+
+        The check is made between batches, so each retry of a rejected request makes progress.
+        """
         limits = self.broker.limits
         if self.work > limits.request_work_floor + limits.request_work_per_byte * self.pending.call.size:
             raise Refused(ErrorCode.REQUEST_TIMED_OUT, OVER_BUDGET)
@@ -319,8 +324,8 @@ class ProduceTask:
             raise Interrupted
 
     def _continue_validation(self, partial: Sliced[Accepted]) -> Accepted:
-        """Continue to validate the records of a batch, and count the work. Raises Interrupted if the turn ends
-        first."""
+        """Continue to validate the records of a batch, and charge the work to the scheduler. Raises `Interrupted` if
+        the validation must pause so that other requests are served."""
         turns = self.broker.scheduler
         before = turns.spent
         try:

@@ -21,15 +21,17 @@ from odradek.core.wire.produce import PartitionProduceResponse, TopicProduceResp
 from odradek.core.wire.produce_form import ProduceForm
 
 RUN_BYTES_MAX: Final = 256 << 10
-"""The largest size of a run. It is less than a follower fetches at once, so that the first request of a run seldom
-waits for another fetch because of the last."""
+"""The most bytes in a run, a group of Produce requests for one partition that are acknowledged together. This is less
+than a follower fetches at once, so the earliest request of a run seldom has to wait for a second fetch that carries the
+later ones."""
 
 
 class ProduceRun:
-    """This is a sequence of Produce requests for one partition, with the same `acks` and timeout, that wait together.
+    """A run is a group of Produce requests for one partition, with the same `acks` and timeout, that wait together for
+    their acknowledgement.
 
-    It is a `Waiter` of the leader, its own timer, and the `Parked` of its calls.  A call that is no longer parked has
-    lost its connection.
+    The one object serves as the `Waiter` at the partition's leader, as the timer, and as the `Parked` entry of each
+    waiting request. A request that is no longer parked has lost its connection.
     """
 
     __slots__ = ("abandoned", "acks", "broker", "calls", "leader", "size", "staged", "start", "timeout_ms", "upto")
@@ -48,14 +50,15 @@ class ProduceRun:
         self.abandoned = 0
         """The number of calls whose connections have closed."""
         self.staged: list[memoryview] | None
-        """The log's list of staged batches that holds this run's batches. More calls may join the run only while the
-        log still uses this list."""
+        """The log's list of batches that are accepted but not yet written, which includes the batches of these
+        requests. More requests may join this group only while the log still collects batches in the same list."""
         if isinstance(got, int):
             first, self.upto, self.staged = got, log.end, log.staged
         else:
             first, self.upto, self.staged = got.first, got.last + 1, None
         self.calls = [(call, form, first)]
-        """Each call, with its form and the base offset of its batch."""
+        """The waiting Produce requests, each with the template from which its response is built (`ProduceForm`) and the
+        base offset of its batch."""
         broker.parked[call] = self
 
     def try_add(self, call: Call, form: ProduceForm, got: Offset | Duplicate) -> bool:
@@ -74,8 +77,8 @@ class ProduceRun:
         return True
 
     def begin(self, now: Now, out: Out) -> None:
-        """Write all staged batches of the partition, and begin to wait. This is called for the partition's last run of
-        a step."""
+        """Write all batches that the partition's log has collected, and begin to wait for their acknowledgement. It is
+        called on the partition's last group of requests, once all requests that arrived together have been added."""
         self.leader.log.write_staged(out)
         self.wait(now, out)
 
@@ -121,7 +124,8 @@ class ProduceRun:
         return [entry for entry in calls if entry[0] in self.broker.parked] if self.abandoned else calls
 
     def _general(self, call: Call, form: ProduceForm, first: Offset) -> ProduceCall:
-        """Hand a call over to the general path, as a `ProduceCall` that awaits its one partition."""
+        """Convert one request of this fast-path group into an ordinary `ProduceCall` that awaits its one partition,
+        because only that class can build error responses. `first` is the base offset of the request's batch."""
         partition = self.leader.partition.partition
         result = PartitionProduceResponse(index=partition, base_offset=first, log_start_offset=self.start)
         topic = TopicProduceResponse(name=form.name, topic_id=form.topic_id, partition_responses=(result,))

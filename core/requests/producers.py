@@ -40,8 +40,8 @@ class InitProducerIdCall:
         """Respond with COORDINATOR_LOAD_IN_PROGRESS when no producer id can be reserved now, whatever the reason.
 
         Kafka uses this error too, and it is the only one that all clients retry. After COORDINATOR_NOT_AVAILABLE, some
-        clients search without end for the coordinator of a transactional id that they do not have. They would treat the
-        controller's own error as fatal.
+        clients search without end for the coordinator of a transactional id that they do not have. The controller's own
+        error is not passed on, because clients would treat it as fatal.
         """
         self.broker.reply(self.call, _refused(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS), out)
 

@@ -32,17 +32,20 @@ from odradek.core.wire.produce import ProduceRequest
 from odradek.core.wire.produce_form import FORM_SINCE, PRODUCE, ProduceForm
 
 LEARN_EVERY: Final = 64
-"""A connection learns a form at its first produce, and again after every this many that took the general path."""
+"""A connection builds a template of its Produce requests (`ProduceForm`) from its first one, so that later ones need
+not be decoded. It builds the template again after every this many requests that were decoded in full."""
 
 NAME_CHARS_MAX: Final = 512
-"""The longest topic name and client id, together, for which a form is kept."""
+"""The most characters in the topic name and client id together for which a connection keeps a template of its Produce
+requests (`ProduceForm`)."""
 
 _WRITE: Final = int(Operation.WRITE)
 _TOPIC: Final = int(ResourceType.TOPIC)
 
 
 def learn(broker: Broker, call: Call, served: ServedApi, frame_bytes: int) -> None:
-    """Count a Produce that takes the general path, and from time to time remember its form for the fast path."""
+    """Count a Produce request that was decoded in full, and from time to time keep a template of it (`ProduceForm`), so
+    that similar requests on its connection need not be decoded."""
     session, body = call.session, call.body
     session.decoded_produces += 1
     if session.decoded_produces % LEARN_EVERY != 1 or call.version < FORM_SINCE or len(body.topic_data) != 1:
@@ -60,8 +63,8 @@ def learn(broker: Broker, call: Call, served: ServedApi, frame_bytes: int) -> No
 
 
 def take(broker: Broker, offered: dict[ConnId, list[memoryview]], now: Now, out: Out) -> None:
-    """Serve the offered frames that can take the fast path, and report their number for each connection with
-    `Taken`."""
+    """Serve those request frames in `offered` that are Produce requests matching their connection's template, without
+    decoding them. The effect `Taken` tells the I/O driver how many leading frames of each connection were served."""
     runs: dict[Leader, ProduceRun] = {}
     counts = []
     for conn, frames in offered.items():
@@ -90,10 +93,13 @@ class ExpectedProduce:
         self.form = ProduceForm(body, call.version, call.client_id)
         self.body = ProduceRequest(acks=body.acks, timeout_ms=body.timeout_ms)
         self.decoded_bytes = call.size - frame_bytes
-        """The bytes that a request of this form adds to the node's backlog, beyond the size of its frame."""
+        """The memory that a Produce request matching this template is charged while it is served, in addition to the
+        size of its frame."""
 
     def serve(self, session: Session, frame: memoryview, now: Now, out: Out) -> bool:
-        """Serve a frame. Returns False, and has changed nothing, if it must take the general path."""
+        """Serve a request frame without decoding it, if it matches the connection's Produce template and needs no
+        special handling. Otherwise return False, with nothing changed: the frame must then be decoded and handled in
+        full."""
         runs: dict[Leader, ProduceRun] = {}
         if not self.stage(session, [frame], runs, now, out):
             return False
@@ -103,8 +109,9 @@ class ExpectedProduce:
     def stage(
         self, session: Session, frames: list[memoryview], runs: dict[Leader, ProduceRun], now: Now, out: Out
     ) -> int:
-        """Add frames to the `runs` of their partitions, until one must take the general path or the connection is
-        paused. Returns the number of frames taken."""
+        """Pass the batches of consecutive Produce frames to their logs without decoding the frames, and add each
+        request to its partition's group of waiting requests in `runs`. It stops at a frame that must be decoded in
+        full, or when the connection is paused. Returns the number of frames taken."""
         broker, form, served, mono = self.broker, self.form, self.served, now.mono
         topic: Topic | None = None
         taken, free_slots = 0, broker.limits.parked_requests - len(broker.parked)
@@ -147,8 +154,9 @@ class ExpectedProduce:
         return taken
 
     def _topic(self, session: Session) -> Topic | None:
-        """Return the topic of the form, or None if the next produce must take the general path: other requests of the
-        connection are ahead of it, or the topic is unknown, internal, not authorized or uses LogAppendTime."""
+        """Return the topic of the connection's Produce template, or None if the next Produce must be decoded and
+        handled in full. That is so if other requests of the connection are ahead of it, or if the topic is unknown,
+        internal, not authorized or uses LogAppendTime."""
         broker, calls, form = self.broker, session.calls, self.form
         if calls and (calls[-1].api_key != PRODUCE or session.held or session.conn in broker.scheduler.lanes):
             return None

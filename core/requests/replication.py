@@ -48,12 +48,13 @@ class ReplicaView:
         """The time of the fetch."""
 
     def find(self, broker: Broker, key: Key, requested: FetchPartition) -> Leader:
-        """Return the leader of a requested partition. Rejects a follower with the wrong leader epoch or broker epoch
-        (see `Leader.admit`).
+        """Return the leader of a partition that a follower requests. Rejects a follower with the wrong leader epoch or
+        broker epoch (see `Leader.admit`).
 
-        Also rejects a follower that has lost its log while it may still be elected.  It would delete its log after a
-        response without an error, and its own metadata may be out of date.  For the same reason it rejects a follower
-        with records before the leader's start, while a `StartGuard` holds them.
+        A response without an error can make a follower delete records, and the follower's own metadata may be out of
+        date. So two more cases get REPLICA_NOT_AVAILABLE: a follower that reports a damaged log while it may still be
+        elected, and a follower with records before the leader's log start while a `StartGuard` says that they must be
+        kept.
         """
         leader = broker.leader_by_key(key)
         leader.admit(self.node, self.epoch, requested.current_leader_epoch)
@@ -73,8 +74,9 @@ class ReplicaView:
         return leader
 
     def _may_be_elected(self, broker: Broker, leader: Leader) -> bool:
-        """Return whether the replica is in the maximal ISR, or in the ELR (KIP-966). An AlterPartition response does
-        not name the ELR, so the result is True until the metadata has that change too."""
+        """Return whether the fetching follower could be elected: it is in the committed or the proposed ISR, or is an
+        eligible leader replica (ELR, KIP-966). An AlterPartition response does not name the ELR, so after an ISR change
+        the result is True until this node's metadata has that change too."""
         state = broker.metadata.image.partition(leader.partition)
         if state is None or state.partition_epoch < leader.partition_epoch:
             return True

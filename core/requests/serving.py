@@ -60,8 +60,8 @@ def for_own_requests(apis: Mapping[int, Api]) -> dict[int, Handler]:
 
 
 def for_delegation(delegated: Iterable[tuple[ApiKey, Lazy]]) -> dict[int, Handler]:
-    """The handlers of features to which the kernel's own handlers pass some requests, by key.  Such a request has
-    met the rules of its API already."""
+    """Return, by API key, the handlers of optional features, such as transactions, to which the basic handlers pass
+    some requests. They are not wrapped in any checks, because such a request has already passed those of its API."""
     return {int(key): _loading(lazy) for key, lazy in delegated}
 
 
@@ -110,10 +110,11 @@ def _loading(lazy: Lazy) -> Handler:
 def _serve_from_level(
     needed: Level, by_controller: bool, handler: Handler, broker: Broker, call: Call, now: Now, out: Out
 ) -> None:
-    """Reject a request while the cluster is below the level of its API.
+    """Run `handler`, or reject the request if the cluster's `odradek.version` is below the level that the API needs.
 
-    The active controller judges by the metadata that it decides with.  Any other node leaves a request for the
-    controller to the handler, which answers NOT_CONTROLLER: the level that this node knows may be out of date.
+    The active controller checks the level in the metadata on which it bases its decisions. Any other node does not
+    check a request that is meant for the controller (`by_controller`), because its level may be out of date; the
+    handler then answers NOT_CONTROLLER.
     """
     metadata = broker.metadata
     try:

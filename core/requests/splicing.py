@@ -23,7 +23,8 @@ from odradek.core.wire.refusal import entries
 from odradek.core.wire.registry import APIS
 
 IMMEDIATE_WORK_MAX: Final = 50
-"""A response that takes at most this many units of work is built at once, even if the turn's budget is spent."""
+"""A response that takes at most this many units of work, each about a microsecond, is built at once, even if the
+scheduler's budget is used up."""
 
 
 class SplicedResponse:
@@ -88,7 +89,8 @@ class SplicedResponse:
 
 
 class ListedResponse(NamedTuple):
-    """This is the recipe for a response that lists a part of the node's state."""
+    """This value describes how to build a response with one long list, such as all topics or ACLs, so that it can be
+    built in portions."""
 
     path: str
     """The dotted path of the list in the response."""
@@ -101,7 +103,8 @@ class ListedResponse(NamedTuple):
 
 
 def fits_turn(turns: Scheduler, work: int) -> bool:
-    """Return whether this turn has the budget for a response. If so, its work is charged."""
+    """Return whether the scheduler has enough budget left to build a response that takes `work` units right now. If so,
+    the work is charged to it."""
     if work > turns.left and work > IMMEDIATE_WORK_MAX:
         return False
     turns.left -= work
@@ -109,7 +112,8 @@ def fits_turn(turns: Scheduler, work: int) -> bool:
 
 
 def reply_listed(broker: Broker, call: Call, listed: ListedResponse, work: int, out: Out) -> None:
-    """Respond at once if this turn has the budget for the expected `work`, and otherwise over the next turns."""
+    """Send the response that `listed` describes: at once if the scheduler has budget left for the expected `work`, and
+    otherwise after building it in portions, with other requests served in between."""
     turns = broker.scheduler
     if fits_turn(turns, work):
         described = [listed.describe(item, out)[0] for item in listed.items()]
@@ -123,7 +127,8 @@ def reply_listed(broker: Broker, call: Call, listed: ListedResponse, work: int, 
 
 
 class ListingCall:
-    """This is the task that builds a `ListedResponse` over several turns (see `work.Task`)."""
+    """This task builds a response with a long list (`ListedResponse`) in portions, so that other requests are served in
+    between (see `work.Task`)."""
 
     __slots__ = ("broker", "call", "items", "listed", "partial", "spliced")
 
@@ -132,7 +137,7 @@ class ListingCall:
         self.call = call
         self.listed = listed
         self.items: deque[Any] | None = None
-        """The items that are not described yet, or None before the first turn."""
+        """The items that still need an entry in the response; None before the task has first run."""
         self.spliced = SplicedResponse(call, listed.path)
         self.partial: Sliced[Any] | None = None
 
@@ -155,7 +160,7 @@ class ListingCall:
         return True
 
     def expire(self, now: Now, out: Out) -> None:
-        """Never called: a listing has no timeout, because it waits only for its next turn."""
+        """Never called: this task has no timeout, because it waits only for the scheduler to run it again."""
         raise AssertionError("a listing is not timed")
 
     def abandon(self, out: Out) -> None:

@@ -25,7 +25,8 @@ from odradek.core.wire.fetch import FetchPartition, FetchRequest, PartitionData
 from odradek.core.wire.schema import maker
 
 PARTITIONS_MIN: Final = 8
-"""The fewest partitions for the fast path. With fewer it saves nothing."""
+"""The fewest partitions that a Fetch without a session must name to take the fast path, which answers partitions
+without new records without reading their logs. With fewer, it saves nothing."""
 
 TopicKey = tuple[str, TopicId]
 """Identifies a topic in a fetch by its name and id, which are the first two parts of a `Key`."""
@@ -61,7 +62,9 @@ def _named(body: FetchRequest, partitions_max: int) -> dict[TopicKey, list[int]]
 
 
 class WideFetch(FetchCall):
-    """This is a fetch whose temporary session holds only the partitions that are not quiet."""
+    """This is a Fetch that names many partitions and has no fetch session. Only the partitions that may have records or
+    an error are read in the ordinary way, through a temporary session. The others (`quiet`) are answered without
+    reading their logs."""
 
     __slots__ = ("named", "quiet")
 
@@ -103,7 +106,8 @@ class WideFetch(FetchCall):
         return fetch.led_among(self.broker, keys, leaders)
 
     def is_empty(self) -> bool:
-        """Return False: a wide fetch always has partitions, even if its session has none."""
+        """Return False: this kind of fetch always names partitions, even if none of them has anything to read and its
+        temporary session is therefore empty."""
         return False
 
     def listen(self) -> None:
@@ -125,8 +129,9 @@ class WideFetch(FetchCall):
         return super().wanted_at(partition) if requested is None else CachedPartition(requested)
 
     def completed(self, topics: ByTopic) -> ByTopic:
-        """Return all partitions of the response in the order of the request: those that were read, and the quiet ones.
-        This happens in the same step as the last `collect`."""
+        """Return all partitions of the response in the order of the request: those in `topics`, which were read, and
+        those that had nothing to read. It is called right after the last `collect`, so nothing can have changed in
+        between."""
         aborted = () if self.body.isolation_level == READ_COMMITTED else None
         whole: ByTopic = {}
         for key, indexes in self.named.items():

@@ -49,7 +49,7 @@ class AccessRules:
             table.clear()
 
     def has_id(self, acl_id: bytes) -> bool:
-        """Whether an entry has this id."""
+        """Whether an ACL with this id exists."""
         return acl_id in self._by_id
 
     def covering(self, resource_type: int, name: str) -> list[Acl]:
@@ -77,7 +77,7 @@ class AccessRules:
         return sorted(self._by_pattern if candidates is self.acls else {acl[:3]: None for acl in candidates})
 
     def apply(self, record: r.AccessRecord) -> None:
-        """Apply one record."""
+        """Apply one metadata record that creates or removes an ACL, or sets or removes a quota."""
         self.changes += 1
         if isinstance(record, r.AccessControlEntryRecord):
             self._add(Acl(*of_fields(record, ENTRY)), bytes(record.id))
@@ -119,7 +119,7 @@ class AccessRules:
 
 
 def acl_record(acl: Acl, acl_id: bytes) -> r.AccessControlEntryRecord:
-    """The record that creates an entry."""
+    """Return the metadata record that creates the ACL `acl` with the id `acl_id`."""
     return r.AccessControlEntryRecord(id=acl_id, **as_fields(acl, ENTRY))
 
 

@@ -206,7 +206,8 @@ _ALL: Final = AclFilter()
 ENTRY: Final = ("resource_type", "resource_name", "pattern_type", "principal", "host", "operation", "permission_type")
 CREATION: Final = (*ENTRY[:2], "resource_pattern_type", *ENTRY[3:])
 FILTER: Final = (*(f"{name}_filter" for name in ENTRY[:5]), *ENTRY[5:])
-"""The names that messages and records have for the fields of an `Acl` or an `AclFilter`."""
+"""`ENTRY` lists the names that messages and metadata records use for the fields of an `Acl`, `CREATION` those in
+CreateAcls, and `FILTER` those for the fields of an `AclFilter`."""
 
 
 def of_fields(message: Any, names: Sequence[str]) -> list[Any]:

@@ -41,7 +41,7 @@ only the patterns that cover all such resources."""
 
 
 class AclSubject(Protocol):
-    """A connection, as far as ACLs are concerned."""
+    """This protocol has the fields of a client's connection that ACLs are matched against."""
 
     principal: str
     peer: tuple[str, int]
@@ -49,7 +49,7 @@ class AclSubject(Protocol):
 
 
 class AuthorizedRequest(Protocol):
-    """A request whose right is checked, as far as the log of denials is concerned."""
+    """This protocol has the fields of a request that the authorizer needs to check a right and to log a denial."""
 
     received: Instant
 
@@ -156,7 +156,9 @@ class Authorizer:
         return by_permission[Permission.ALLOW] & ~by_permission[Permission.DENY]
 
     def _examples(self, principal: str, host: str, resource_type: int) -> list[str]:
-        """Return sample resource names, at least one of which is allowed if any resource of the type is."""
+        """Return a few resource names that stand for all resources of this type: if the principal may use any such
+        resource from `host`, it may use at least one of these. This decides checks such as "may write to some
+        topic"."""
         own = [acl for acl in self._rules.acls if acl.resource_type == resource_type and _is_for(acl, principal, host)]
         return [_UNNAMED, *(acl.name + _UNNAMED * (acl.pattern_type == PatternType.PREFIXED) for acl in own)]
 

@@ -44,7 +44,8 @@ class When(NamedTuple):
     text: str
     """The condition in the words of the manual."""
     holds: Callable[[Any, Any], bool]
-    """It gets the request, and the entry if the right is checked for each entry."""
+    """A predicate that returns whether the ACL right is needed. Its arguments are the request and, if the right is
+    checked for each entry of the request, that entry."""
 
 
 class Need(NamedTuple):
@@ -53,17 +54,18 @@ class Need(NamedTuple):
     operation: Operation
     resource: ResourceType
     field: str | None = ""
-    """The field with the name of the resource: in the request, in each of its entries (see `wire.refusal`), or with
-    HIDDEN at a dotted path of the response.  It is empty if the entries are names themselves.  None means that the
-    right on any one resource of the type is enough."""
+    """The name of the field that holds the name of the resource to authorize. It is a field of the request, or of each
+    of its entries (see `wire.refusal`); with `Without.HIDDEN` it is a dotted path in the response. It is empty if the
+    entries are names themselves. None means that the right on any one resource of the type is enough."""
     without: Without = Without.REQUEST
     instead: Operation | None = None
-    """This operation on the cluster is enough too."""
+    """An operation on the cluster resource that grants access too: a client that is allowed it does not need this
+    right. None if there is no such operation."""
     when: When | None = None
     versions: range = range(_VERSIONS_END)
     """The versions of the API that need the right."""
     code: ErrorCode | None = None
-    """The error of a denial, where it is not that of the resource's type."""
+    """The error code for a denial; None for the usual code of the resource type, such as TOPIC_AUTHORIZATION_FAILED."""
 
     @property
     def error(self) -> ErrorCode:
@@ -107,7 +109,8 @@ def on_each_topic(
 def checked_by_handler(
     operation: Operation, resource: ResourceType, case: str = "", instead: Operation | None = None
 ) -> Need:
-    """A right on resources that only the handler can find.  `case` says in the manual which resources these are."""
+    """Declare an ACL right that the API's handler checks itself, because the resources come from the node's state and
+    not from the request. `case` describes these resources for the manual."""
     when = When(case, lambda request, entry: True) if case else None
     return Need(operation, resource, "", Without.BY_HANDLER, instead, when)
 

@@ -70,7 +70,7 @@ class AclCreationResult:
 
 @message(key=30, versions=(1, 3), flexible=2)
 class CreateAclsResponse:
-    """The outcome for each ACL, in the order of the request."""
+    """The response to CreateAcls, with an error code for each ACL, in the order of the request."""
 
     throttle_time_ms: int = int32()
     results: tuple[AclCreationResult, ...] = array(AclCreationResult)
@@ -116,7 +116,7 @@ class DeleteAclsFilterResult:
 
 @message(key=31, versions=(1, 3), flexible=2)
 class DeleteAclsResponse:
-    """What each filter removed."""
+    """The response to DeleteAcls, which lists for each filter the ACLs that it removed."""
 
     throttle_time_ms: int = int32()
     filter_results: tuple[DeleteAclsFilterResult, ...] = array(DeleteAclsFilterResult)

@@ -47,7 +47,7 @@ class OffsetCommitResponseTopic:
 
 @message(key=8, versions=(2, 10), flexible=8)
 class OffsetCommitResponse:
-    """The outcome for each partition."""
+    """The response to OffsetCommit, with an error code for each partition."""
 
     throttle_time_ms: int = int32(since=3, ignorable=True)
     topics: tuple[OffsetCommitResponseTopic, ...] = array(OffsetCommitResponseTopic)
@@ -165,7 +165,7 @@ class OffsetDeleteResponseTopic:
 
 @message(key=47, versions=(0, 0))
 class OffsetDeleteResponse:
-    """The outcome for each partition."""
+    """The response to OffsetDelete, with an error code for each partition."""
 
     error_code: int = int16()
     throttle_time_ms: int = int32()

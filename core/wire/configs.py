@@ -92,7 +92,7 @@ class AlterConfigsResponseAlterConfigsResourceResponse:
 
 @message(key=33, versions=(0, 2), flexible=2)
 class AlterConfigsResponse:
-    """The outcome for each resource."""
+    """The response to AlterConfigs, with an error code for each resource."""
 
     throttle_time_ms: int = int32()
     responses: tuple[AlterConfigsResponseAlterConfigsResourceResponse, ...] = array(
@@ -136,7 +136,7 @@ class IncrementalAlterConfigsResponseAlterConfigsResourceResponse:
 
 @message(key=44, versions=(0, 1), flexible=1)
 class IncrementalAlterConfigsResponse:
-    """The outcome for each resource."""
+    """The response to IncrementalAlterConfigs, with an error code for each resource."""
 
     throttle_time_ms: int = int32()
     responses: tuple[IncrementalAlterConfigsResponseAlterConfigsResourceResponse, ...] = array(
@@ -159,7 +159,7 @@ class ConfigResource:
 
 @message(key=74, versions=(0, 1), flexible=0)
 class ListConfigResourcesResponse:
-    """The resources found."""
+    """The response to ListConfigResources, with the type and name of each resource."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()

@@ -14,10 +14,11 @@ class DescribeGroupHistoryRequest:
 
 @message(key=20020, versions=(0, 0), flexible=0)
 class DescribeGroupHistoryResponse:
-    """`history` is a JSON object in UTF-8, to which a later release may add fields.  It is empty after an error.
+    """The response to DescribeGroupHistory. `history` describes what has happened to the group, as a JSON object in
+    UTF-8 to which a later release may add fields. It is empty after an error.
 
-    A group that no longer exists may still have a history; its state is then `Dead`.  With neither, the error is
-    GROUP_ID_NOT_FOUND.
+    A group that no longer exists may still have a history; its state is then `Dead`. If neither the group nor a history
+    exists, the error is GROUP_ID_NOT_FOUND.
     """
 
     throttle_time_ms: int = int32()

@@ -84,7 +84,7 @@ class DeletableGroupResult:
 
 @message(key=42, versions=(0, 3), flexible=2)
 class DeleteGroupsResponse:
-    """The outcome for each group."""
+    """The response to DeleteGroups, with an error code for each group."""
 
     throttle_time_ms: int = int32()
     results: tuple[DeletableGroupResult, ...] = array(DeletableGroupResult)

@@ -65,7 +65,8 @@ def tagged(cls: Any, version: int) -> list[Field]:
 
 
 def element(field: Field) -> Field | None:
-    """The specifier of an array's elements, as a field; None when the elements are structs."""
+    """Return a `Field` that describes one element of the array `field`, such as an int32; None if the elements are
+    structs."""
     if isinstance(field.of, type):
         return None
     specifier = field.of()

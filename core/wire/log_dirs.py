@@ -42,7 +42,7 @@ class AlterReplicaLogDirTopicResult:
 
 @message(key=34, versions=(1, 2), flexible=2)
 class AlterReplicaLogDirsResponse:
-    """The outcome for each partition."""
+    """The response to AlterReplicaLogDirs, with an error code for each partition."""
 
     throttle_time_ms: int = int32()
     results: tuple[AlterReplicaLogDirTopicResult, ...] = array(AlterReplicaLogDirTopicResult)
@@ -140,7 +140,7 @@ class AssignReplicasToDirsResponseDirectoryData:
 
 @message(key=73, versions=(0, 0), flexible=0)
 class AssignReplicasToDirsResponse:
-    """The outcome for each partition."""
+    """The response to AssignReplicasToDirs, with an error code for each partition."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()

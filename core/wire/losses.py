@@ -7,8 +7,9 @@ from odradek.core.wire.schema import array, boolean, int16, int64, message
 
 @message(key=20030, versions=(0, 0), flexible=0)
 class DismissLossesRequest:
-    """Stop reporting these losses of the broker that gets the request.  `numbers` are those of DescribeNodeState;
-    unknown ones are ignored.  `unlisted` also dismisses the losses that it has only counted."""
+    """Tell a broker to stop reporting records that it lost in unclean elections. `numbers` identify the losses, as
+    DescribeNodeState lists them; unknown numbers are ignored. `unlisted` also dismisses the losses that the broker has
+    only counted, because its list was full."""
 
     numbers: tuple[int, ...] = array(int64)
     unlisted: bool = boolean()

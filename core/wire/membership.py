@@ -122,7 +122,7 @@ class MemberResponse:
 
 @message(key=13, versions=(0, 5), flexible=4)
 class LeaveGroupResponse:
-    """The outcome for each member."""
+    """The response to LeaveGroup, with an error code for the request and, from version 3, for each member."""
 
     throttle_time_ms: int = int32(since=1, ignorable=True)
     error_code: int = int16()

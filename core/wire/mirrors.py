@@ -35,14 +35,16 @@ NOT_MIRRORED, MIRRORING, PROMOTING, PROMOTED = 0, 1, 2, 3
 STATE_NAMES: Final = ("not mirrored", "mirroring", "promoting", "promoted")
 
 ANY: Final = -1
-"""The value of a generation or of `expected_end` that sets no condition."""
+"""In a request about mirrored topics, this value of the field `generation` or `expected_end` means that the broker does
+not compare the field with the current state."""
 
 NOT_CREATED: Final = 0
-"""The generation with which AppendMirrors reports a topic that could not be created. The `problem` of its only
-partition says why."""
+"""A mirroring client sends AppendMirrors with this value in `generation` to report a topic that it could not create.
+The field `problem` of the topic's only partition says why."""
 
 CLIENT_IDS: Final = ("odradek-mirror", "odradek-cli", "odradek")
-"""Only these clients may add partitions to a topic that is MIRRORING, or change settings that remove its records."""
+"""The client ids of Odradek's own tools. While a topic is being mirrored, only these clients may add partitions to it,
+or change settings that remove its records."""
 
 PARTITIONS_MAX: Final = 1000
 """The maximum number of partitions in one AppendMirrors request, and of topics plus partitions in one DescribeMirrors
@@ -52,7 +54,8 @@ OFFSET_MAX: Final = 2**62
 """The highest offset that mirrored records may have. The offsets above it are left for producers."""
 
 TEXT_MAX: Final = 255
-"""The maximum number of characters in a source's cluster id. A longer `problem` is cut to this length."""
+"""The most characters in the cluster id of a mirrored topic's source. The error text that a mirroring client reports
+(`problem`) is truncated to the same length."""
 
 
 @struct
@@ -63,8 +66,8 @@ class MirrorSetting:
 
 @struct
 class MirrorStart:
-    """One partition of a `MirrorChange`, and the offset at which its log begins. `resets` is a condition: how often the
-    partition has been reset so far."""
+    """One partition in a `MirrorChange`, and the offset at which its log is to begin. `resets` is how often the caller
+    believes that the partition has been emptied and restarted so far; the change is rejected if that is wrong."""
 
     partition_index: int = int32()
     resets: int = int32()
@@ -108,8 +111,9 @@ class MirrorChange:
 
 @message(key=20000, versions=(0, 0), flexible=0)
 class AlterMirrorsRequest:
-    """Attach to, reset or promote mirrored topics. Any broker forwards the request to the controller. Each topic name
-    may occur only once."""
+    """Change mirrored topics, which are copies of topics elsewhere: become a topic's only writer (attach), empty its
+    partitions (reset), or make it an ordinary topic (promote). Any broker forwards the request to the controller. Each
+    topic name may occur only once."""
 
     topics: tuple[MirrorChange, ...] = array(MirrorChange)
 
@@ -128,7 +132,7 @@ class MirrorChangeResult:
 
 @message(key=20000, versions=(0, 0), flexible=0)
 class AlterMirrorsResponse:
-    """The outcome for each topic."""
+    """The response to AlterMirrors, with the error code, mirroring state and generation of each topic."""
 
     throttle_time_ms: int = int32()
     topics: tuple[MirrorChangeResult, ...] = array(MirrorChangeResult)
@@ -225,7 +229,7 @@ class MirrorPositionTopic:
 
 @message(key=20001, versions=(0, 0), flexible=0)
 class AppendMirrorsResponse:
-    """The outcome for each partition."""
+    """The response to AppendMirrors, with the error code and the log position of each partition."""
 
     throttle_time_ms: int = int32()
     topics: tuple[MirrorPositionTopic, ...] = array(MirrorPositionTopic)
@@ -247,10 +251,11 @@ class DescribeMirrorsRequest:
 
 @struct
 class MirrorStatus:
-    """The state of a mirrored partition at its leader, with the mirror's last report.
+    """The state of a mirrored partition at its leader, with the last progress report of the mirroring client.
 
-    `reported_ms` is when this leader got the report, or -1.  `sealed` says whether the leader's part of the promotion
-    is done.  The leader has compacted its log before `compacted_end`.
+    `reported_ms` is when this leader got the report, or -1. `sealed` says whether the leader has done its share of
+    promoting the topic to an ordinary, writable one. The leader has compacted its log before the offset
+    `compacted_end`.
     """
 
     partition_index: int = int32()
@@ -307,8 +312,9 @@ class DescribeMirrorsResponse:
 
 @struct
 class SourceEpoch:
-    """This maps a range of the copy to a leader epoch of the source: the batches from `first_offset` on, which leaders
-    append from `leader_epoch` on, had `source_epoch` there."""
+    """This maps a range of a mirrored partition to a leader epoch of its source partition. The batches from
+    `first_offset` on had the epoch `source_epoch` at the source; this cluster's leaders append them from the epoch
+    `leader_epoch` on."""
 
     leader_epoch: int = int32()
     first_offset: int = int64()

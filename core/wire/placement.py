@@ -39,7 +39,7 @@ class ReplicaElectionResult:
 
 @message(key=43, versions=(0, 2), flexible=2)
 class ElectLeadersResponse:
-    """The outcome for each partition."""
+    """The response to ElectLeaders, with an error code for each partition."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16(since=1)
@@ -82,7 +82,7 @@ class ReassignableTopicResponse:
 
 @message(key=45, versions=(0, 1), flexible=0)
 class AlterPartitionReassignmentsResponse:
-    """The outcome for each partition."""
+    """The response to AlterPartitionReassignments, with an error code for each partition."""
 
     throttle_time_ms: int = int32()
     allow_replication_factor_change: bool = boolean(since=1, default=True, ignorable=True)

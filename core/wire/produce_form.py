@@ -22,8 +22,8 @@ from odradek.core.wire.registry import APIS
 
 PRODUCE: Final = 0
 FORM_SINCE: Final = 7
-"""The first version of Produce that can have a form. Older versions have other rules for batches, and other fields in
-the response."""
+"""The first version of Produce whose requests can be matched against a byte template (`ProduceForm`) instead of being
+decoded. Older versions have other rules for batches, and other fields in the response."""
 
 _NO_TAGS: Final = bytes(3)
 """The last three bytes of a flexible Produce request in which the partition, the topic and the request have no tagged

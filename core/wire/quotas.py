@@ -96,7 +96,7 @@ class AlterClientQuotasResponseEntryData:
 
 @message(key=49, versions=(0, 1), flexible=1)
 class AlterClientQuotasResponse:
-    """The outcome for each entity."""
+    """The response to AlterClientQuotas, with an error code for each entity."""
 
     throttle_time_ms: int = int32()
     entries: tuple[AlterClientQuotasResponseEntryData, ...] = array(AlterClientQuotasResponseEntryData)

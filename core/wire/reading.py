@@ -207,8 +207,8 @@ class Reading:
         self._line(2, "if tag < (b := buf[pos]) < 128 and (c := buf[pos + 1]) < 128 and (end := pos + 2 + c) <= limit:")
         self._line(3, "tag = b; pos += 2")
         self._line(2, "else: tag, pos, end = next_tag(buf, pos, limit, tag)")
-        for place, field in enumerate(known):
-            self._line(2, f"{'if' if place == 0 else 'elif'} tag == {field.tag}:")
+        for position, field in enumerate(known):
+            self._line(2, f"{'if' if position == 0 else 'elif'} tag == {field.tag}:")
             self._line(3, f"budget.left -= {tag_cost(field, self.version)}")
             self._value(field, f"o.{field.name}", 3, 1)
             self._flush(3)
@@ -222,8 +222,8 @@ class Reading:
         return name
 
     def _value(self, field: Field, target: str, indent: int, depth: int) -> None:
-        """Emit code that reads one value into `target`. Its fixed-size part may instead be added to the pending run,
-        which `_flush` emits."""
+        """Emit code that reads one value of `field` into the variable `target`. A read of a fixed size may be
+        postponed, so that `_flush` can combine consecutive ones into a single unpack call."""
         kind = field.kind
         if kind in FIXED:
             form, size = FIXED[kind]
@@ -254,8 +254,9 @@ class Reading:
         return size, compact
 
     def _long(self, field: Field, size: str, indent: int) -> None:
-        """Emit code that reads the rest of a compact length of several bytes. Two bytes need no call, and for records
-        three need none."""
+        """Emit code that reads the remaining bytes of a compact (varint) length, whose first byte is in the variable
+        `size`. Lengths of two bytes, and of three for a records field, are decoded inline; longer ones call a
+        function."""
         long = "long_string" if field.kind == "string" else "long_length"
         self._line(indent, f"if {size} > 127:")
         self._line(indent + 1, "b = buf[pos]")
@@ -325,8 +326,8 @@ class Reading:
         if compact:
             self._line(indent + 1, f"{size} -= 1")
         least = element_bytes_min(field, self.version, self.flexible)
-        room = f"{size} * {least}" if least > 1 else size
-        self._line(indent + 1, f"if {room} > end - pos: refuse('{field.name} has more elements than bytes are left')")
+        needed = f"{size} * {least}" if least > 1 else size
+        self._line(indent + 1, f"if {needed} > end - pos: refuse('{field.name} has more elements than bytes are left')")
         self._line(indent + 1, f"budget.left -= {size} * {element_cost(field, self.version)}")
         self._line(indent + 1, "if budget.left < 0: refuse('decoded size is over the budget')")
         self._elements(field, target, size, indent + 1, depth)

@@ -22,8 +22,9 @@ class Answered(NamedTuple):
     told: str
     """The name of the list in the response."""
     keys: str
-    """The fields that are copied from entry to entry, separated by spaces: `name`, or `request_name>response_name`. A
-    request entry that is a plain value goes into the first field."""
+    """The fields that are copied from a request's entry to the response's entry to identify it, separated by spaces.
+    Each is `name`, or `request_name>response_name` if the names differ. A request entry that is a plain value, such as
+    a group id, is copied into the first field named."""
     inner: "Answered | None" = None
     """The pairing of a list inside each entry, such as the partitions of a topic."""
 
@@ -105,7 +106,8 @@ _UNKNOWN: Final[dict[str, Any]] = {
     **dict.fromkeys(("node_id", "port", "producer_epoch"), -1),
     "records": b"",
 }
-"""The values that an error response has in fields whose default would look like a result."""
+"""Maps a field name to the value that the field gets in an error response, where its default would look like a real
+result: for example, an offset of -1 instead of 0."""
 
 
 def refusal(request: Any, version: int, code: int, message: str | None = None) -> Any:
@@ -139,11 +141,11 @@ def add_refused(
     setattr(response, list_pair.told, (*getattr(response, list_pair.told), *refusals))
 
 
-def _refuser(holder: Any, answered: Answered, version: int, code: int, message: str | None) -> Callable[[Any], Any]:
+def _refuser(holder: Any, mapping: Answered, version: int, code: int, message: str | None) -> Callable[[Any], Any]:
     """Return a function that builds the error entry of the response for an entry of the request. The schema is read
     once, however long the lists are."""
-    kind, inner = _field(holder, answered.told).of, answered.inner
-    targets = [(key.partition(">")[0], _field(kind, key.rpartition(">")[2])) for key in answered.keys.split()]
+    kind, inner = _field(holder, mapping.told).of, mapping.inner
+    targets = [(key.partition(">")[0], _field(kind, key.rpartition(">")[2])) for key in mapping.keys.split()]
     keys = [(source, target.name, target.is_nullable(version)) for source, target in targets]
     values = _blank_values(kind, version, code, message)
     nested = None if inner is None else (inner, _refuser(kind, inner, version, code, message))

@@ -20,13 +20,13 @@ _END: Final = uvarint(1) + _NO_TAGS
 fields."""
 
 
-def encode_rows(response: type, rows: Sequence[Any], version: int) -> bytes:
+def encode_rows(response: type, entries: Sequence[Any], version: int) -> bytes:
     """Encode some elements of the array that is the last field of the class `response`, without the rest of the
     message."""
     empty = encode_struct(response(), version)
     assert empty.endswith(_END)
-    whole = encode_struct(response(**{shape(response).fields[-1].name: rows}), version)
-    return whole[len(empty) - len(_END) + len(uvarint(len(rows) + 1)) : -len(_NO_TAGS)]
+    whole = encode_struct(response(**{shape(response).fields[-1].name: entries}), version)
+    return whole[len(empty) - len(_END) + len(uvarint(len(entries) + 1)) : -len(_NO_TAGS)]
 
 
 def with_rows(frame: Chunks, chunks: Sequence[bytes], count: int) -> Chunks:

@@ -64,8 +64,8 @@ _ABSENT: Final = object()
 
 
 class Field:
-    """One declared field.  `kind` is the name of its specifier; `of` is an array's element, or the class of a
-    struct."""
+    """One field of a declared message. `kind` is its wire type, named after the function that declared it, such as
+    "int32" or "array". `of` is the element type of an array, or the class of a nested struct."""
 
     __slots__ = (
         "default",
@@ -167,7 +167,8 @@ def array(
     tag: int | None = None,
     tagged: int = 0,
 ) -> Any:
-    """A tuple of `of`: a `@struct` class, or a specifier such as `int32`.  A list can be encoded as well."""
+    """Declare a field that holds a tuple of `of`, which is a `@struct` class or a wire type such as `int32`. The
+    encoder accepts a list as well."""
     return Field("array", of, since, until, default, nullable, ignorable, tag, tagged, True)
 
 
@@ -182,7 +183,8 @@ def nested(
     tag: int | None = None,
     tagged: int = 0,
 ) -> Any:
-    """One `@struct` by value.  A nullable one is preceded by a byte that tells whether it is null (KIP-893)."""
+    """Declare a field that holds one instance of the `@struct` class `of`. A nullable one is preceded on the wire by a
+    byte that tells whether it is null (KIP-893)."""
     return Field("nested", of, since, until, default, nullable, ignorable, tag, tagged, True)
 
 
@@ -259,7 +261,7 @@ def record(*, versions: tuple[int, int], flexible: int | None = None) -> Callabl
 
 
 def shape(cls: Any) -> Shape:
-    """The shape of a declared class."""
+    """Return the wire description (`Shape`) of a class that was declared as a message, record or struct."""
     declared = cls.__wire__
     assert isinstance(declared, Shape)
     return declared

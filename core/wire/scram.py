@@ -73,7 +73,7 @@ class AlterUserScramCredentialsResult:
 
 @message(key=51, versions=(0, 0), flexible=0)
 class AlterUserScramCredentialsResponse:
-    """The outcome for each user."""
+    """The response to AlterUserScramCredentials, with an error code for each user."""
 
     throttle_time_ms: int = int32()
     results: tuple[AlterUserScramCredentialsResult, ...] = array(AlterUserScramCredentialsResult)

@@ -275,7 +275,7 @@ class ShareAcknowledgeResponseNodeEndpoint:
 
 @message(key=79, versions=(1, 2), flexible=1)
 class ShareAcknowledgeResponse:
-    """The outcome for each partition."""
+    """The response to ShareAcknowledge, with an error code for each partition."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()

@@ -97,7 +97,7 @@ class AlterShareGroupOffsetsResponseTopic:
 
 @message(key=91, versions=(0, 0), flexible=0)
 class AlterShareGroupOffsetsResponse:
-    """The outcome for each partition."""
+    """The response to AlterShareGroupOffsets, with an error code for each partition."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()
@@ -128,7 +128,7 @@ class DeleteShareGroupOffsetsResponseTopic:
 
 @message(key=92, versions=(0, 0), flexible=0)
 class DeleteShareGroupOffsetsResponse:
-    """The outcome for each topic."""
+    """The response to DeleteShareGroupOffsets, with an error code for each topic."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()

@@ -49,7 +49,7 @@ class InitializeStateResult:
 
 @message(key=83, versions=(0, 0), flexible=0)
 class InitializeShareGroupStateResponse:
-    """The outcome for each partition."""
+    """The response to InitializeShareGroupState, with an error code for each partition."""
 
     results: tuple[InitializeStateResult, ...] = array(InitializeStateResult)
 
@@ -156,7 +156,7 @@ class WriteStateResult:
 
 @message(key=85, versions=(0, 1), flexible=0)
 class WriteShareGroupStateResponse:
-    """The outcome for each partition."""
+    """The response to WriteShareGroupState, with an error code for each partition."""
 
     results: tuple[WriteStateResult, ...] = array(WriteStateResult)
 
@@ -197,7 +197,7 @@ class DeleteStateResult:
 
 @message(key=86, versions=(0, 0), flexible=0)
 class DeleteShareGroupStateResponse:
-    """The outcome for each partition."""
+    """The response to DeleteShareGroupState, with an error code for each partition."""
 
     results: tuple[DeleteStateResult, ...] = array(DeleteStateResult)
 
@@ -218,7 +218,7 @@ class ReadStateSummaryData:
 
 @message(key=87, versions=(0, 1), flexible=0)
 class ReadShareGroupStateSummaryRequest:
-    """Request offsets of share partitions only, without batches."""
+    """Request the start offsets of share partitions, without the delivery state of their records."""
 
     group_id: str = string()
     topics: tuple[ReadStateSummaryData, ...] = array(ReadStateSummaryData)

@@ -7,10 +7,12 @@ from odradek.core.wire.schema import array, int16, int32, int64, message, string
 
 @struct
 class TierProposal:
-    """A leader's proposal for what one partition has in the object store, with the fields of `log.tier.Tier`.
+    """A partition leader's proposal for the partition's tiered storage state: which records are in the object store.
+    Its fields are those of `log.tier.Tier`.
 
-    Generation -1 begins a tier.  If `number` is the next one, the tier gets a new manifest; with any other number only
-    `start` counts.
+    A `generation` of -1 starts tiered storage for the partition. `number` is the sequence number of the manifest, the
+    object that lists the uploaded segments. If it follows the current number, the manifest is replaced; otherwise only
+    the log start offset `start` is used.
     """
 
     topic_id: bytes = uuid()

@@ -60,7 +60,7 @@ class CreatableTopicResult:
 
 @message(key=19, versions=(2, 7), flexible=5)
 class CreateTopicsResponse:
-    """The outcome, id and settings of each topic."""
+    """The response to CreateTopics, with the error code, id and settings of each topic."""
 
     throttle_time_ms: int = int32()
     topics: tuple[CreatableTopicResult, ...] = array(CreatableTopicResult)
@@ -91,7 +91,7 @@ class DeletableTopicResult:
 
 @message(key=20, versions=(1, 6), flexible=4)
 class DeleteTopicsResponse:
-    """The outcome for each topic."""
+    """The response to DeleteTopics, with an error code for each topic."""
 
     throttle_time_ms: int = int32()
     responses: tuple[DeletableTopicResult, ...] = array(DeletableTopicResult)
@@ -127,7 +127,7 @@ class CreatePartitionsTopicResult:
 
 @message(key=37, versions=(0, 3), flexible=2)
 class CreatePartitionsResponse:
-    """The outcome for each topic."""
+    """The response to CreatePartitions, with an error code for each topic."""
 
     throttle_time_ms: int = int32()
     results: tuple[CreatePartitionsTopicResult, ...] = array(CreatePartitionsTopicResult)

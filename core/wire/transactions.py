@@ -55,7 +55,7 @@ class AddPartitionsToTxnResult:
 
 @message(key=24, versions=(0, 5), flexible=3)
 class AddPartitionsToTxnResponse:
-    """The outcome for each partition."""
+    """The response to AddPartitionsToTxn, with an error code for each partition."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16(since=4, ignorable=True)
@@ -95,7 +95,7 @@ class EndTxnRequest:
 
 @message(key=26, versions=(0, 5), flexible=3)
 class EndTxnResponse:
-    """The outcome; from version 5 with the producer id and epoch to use next."""
+    """The response to EndTxn: an error code and, from version 5, the producer id and epoch to use next."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()
@@ -146,7 +146,7 @@ class WritableTxnMarkerResult:
 
 @message(key=27, versions=(1, 2), flexible=1)
 class WriteTxnMarkersResponse:
-    """The outcome for each partition."""
+    """The response to WriteTxnMarkers, with an error code for each partition."""
 
     markers: tuple[WritableTxnMarkerResult, ...] = array(WritableTxnMarkerResult)
 
@@ -195,7 +195,7 @@ class TxnOffsetCommitResponseTopic:
 
 @message(key=28, versions=(0, 6), flexible=3)
 class TxnOffsetCommitResponse:
-    """The outcome for each partition."""
+    """The response to TxnOffsetCommit, with an error code for each partition."""
 
     throttle_time_ms: int = int32()
     topics: tuple[TxnOffsetCommitResponseTopic, ...] = array(TxnOffsetCommitResponseTopic)

@@ -194,8 +194,8 @@ class Writing:
         return value if default is False or default == 0 else f"{value} != {default!r}"
 
     def _absent(self, field: Field, value: str, indent: int) -> None:
-        said = f"{field.name} is set, and version {self.version} cannot carry it"
-        self._line(indent, f"if {self._differs(field, value)}: reject({said!r})")
+        message = f"{field.name} is set, and version {self.version} cannot carry it"
+        self._line(indent, f"if {self._differs(field, value)}: reject({message!r})")
 
     def _tags(self, known: list[Field], source: str, indent: int) -> None:
         if not known:
@@ -275,7 +275,9 @@ class Writing:
         self._flush(indent)
 
     def _null_size(self, field: Field) -> tuple[str, str]:
-        """Return, as source text, the length that means null and what is added to any other length."""
+        """Return two pieces of source code for the length prefix of `field`: the value that encodes null, and the text
+        to append to an expression for a real length. They are "0" and " + 1" for a compact length, and otherwise "-1"
+        and ""."""
         return ("0", " + 1") if self.flexible and field.flexible else ("-1", "")
 
     def _text(self, field: Field, value: str, indent: int) -> None:

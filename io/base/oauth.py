@@ -108,8 +108,9 @@ class TokenSource:
         self._token = ""
         self._renew_at = 0.0
         self._encodes: list[bool] = [settings[URLENCODE]] if settings.source(URLENCODE) else [False, True]
-        """Whether the client id and secret are URL-encoded, for each attempt in order. Kafka does not encode them by
-        default; RFC 6749 and earlier releases do."""
+        """Whether to URL-encode the client id and secret, with one entry for each attempt to get a token. Unless a
+        setting decides, both ways are tried: Kafka does not encode them by default, but RFC 6749 and earlier releases
+        of Odradek do."""
 
     def token(self) -> str:
         """A current token.  Raises `ConfigError`."""

@@ -9,7 +9,8 @@ class _StoreLast(argparse.Action):
     """Stores the value.  A repetition is no error, because scripts append options to override earlier ones."""
 
     _given_in: argparse.Namespace | None = None
-    """The result of the parse in which this option was last seen."""
+    """The `Namespace` of the parser run in which this option was last seen. If the option comes again with the same
+    object, it was repeated on one command line."""
 
     def __call__(self, parser: object, namespace: argparse.Namespace, value: Any, option: str | None = None) -> None:
         if option is not None and self._given_in is namespace and getattr(namespace, self.dest) != value:

@@ -4,9 +4,10 @@ import signal
 
 
 def endings() -> tuple[signal.Signals, ...]:
-    """The signals that stop the process: `kill`, ^C, and the end of its terminal unless `nohup` started it.
+    """Return the signals that stop the process: SIGTERM, SIGINT, and SIGHUP unless it is ignored, as under `nohup`.
 
-    SIGINT also stops it if a shell had it ignored, as shells do for commands that a script starts in the background.
+    SIGINT is included even if the process was started with it ignored, which shells do for the background commands of a
+    script.
     """
     if hasattr(signal, "SIGHUP") and signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:
         return signal.SIGTERM, signal.SIGINT, signal.SIGHUP

@@ -146,9 +146,10 @@ def raise_file_limit() -> int:
 
 
 def held_port() -> socket.socket:
-    """Reserve a free port against other callers of this function, with a UDP socket: on macOS a bound TCP socket would
-    keep the server from the port too. The TCP port is tested without SO_REUSEADDR, with which macOS would give out a
-    port on which another program listens for all addresses."""
+    """Reserve a free TCP port against other callers of this function, and return the socket that holds it. That is a
+    UDP socket with the same port number, because on macOS a bound TCP socket would keep the intended server from
+    binding too. The TCP port is tested without SO_REUSEADDR: with that option, macOS would accept a port on which
+    another program listens for all addresses."""
     for port in random.Random().sample(PORTS, len(PORTS)):  # The global generator belongs to the test.
         sock = socket.socket(type=socket.SOCK_DGRAM)
         try:

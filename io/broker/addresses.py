@@ -23,11 +23,13 @@ def controller_endpoints(config: BrokerConfig) -> Endpoints:
 
 
 def placed(config: BrokerConfig, clients: Sequence[socket.socket], quorum: Sequence[socket.socket]) -> BrokerConfig:
-    """The configuration with the addresses and ports of these sockets.
+    """Return `config` with its listeners and advertised listeners completed from the addresses and ports to which these
+    sockets are bound.
 
-    A single node advertises the host name in `listeners`, for which a certificate may be issued; without one, it
-    advertises the address that the client connected to.  A node of a cluster advertises the same address as the other
-    nodes report for it: clients that get two addresses of one broker would switch back and forth.
+    A node that runs alone advertises the host name in `listeners`, because a certificate may be issued for that name.
+    If there is no host name, it advertises the address that the client connected to. A node of a cluster always
+    advertises the same address as the other nodes report for it, because clients that get two addresses for one broker
+    would switch back and forth.
     """
     listeners, controllers = (
         _bound_listeners(config.listeners, clients),

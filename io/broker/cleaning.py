@@ -33,8 +33,8 @@ def unfinished(revision: int) -> str:
 
 
 class Cleaning:
-    """`Cleaning` passes jobs to the worker from a thread. The thread adds each completion to `events`, and then calls
-    `wake`."""
+    """This class sends log compaction jobs to a worker process, from a thread of its own. When a job has ended, the
+    thread adds the result to the queue `events`, and calls `wake` to wake the broker's event loop."""
 
     def __init__(self, root: str, wake: Callable[[], None]) -> None:
         self.events: deque[Event] = deque()

@@ -1,4 +1,5 @@
-"""This module opens connections to other nodes, without blocking the hub on a name lookup or on `connect`.
+"""This module opens connections to other nodes, without blocking the broker's event loop on a name lookup or on
+`connect`.
 
 Invariant: unless it is cancelled, each attempt ends once and within its time, with a connected socket or with the
 reason for the failure.
@@ -39,10 +40,11 @@ class Attempt:
 
 
 class Dialler:
-    """All connection attempts of one node that are in progress.
+    """This class holds a node's connection attempts to other nodes that are in progress.
 
-    `ring()` wakes the hub, which then calls `collect`.  `made(dial, sock, peer, now)` or `failed(dial, why)` is called
-    when an attempt ends; the socket is then no longer in the poller.
+    When a host name has been resolved, it calls `ring()` to wake the broker's event loop, which then calls `collect`.
+    When an attempt ends, it calls `made(dial, sock, peer, now)` or `failed(dial, why)`; the socket is then no longer in
+    the poller.
     """
 
     def __init__(

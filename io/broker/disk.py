@@ -29,14 +29,17 @@ IOV_MAX = 1024
 """The kernel's limit on the number of buffers in one `writev`."""
 
 ARRIVALS = 64
-"""The maximum number of descriptors that files leave free for new connections."""
+"""Open files leave some descriptors free, so that new connections can be accepted at once. This is the upper bound on
+their number."""
 
 ARRIVALS_PART = 16
-"""Files leave at most one in this many descriptors free for new connections."""
+"""The descriptors that are kept free for new connections are at most the total budget of descriptors divided by this
+number."""
 
 Syncs = dict[OpenFile | FileName, SyncJob]
-"""The sync jobs of one batch of effects. The key is the open file if there is one, so that a new file with an old name
-counts as another."""
+"""The sync jobs that one batch of disk effects has requested, one for each file. The key is the open file if there is
+one, and otherwise its name, so that a file that was removed and created again under the same name gets a job of its
+own."""
 
 
 class Named(Protocol):
@@ -58,15 +61,17 @@ class Disk:
     def __init__(self, root: str, wake: Callable[[], None], descriptors: int) -> None:
         self.events: list[Event] = []
         self.cumulated = 0
-        """A lower bound on how many of `events` are the `Done` of a cumulative append. The hub resets it when it takes
-        the events."""
+        """A lower bound on how many of `events` are the `Done` of a cumulative append, whose completion also counts for
+        the cumulative appends to the file directly before it. The event loop (`Hub`) resets the count when it takes the
+        events."""
         self.root = root
         self.descriptors = descriptors
         """The budget of descriptors that files and connections share. Connections have priority (`make_way`)."""
         self.health = Health(self._remove_marker)
         self.files = Files(root, descriptors)
         self.commit = Syncer("commit", self.files, self.health, wake)
-        """The thread for replaces, and for the syncs that are not background syncs."""
+        """The thread that replaces files, and performs all syncs except those that are requested as background
+        syncs."""
         self.behind = Syncer("behind", self.files, self.health, wake, paced=True)
         """The thread for background syncs, and for closing removed files."""
         self.dirty: dict[FileName, OpenFile] = {}
@@ -74,7 +79,8 @@ class Disk:
         self.full: list[OpenFile] = []
         """Files in which an append has failed. Further appends to them fail until the next `flush`."""
         self.syncs: tuple[Syncs, Syncs] = ({}, {})
-        """The syncs that `flush` will submit: first those for `commit`, then those for `behind`."""
+        """The sync jobs that the next `flush` will submit, as a pair: the jobs for the commit thread (`commit`), and
+        the jobs for the background thread (`behind`)."""
         self.replaces: list[Job] = []
         self.owed = False
         """Whether `flush` has pending work other than writing appends."""
@@ -85,14 +91,16 @@ class Disk:
         self.waiting: dict[FileName, None] = {}
         """Files that wait for a descriptor, in the order in which they get one."""
         self.system_exhausted = False
-        """Whether the system denied a descriptor below our own limit: another attempt at once would fail too."""
+        """Whether the operating system refused to open a file although this process was below its own limit of
+        descriptors. An immediate retry would then fail too."""
         self.closing: dict[OpenFile, None] = {}
         """Files that are being synced in order to be closed."""
         self.lists: list[List] = []
         """The `List` effects that are postponed until all earlier effects are performed, because the listing must
         reflect those."""
         self.lent = 0
-        """The number of pins that are held for file slices in unsent responses."""
+        """The number of references (pins) that keep files open because unsent responses contain byte ranges of those
+        files."""
         self.acts: dict[type, Callable[[Any], None]] = {
             Append: self.append,
             Sync: self.sync,
@@ -166,7 +174,8 @@ class Disk:
             self.files.unpin(file)
 
     def truncate(self, effect: Truncate) -> None:
-        """Shorten a file. Unsent slices keep the old descriptor, which records the new end in `OpenFile.cut`."""
+        """Shorten a file. Unsent responses that contain ranges of the file keep its old descriptor. The new size is
+        recorded in that descriptor's `OpenFile.cut`, so that ranges beyond it are not sent."""
         if self._hold_or_fail(effect):
             return
         try:
@@ -239,8 +248,8 @@ class Disk:
     # Slices to send ----------------------------------------------------------------------------------------------
 
     def pin(self, name: FileName) -> OpenFile | None:
-        """Open a file for a slice that will be sent, or return None if it cannot be opened. It stays readable until
-        `unpin`, even after it was removed."""
+        """Open a file from which a response will send a byte range (a slice), or return None if it cannot be opened.
+        The file stays readable until `unpin`, even after it was removed."""
         if self.health.dead or name in self.replacing:
             return None
         try:
@@ -253,7 +262,8 @@ class Disk:
         return file
 
     def unpin(self, file: OpenFile) -> None:
-        """Release the file of a slice that was sent or discarded."""
+        """Release a file that `pin` kept open for a response, after that response's byte range was sent or
+        discarded."""
         self.lent -= 1
         self.files.unpin(file)
 
@@ -263,8 +273,9 @@ class Disk:
         return self.lent > self.files.limit // 2 or self.files.table.get(file.name) is not file
 
     def make_way(self, connections: int) -> bool:
-        """Reserve descriptors for this many connections, and some for the next ones. Returns False if there is no
-        descriptor for the last connection yet, because files must be closed first."""
+        """Lower the limit of open files, so that descriptors remain for `connections` connections and a few more.
+        Returns False if the open files do not yet leave enough descriptors for `connections`, so that some files must
+        be closed first."""
         spare = min(ARRIVALS, self.descriptors // ARRIVALS_PART)
         self.files.limit = max(1, self.descriptors - connections - spare)
         return self.files.open + connections <= self.descriptors
@@ -318,9 +329,9 @@ class Disk:
     # Details -----------------------------------------------------------------------------------------------------
 
     def _remove_marker(self) -> None:
-        """Remove the log's marker file after a disk failure, because data in the page cache may now be lost at any
-        time. The next process must not assume that the logs are complete just because the system is still running (see
-        `events.Started`)."""
+        """Remove the marker file that tells the next broker process that the operating system has not restarted, so
+        that unsynced writes are still in the page cache (see `events.Started`). After a disk failure such writes may be
+        lost at any time, so the next process must not assume that the logs are complete."""
         with contextlib.suppress(OSError):
             os.unlink(os.path.join(self.root, MARKER))
 
@@ -337,8 +348,9 @@ class Disk:
             self.replaces = []
 
     def _hold_or_fail(self, effect: Named) -> bool:
-        """Fail the effect if the directory is dead, or queue it if its file is on hold. Returns False if the effect can
-        be performed now."""
+        """Fail the effect if the data directory has had a disk failure, or postpone it if its file is being replaced,
+        is being closed or waits for a descriptor. Returns True in these cases, and False if the caller can perform the
+        effect now."""
         if self.health.dead:
             self.events.append(Failed(effect.then, "EIO"))
             return True
@@ -385,7 +397,7 @@ class Disk:
             self.behind.submit(jobs)
 
     def _write_pending(self, name: FileName) -> None:
-        """Write the appends that were requested for the file before."""
+        """Write the queued appends of the file now, if it has any, instead of waiting for `flush`."""
         if name in self.dirty:
             self._write(self.dirty.pop(name))
 
@@ -475,8 +487,8 @@ class Disk:
         self._release(job.name)
 
     def _closed(self, file: OpenFile) -> None:
-        """Finish the closing of a file. Effects that were requested for it meanwhile now wait for a descriptor, behind
-        the effects for which it was closed."""
+        """Finish closing a file that was closed to free its descriptor. If effects on the file were requested
+        meanwhile, it joins the end of the queue of files that wait for a descriptor."""
         del self.closing[file]
         if self.held[file.name]:
             self.waiting[file.name] = None
@@ -494,7 +506,8 @@ class Disk:
             self.events.append(Failed(effect.then, self._reason(error)))
 
     def _reason(self, error: OSError) -> str:
-        """Return the errno name of an error. Any error but a full disk also marks the directory as dead."""
+        """Return the errno name of an error, such as "EIO". Any error but a full disk also marks the data directory as
+        failed, so that all later effects on it fail."""
         if error.errno in (errno.ENOSPC, errno.EDQUOT):
             return "ENOSPC"
         self.health.fail()

@@ -36,21 +36,24 @@ if TYPE_CHECKING:
     from odradek.io.broker.objects.transfers import Transfers
 
 ROUNDS_PER_TURN = 8
-"""After this many rounds, a busy hub checks its timers, and lets other tasks run if they have waited for `TURN_MS`."""
+"""After this many rounds (iterations of the event loop) without a pause, the loop checks its timers. It then also
+yields to the other trio tasks, if they have waited for `TURN_MS`."""
 
 LINGER_MS = 3
-"""While requests follow one another within this time, the hub waits for the next one in its own poller. A wake-up
-through trio costs as much as a small request."""
+"""While requests follow one another within this time, the event loop blocks in its own poller for the next request,
+instead of yielding to trio. The reason is that a wake-up through trio costs as much as a small request."""
 
 TURN_MS = 5
-"""How long the hub may run or linger before it yields to the other trio tasks, which cannot run meanwhile."""
+"""How long the event loop (`Hub`) may work, or block in its own poller, before it yields to the other trio tasks, which
+cannot run meanwhile."""
 
 GATHERED_MAX = 64
 """Once this many frames have been read, they are delivered to the node before another connection is read."""
 
 LARGE_APPEND_BYTES = 256 << 10
-"""The value of `Limits.large_append_bytes` for a node that runs in a hub, which checks timers as soon as it has nothing
-to read."""
+"""After an append of at least this size, the node delays its next commit while more requests can be read
+(`Limits.large_append_bytes`). That needs a driver that wakes the node promptly, and the `Hub` does: it checks timers as
+soon as it has nothing to read."""
 
 SPACE_MEASURED_MS = 1_000
 """Maximum age of the node's information about free disk space when a request arrives."""
@@ -89,18 +92,20 @@ class Hub:
         self.on_ready = on_ready
         self.busy_poll_us = busy_poll_us
         self.rounds_per_turn = ROUNDS_PER_TURN
-        """The number of rounds between two opportunities for other tasks to run. A task that must run often lowers it
-        while it runs."""
+        """How many rounds (iterations of the event loop) a busy hub runs before it gives other trio tasks a chance to
+        run. A task that must run often lowers this number while it is active."""
         self.after_round: Callable[[Instant], None] | None = None
         """A hook that is called at the end of each round, with the instant at which the round began."""
         self.after_frames: Callable[[Instant, int], None] | None = None
-        """A hook that is called after a step that took frames, with the step's start and the number of frames."""
+        """A hook that is called after the node has processed an event with frames from the network. Its arguments are
+        the time at which the processing began, and the number of frames."""
         self.timed: Sized = ()
         """The requests whose durations are being measured. `after_frames` is called only if there are any after the
         step."""
         self.request_time: RequestTime | None = None
         self.on_note: dict[str, Callable[[dict[str, Any]], None]] = {}
-        """Hooks by the text of a note. Each is called with the fields of the note."""
+        """Maps the text of a note (a log message of the node) to a function that is called with the note's fields
+        whenever the node logs it."""
         self.bell = system.bell()
         self.ring = self.bell.ring
         """Wakes the hub.  Can be called from any thread."""
@@ -126,7 +131,8 @@ class Hub:
         the node."""
         self.gathered_count = 0
         self.taken: list[int] = []
-        """For each connection of the last `Offered` event, how many frames the node took."""
+        """The node's reply to the last `Offered` event, which offers it the frames of several connections at once: for
+        each of these connections, how many frames the node accepted."""
         self.acts: dict[type, Callable[[Any], None]] = {
             **self.disk.acts,
             **self.net.acts,
@@ -218,7 +224,8 @@ class Hub:
         return began + TURN_MS * MS if self.rounds_per_turn == ROUNDS_PER_TURN else 0
 
     def _round(self, ready: list[tuple[int, int]], *events: Event) -> None:
-        """Run one round: feed the events, serve the ready descriptors, and send the responses."""
+        """Run one iteration of the event loop: pass `events` to the node, serve the descriptors that the poller
+        reported as `ready`, and send the responses."""
         self.now = look()
         mono = self.now.mono
         for event in events:
@@ -303,7 +310,8 @@ class Hub:
         self.taken = effect.counts
 
     def _settle(self, mono: Instant) -> None:
-        """Feed completions and send responses until there are no more."""
+        """Flush the disk and the network, and pass the resulting completion events to the node. This is repeated until
+        the node causes no further work that can be done at once."""
         disk, net = self.disk, self.net
         while True:
             disk.flush()

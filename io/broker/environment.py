@@ -40,7 +40,8 @@ def variables(environment: Mapping[str, str]) -> dict[str, str]:
 
 
 def with_environment(properties: Mapping[str, str], environment: Mapping[str, str]) -> dict[str, str]:
-    """The properties of a file, overridden by the variables.  Raises `ConfigError`."""
+    """Return the `properties` of a config file, overridden by the settings in the `KAFKA_*` environment variables.
+    Raises `ConfigError`."""
     settings = {**properties, **variables(environment), **_stores(environment)}
     if advertised := settings.get("advertised.listeners"):
         settings.setdefault("listeners", re.sub(r"://[^,]*:", "://0.0.0.0:", advertised))
@@ -73,7 +74,8 @@ def client_login(mechanism: str, environment: Mapping[str, str]) -> str | None:
 
 
 def ignored_variables(environment: Mapping[str, str]) -> list[tuple[str, str]]:
-    """The variables for Java whose effect a user would miss, each with the reason."""
+    """Return the Java-specific variables that are set but have no effect here, and whose effect a user would miss: a
+    Java agent in KAFKA_OPTS, and a JMX port. Each item is the variable's name and an explanation."""
     ignored = []
     if "-javaagent:" in environment.get("KAFKA_OPTS", ""):
         ignored.append(("KAFKA_OPTS", "no Java agent is loaded; http.listener serves the metrics"))

@@ -27,8 +27,9 @@ IDLE_LOOK = 32
 """How many of the least recently used files are examined when looking for one that can be closed at once."""
 
 Pending = list[tuple[list[Buffer], object, bool]]
-"""The appends that wait to be written, each as its chunks, its token and whether it is cumulative. Consecutive
-cumulative appends are merged."""
+"""The appends to one file that wait to be written. Each is a tuple of its buffers, the token that its completion event
+will carry, and whether it is cumulative. Consecutive cumulative appends are merged, because the completion of the last
+one counts for all."""
 
 
 class OpenFile:
@@ -47,14 +48,16 @@ class OpenFile:
         self.fd = fd
         self.size = self.given = size
         self.pins = 1
-        """The number of users, including the table. The descriptor is closed when the last one unpins it."""
+        """The number of references that keep this file open, including that of the table of open files. The descriptor
+        is closed when the last reference is released (`Files.unpin`)."""
         self.written = 1
-        """A count of changes. It starts at 1, because an earlier process may have ended between a write and its
-        sync."""
+        """A counter of the changes to the file; the file needs a sync while it is above `synced`. It starts at 1 rather
+        than 0, because an earlier process may have ended between a write and its sync."""
         self.synced = 0
         """The value of `written` up to which changes are known to be durable."""
         self.cut = NEVER_CUT
-        """The size to which the file was truncated while it was pinned. Slices beyond it must not be sent."""
+        """The size to which the file was truncated while unsent responses still referred to it. Byte ranges beyond this
+        size must not be sent."""
         self.full = False
         """Whether an append has just failed, so that the appends after it must fail too."""
         self.pending: Pending = []
@@ -72,8 +75,8 @@ class OpenFile:
 
     @property
     def closable(self) -> bool:
-        """Whether the file can be closed without losing a write error: the kernel reports an error once, to an open
-        descriptor."""
+        """Whether this process has no unsynced writes to the file, so that it can be closed without a sync. Closing it
+        earlier could hide a write error, because the kernel reports such an error only once, to an open descriptor."""
         return self.synced >= self.written or self.written == 1
 
 
@@ -92,7 +95,8 @@ class Files:
         """The number of open descriptors, including those of files that left the table and are still in use."""
         self.table: dict[FileName, OpenFile] = {}
         self.changed: dict[str, int] = {}
-        """For each directory, a count of the changes to its entries. A directory that is missing here counts 1."""
+        """For each directory, a counter of the changes to its entries, which is compared with `synced`. A directory
+        that is missing here counts as changed once, so that it gets a first sync."""
         self.synced: dict[str, int] = {}
         """For each directory, the count in `changed` up to which its entries are durable."""
 
@@ -308,14 +312,15 @@ class Files:
 
 
 NODES = "nodes"
-"""The directory with the data of the other nodes of this machine (see `supervisor/`)."""
+"""The subdirectory of the first node's data directory in which `odradek cluster serve` keeps the data of the other
+nodes on the same host (see `supervisor/`)."""
 
 LOST_AND_FOUND = "lost+found"
 """The root of a new ext4 file system has this directory, which only root may read."""
 
 DRIVERS_OWN = frozenset({"meta.properties", NODES, LOST_AND_FOUND})
-"""The names in the root of the data directory that belong to the driver, and that the node neither sees nor uses.
-Hidden names belong to the driver too."""
+"""The names in the root of the data directory that the I/O layer (the driver) reserves for itself. The node's state
+machine neither sees nor uses them. Hidden names are reserved too."""
 
 
 def temporary(base_name: str) -> str:

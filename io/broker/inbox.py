@@ -24,10 +24,9 @@ copied as it grows."""
 
 READS_MAX = 7
 FEW_FRAMES = 8
-"""If a read fills the shared buffer but yields fewer frames than this, the socket is read again at once.
-
-In this way the requests that a producer has in flight are handled in one round, with one write for each file.
-"""
+"""If a read fills the receive buffer but yields fewer frames than this, the socket is read again at once. The large
+requests that a producer has in flight are then handled in one iteration of the event loop, with one write for each
+file."""
 
 GROWTH = 4
 LENGTH_BYTES = 4
@@ -78,7 +77,7 @@ class Receiver:
         self.first = limits.partial_bytes_first
         """Up to this many received bytes, an unfinished frame needs no buffer of its own."""
         self.total = limits.partial_bytes_total
-        """The budget for `partial_bytes`."""
+        """The limit on `partial_bytes`, the total memory in the buffers of partly received frames."""
         self.partial_bytes = 0
         """The total size of the buffers of unfinished frames."""
         self.growing: dict[Inbox, None] = {}
@@ -145,7 +144,8 @@ class Receiver:
         inbox.started = 0
 
     def hand_over(self, inbox: Inbox, to: "Receiver") -> None:
-        """Move the accounting of an unfinished frame to the receiver that reads the connection from now on."""
+        """Move the memory of a partly received frame from this receiver's budget to that of the receiver `to`, which
+        reads the connection from now on."""
         if inbox.body is not None:
             self.partial_bytes -= len(inbox.body)
             to.partial_bytes += len(inbox.body)

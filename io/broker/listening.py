@@ -17,7 +17,8 @@ BACKLOG = 1024
 
 
 class Entrance(NamedTuple):
-    """An `Entrance` is the name of a listener, with the receiver that reads its connections until they authenticate."""
+    """An `Entrance` says how a listener treats new connections: it has the listener's name, and the `Receiver` that
+    reads the frames of a connection until its client has authenticated."""
 
     listener: str
     receiver: Receiver

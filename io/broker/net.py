@@ -95,7 +95,8 @@ class Connection:
         self.peer = peer
         self.receiver = receiver
         self.full = full
-        """While more bytes than this wait to be sent, the connection is not read."""
+        """The limit on unsent response bytes: while the outbox holds more than this, no further requests are read from
+        the connection."""
         self.inbox = Inbox()
         self.outbox = Outbox()
         self.backlog: deque[memoryview] = deque()
@@ -105,7 +106,8 @@ class Connection:
         self.paused = False
         self.closing = False
         self.counted = 0
-        """The bytes of the outbox that are included in `Network.memory`."""
+        """How many bytes of this connection's send queue are currently included in `Network.memory`, the total over all
+        connections."""
         self.stuck = 0
         """Since when the peer has accepted no bytes; 0 while it reads its responses."""
         self.armed = 0
@@ -122,11 +124,12 @@ class Network:
     otherwise two nodes, each with much to send, would wait for each other.
     """
 
-    def __init__(self, limits: Limits, shelf: Shelf, tell: Callable[..., None], ring: Callable[[], None]) -> None:
+    def __init__(self, limits: Limits, shelf: Shelf, log: Callable[..., None], ring: Callable[[], None]) -> None:
         self.limits = limits
         self.shelf = shelf
-        """The disk, which provides the file slices of responses and shares its descriptors with connections."""
-        self.tell = tell
+        """The node's disk, as far as the network needs it: it keeps open the files from which responses send byte
+        ranges, and frees descriptors for new connections."""
+        self.tell = log
         self.poller = system.poller()
         self.receiver = Receiver(limits)
         self.answers = Receiver(attrs.evolve(limits, frame_bytes_max=limits.answer_bytes_max), ANSWER_BYTES_MIN)
@@ -149,7 +152,8 @@ class Network:
         self.starving: dict[Connection, None] = {}
         """Connections that are not read because the memory budget for unfinished frames is used up."""
         self.resumed: dict[Connection, None] = {}
-        """Connections with a backlog or with decrypted bytes, which the hub can now feed to the node."""
+        """The connections that can be served again, and that have input which no poller will report: frames that were
+        read earlier, or bytes that TLS has already decrypted. The event loop feeds that input to the node."""
         self.due: list[tuple[Instant, int]] = []
         """A heap of (deadline, connection id). An entry that differs from `Connection.armed` is stale."""
         self.last_id = 0
@@ -166,7 +170,8 @@ class Network:
     # Listening ---------------------------------------------------------------------------------------------------
 
     def accept(self, listener: socket.socket, now: Instant) -> None:
-        """Accept waiting clients, a limited number at a time; beyond the bounds, connections are closed at once."""
+        """Accept waiting clients, at most `limits.accepts_per_round` in one call. A connection that exceeds the limits
+        on the number of connections is closed at once."""
         limits = self.limits
         name, receiver = self.entrances.get(listener.getsockname()[1], ("", self.receiver))
         for _ in range(limits.accepts_per_round):
@@ -330,7 +335,8 @@ class Network:
             self.touched[conn] = None
 
     def resume(self, effect: Resume) -> None:
-        """Read the connection again; frames that were read before the pause come first, through `resumed`."""
+        """Start reading a paused connection again. Frames that were read before the pause are delivered to the node
+        first; for that, the connection is added to `resumed`."""
         conn = self.by_id.get(effect.conn)
         if conn is not None and conn.paused:
             conn.paused = False

@@ -31,11 +31,13 @@ class Notes:
         """The levels that are written."""
         self.line = _json_line if form == "json" else _text_line
         self.counts: dict[str, int] = {}
-        """The number of notes with each text, written or not. Texts are constants of the code, so this is bounded."""
+        """How often each log message has occurred, by its text, including those below the log level. The texts are
+        constants in the code, so the size of this dict is bounded."""
         self._error_log: int | None = None
         """The descriptor of the file that gets a copy of each ERROR line."""
         self._source = ""
-        """Which of the processes that share the error log this is, such as "node 1"."""
+        """The name of this process in the error log, such as "node 1". It is needed because several processes share
+        that file."""
 
     def open_error_log(self, source: str) -> None:
         """If ODRADEK_ERROR_LOG names a file, append each later ERROR line to it too, as JSON.  Raises `Failed`.

@@ -47,7 +47,8 @@ class NotRead(Lost):
 
 
 class Shelf(Protocol):
-    """A `Shelf` is the part of `Disk` that the network uses: it pins the files of slices, and shares descriptors."""
+    """A `Shelf` is the interface of `Disk` that the network uses. It keeps files open while responses send byte ranges
+    from them, and frees descriptors for new connections."""
 
     def pin(self, name: FileName) -> OpenFile | None: ...
     def unpin(self, file: OpenFile) -> None: ...
@@ -77,7 +78,8 @@ class Outbox:
         self.slices = 0
         """The number of file slices in the queue."""
         self.lost = False
-        """Whether the file of a slice could not be pinned. `flush` raises `Lost` when the queue is empty."""
+        """Whether a queued response refers to a file that could not be opened. `flush` then sends what was queued
+        before that point, and raises `Lost`."""
 
     def put(self, chunks: Chunks, disk: Shelf) -> None:
         """Queue one response.  Buffers are kept, not copied."""
@@ -162,7 +164,8 @@ class Outbox:
         return sent
 
     def _send_gathered(self, sock: Stream, disk: Shelf) -> int:
-        """Send the first buffers, and small slices among them, in one call."""
+        """Send the buffers at the front of the queue in one system call. Small file slices between them are read into
+        memory and sent in the same call."""
         buffers: list[Buffer] = []
         total = 0
         queue = self.queue

@@ -8,6 +8,6 @@ from odradek.core.types import VERSION
 
 
 def ready_line(bootstrap_servers: str, cluster_id: str, **urls: str) -> str:
-    """The ready line as one JSON object, without a line end."""
+    """Format the line that a broker prints when it is ready to serve, as one JSON object without a line end."""
     fields = {"event": "ready", "bootstrap_servers": bootstrap_servers, "cluster_id": cluster_id}
     return json.dumps({**fields, **urls, "pid": os.getpid(), "version": VERSION})

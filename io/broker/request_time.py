@@ -21,7 +21,8 @@ class RequestTime:
         self.by_conn: dict[ConnId, int] = {}
         """For each connection, the nanoseconds that its requests took since the last report."""
         self.busy = 0
-        """The nanoseconds of all rounds that served a connection, since the last report."""
+        """The total duration, in nanoseconds, of the event loop's iterations that served a connection since the last
+        report to the node."""
         self.mark: Instant = 0
         """When the hub last finished serving a connection."""
         self.report_at: Instant = 0
@@ -32,7 +33,8 @@ class RequestTime:
         self.by_conn[conn] = self.by_conn.get(conn, 0) + self.mark - since
 
     def round_ended(self, began: Instant) -> list[Spent]:
-        """Count the round that started at `began`. If a report is due, returns a `Spent` event for each connection."""
+        """Add the duration of the event loop's iteration that started at `began` to the busy time. If a report to the
+        node is due, returns a `Spent` event with the working time of each connection."""
         if self.mark >= began:
             self.busy += monotonic_ns() - began
         if began < self.report_at:

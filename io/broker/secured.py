@@ -40,7 +40,8 @@ if TYPE_CHECKING:
 
 LOOK_S = 1.0
 DOWNLOAD_S_MIN = 10.0
-"""The time between two downloads of keys, however many tokens name unknown keys."""
+"""The minimum time between two downloads of an OAuth issuer's signing keys. It holds even if many tokens name keys that
+this node does not know."""
 
 UNVERIFIED_NOTES = {
     "issuer": "INSECURE: the issuer of tokens is not checked, so every tenant of the identity provider can log in",
@@ -103,8 +104,8 @@ class OwnToken:
 
 
 class Secured:
-    """`Secured` holds all sources of a node. The constructor reads each for the first time, and raises
-    `ConfigError`."""
+    """`Secured` holds the sources from which a node reloads its TLS certificates, OAuth signing keys and own tokens.
+    The constructor reads each source for the first time, and raises `ConfigError` if that fails."""
 
     def __init__(self, config: BrokerConfig, log: Callable[..., None]) -> None:
         self._config = config

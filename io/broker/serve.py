@@ -96,7 +96,8 @@ class OneLine(argparse.ArgumentParser):
 
 
 class _AddUsers(argparse.Action):
-    """Joins the values of a repeated `--add-scram` into one text.  They replace the value of the variable."""
+    """An argparse action that joins the values of a repeated `--add-scram` into one text. The first value replaces the
+    option's default, which comes from its environment variable."""
 
     def __call__(self, parser: object, namespace: argparse.Namespace, value: Any, option: str | None = None) -> None:
         earlier = namespace.add_scram
@@ -243,8 +244,8 @@ def serve(args: argparse.Namespace, create: Callable[[str, bool], None] | None =
 def _create_declared(
     args: argparse.Namespace, create: Callable[[str, bool], None], brokers: str, alone: bool, notes: Notes
 ) -> None:
-    """Create the declared topics. Without `--init` a failure is only a warning, as in the images that read
-    KAFKA_CREATE_TOPICS."""
+    """Create the topics that `--init` or KAFKA_CREATE_TOPICS declares. Without `--init` a failure is only a warning, as
+    in the Docker images that read that variable."""
     try:
         create(brokers, not alone)
     except Failed as error:
@@ -271,9 +272,9 @@ def _cluster_id() -> str | None:
 
 
 def _format(claim: DataDir, config: BrokerConfig, cluster_id: str | None, users: str | None) -> None:
-    """Format the data directory if it is new; otherwise check its cluster id. A single node creates its own id. A node
-    of a cluster needs the common id, or each would begin a cluster of its own. `cluster_id` is enough for that, unless
-    the first voters must be named."""
+    """Format the data directory if it is new; otherwise check its cluster id. A single node can create its own id. A
+    node of a cluster must be given `cluster_id`, or each node would begin a cluster of its own. If the initial voters
+    must be named too, this raises `CannotStart`, and the user must run `odradek format`."""
     if claim.identity is not None:
         if cluster_id not in (None, stored_id := claim.identity.cluster_id):
             raise CannotStart(f"{claim.path} belongs to the cluster {stored_id}: set CLUSTER_ID to that")
@@ -332,7 +333,8 @@ class _NodeRunner:
         self.description = (
             f"{description}, data in {claim.path}, durability {config.durability}, cluster id {cluster_id}"
         )
-        """The description of the node in the ready line."""
+        """The text that describes the node, with its data directory, durability and cluster id, in the line that is
+        printed when it is ready."""
         self.orphaned = False
         """Whether the process that owned this one has ended, so that this process must remove the data."""
         self.json = ""
@@ -351,7 +353,7 @@ class _NodeRunner:
         node = Node(config, limits, Random(os.urandom(32)), claim.identity, os.urandom(32))
         self.hub = Hub(node, claim.path, limits, tell=notes.tell, on_ready=self._ready, busy_poll_us=busy_poll_us)
         self.tasks: list[Callable[[], Awaitable[None]]] = []
-        """The tasks that run beside the hub."""
+        """The background tasks that run in trio beside the node's event loop."""
         self.report: Callable[[], None] = lambda: None
         """Reports the state of the node to its service manager."""
         if http is not None:

@@ -21,7 +21,8 @@ from odradek.io.base.system import system
 from odradek.io.broker.files import Files, OpenFile, temporary
 
 SYNCS_IN_TURN = 4
-"""Up to this many files of a group are synced one after the other; more are synced in parallel."""
+"""If the jobs that the thread takes together name at most this many files, the files are synced one after the other.
+More files are synced in parallel."""
 
 SYNCS_AT_ONCE = 8
 """The number of parallel syncs. The file system then commits its own journal once for several files."""
@@ -34,7 +35,8 @@ for the lock of the file.
 """
 
 PASSES = 3
-"""How often the files are written back in pieces, since they grow meanwhile. The sync writes what is left."""
+"""The number of passes in which files are written to the disk piece by piece before a background sync. There are
+several passes because the files grow meanwhile. The sync itself writes what is left."""
 
 Directories = tuple[tuple[str, int], ...]
 
@@ -77,7 +79,8 @@ class Health:
         self.dead = False
         """Whether a write or a sync has failed. It never returns to False."""
         self.disown = disown
-        """A callback that runs at once on a failure, whatever else the disk still does."""
+        """A callback that removes the marker file by which the next broker process would trust unsynced data. It runs
+        at once on a disk failure, without waiting for other disk work."""
 
     def fail(self) -> None:
         """Record that a write or a sync failed."""
@@ -282,7 +285,7 @@ class Syncer:
         os.rename(temporary_name, base_name, src_dir_fd=directory, dst_dir_fd=directory)
 
     def _close(self, file: OpenFile) -> None:
-        """Close the descriptor of a removed file, which frees its blocks. The job holds the last pin. The count of open
-        files is left unchanged, because only the hub changes it."""
+        """Close the descriptor of a removed file, which frees its blocks. No other reference to the file remains. The
+        count of open files is left unchanged here, because only the event loop's thread may change it."""
         os.close(file.fd)
         file.fd = -1

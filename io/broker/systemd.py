@@ -20,16 +20,16 @@ REPORT_S_MIN = 0.01
 
 RECOVERY_STAGES = (Stage.NEW, Stage.OPENING, Stage.LOADING, Stage.RECOVERING)
 RECOVERY_US = 300_000_000
-"""The time by which each report during recovery extends systemd's start timeout. No report is sent while the hub reads
-logs."""
+"""The time, in microseconds, by which each notification during log recovery extends systemd's start timeout. It is long
+because no notification can be sent while the event loop is busy reading logs."""
 
 
 class Systemd:
     """`Systemd` sends notifications to the `NOTIFY_SOCKET` of `environment`. `tell(text, **fields)` logs a note."""
 
-    def __init__(self, node: Node, environment: Mapping[str, str], tell: Callable[..., None]) -> None:
+    def __init__(self, node: Node, environment: Mapping[str, str], log: Callable[..., None]) -> None:
         self.node = node
-        self.tell = tell
+        self.tell = log
         self.address = re.sub("^@", "\0", environment["NOTIFY_SOCKET"])
         self.watchdog_s = _watchdog_s(environment)
         self._reported: list[str] = []

@@ -109,7 +109,8 @@ def _members(replicas: Iterable[Replica]) -> str:
 
 
 def _member(replica: Replica) -> dict[str, object]:
-    """A replica in the format of Kafka's tool, which includes the endpoints only if they are known."""
+    """Return the JSON object that `kafka-metadata-quorum` prints for a voter or an observer. It includes the endpoints
+    only if they are known."""
     fields: dict[str, object] = {"id": replica.id, "directoryId": _directory(replica)}
     return {**fields, "endpoints": replica.endpoints} if replica.endpoints else fields
 

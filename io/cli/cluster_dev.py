@@ -75,7 +75,8 @@ def dev(argv: list[str]) -> int:
 
 
 def node_control(cluster: Cluster) -> NodeControl | None:
-    """Open the control socket. If that fails, warn and return None: the cluster is useful without the socket too."""
+    """Open the Unix socket on which the running cluster receives commands such as `odradek cluster dev restart 2`. If
+    that fails, warn and return None, because the cluster is still useful without the socket."""
     try:
         return NodeControl(cluster)
     except OSError as error:

@@ -54,7 +54,7 @@ NEED_UNIX = (
     *(["serve"], ["dev"], ["run"], ["format"], ["log"], ["compile"]),
     *(["cluster", "dev"], ["cluster", "serve"], ["cluster", "add-controller"]),
 )
-"""The commands that run a node or use its data directory."""
+"""The commands that work only on Unix, because they run a node or use its data directory."""
 
 
 def main(argv: list[str] | None = None) -> int:

@@ -55,7 +55,7 @@ EXAMPLES = (
 
 
 class Order(NamedTuple):
-    """An order holds the parsed command line: what to read, and how to print it."""
+    """An `Order` holds the parsed command line of `odradek consume`: what to read, and how to print it."""
 
     topics: tuple[str, ...]
     begin: Moment
@@ -71,7 +71,7 @@ class Order(NamedTuple):
 
 
 class Output:
-    """The output prints records, up to the requested number."""
+    """An `Output` prints records to standard output, until it has printed the number that the command line requests."""
 
     def __init__(self, order: Order, quiet: bool = False) -> None:
         self._show = order.show
@@ -79,7 +79,8 @@ class Output:
         """How many more records may be printed."""
         self._progress = Progress("consumed", quiet=quiet or sys.stdout.isatty())
         self.done: dict[TopicPartition, int] = {}
-        """For each partition, the offset after the records that were passed to the operating system."""
+        """For each partition, the offset after the last record that was written to standard output and flushed. Only
+        these offsets may be committed."""
 
     @property
     def is_full(self) -> bool:
@@ -103,7 +104,8 @@ class Output:
                 self.done[partition] = taken[-1].offset + 1
 
     def _printed(self, partition: TopicPartition, records: Sequence[Record]) -> bytes:
-        """The text of the records. If one of them ends the command, those before it are printed first."""
+        """Return the formatted output for the records. If formatting one of them raises `Failed`, the records before it
+        are printed before the error is passed on."""
         if isinstance(self._show, ValueLines):
             return printed(self._show, partition, records)
         lines: list[bytes] = []
@@ -194,19 +196,19 @@ def places_of(connected: Client, order: Order) -> list[TopicPartition]:
     return requested
 
 
-def positions_of(connected: Client, order: Order, places: Sequence[TopicPartition]) -> dict[TopicPartition, int]:
+def positions_of(connected: Client, order: Order, partitions: Sequence[TopicPartition]) -> dict[TopicPartition, int]:
     """Return the offset at which to begin reading in each partition."""
     begin = order.begin
     if begin.kind == AT:
-        return dict.fromkeys(places, begin.number)
+        return dict.fromkeys(partitions, begin.number)
     if begin.kind == TIME:
-        offsets = offsets_at(connected, dict.fromkeys(places, begin.number))
+        offsets = offsets_at(connected, dict.fromkeys(partitions, begin.number))
         late = [partition for partition, offset in offsets.items() if offset < 0]
         return {**offsets, **offsets_at(connected, dict.fromkeys(late, LATEST), committed=order.committed)}
-    first = offsets_at(connected, dict.fromkeys(places, EARLIEST)) if begin.kind != END else {}
-    ends = dict.fromkeys(places, LATEST)
+    first = offsets_at(connected, dict.fromkeys(partitions, EARLIEST)) if begin.kind != END else {}
+    ends = dict.fromkeys(partitions, LATEST)
     last = offsets_at(connected, ends, committed=order.committed) if begin.kind != START else {}
-    return {partition: resolved(begin, first.get(partition, 0), last.get(partition, 0)) for partition in places}
+    return {partition: resolved(begin, first.get(partition, 0), last.get(partition, 0)) for partition in partitions}
 
 
 def _order(chosen: argparse.Namespace) -> Order:

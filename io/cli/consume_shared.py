@@ -27,8 +27,8 @@ written."""
 
 
 def set_beginning(connected: Client, group: str, topics: tuple[str, ...], begin: Moment | None) -> None:
-    """Set the group's `share.auto.offset.reset` according to `begin`. Without `begin`, warn if the default makes the
-    group skip existing records."""
+    """Set the share group's `share.auto.offset.reset` to earliest or latest, according to the requested start position
+    `begin`. Without `begin`, warn if the default makes the group skip existing records."""
     metadata = connected.topics(topics)
     if begin is not None:
         wanted = "earliest" if begin.kind == START else "latest"

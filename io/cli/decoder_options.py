@@ -31,7 +31,8 @@ def format_name(choices: tuple[str, ...] = DECODERS) -> Callable[[str], str]:
 
 
 def decoder_options(parser: Parser, default: str) -> None:
-    """Add `--key-decoder`, `--value-decoder` and `--strict`. `default` is for their help; their own default is None."""
+    """Add the options `--key-decoder`, `--value-decoder` and `--strict`. The argument `default` appears only in the
+    help text: a decoder option that is not given has the value None."""
     for part in ("key", "value"):
         text = f"how {part}s are read, see below ({default})"
         parser.add_argument(f"--{part}-decoder", type=format_name(), metavar="NAME", help=text)

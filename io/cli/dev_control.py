@@ -106,7 +106,8 @@ class NodeControl:
         return done
 
     def _start(self, nodes: list[Broker]) -> None:
-        """Launch the nodes, and wait for them only if a majority runs: without one, no node can become ready."""
+        """Start the processes of these nodes. Wait until they are ready only if a majority of the cluster's nodes is
+        running, because no node can become ready without a majority."""
         for node in nodes:
             node.launch()
         if 2 * sum(node.pid is not None for node in self._nodes.values()) > len(self._nodes):

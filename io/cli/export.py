@@ -32,7 +32,8 @@ def main(argv: list[str]) -> int:
 
 
 def export(argv: list[str]) -> int:
-    """`export TOPIC DIR` and `export TOPIC --iceberg NAMESPACE.TABLE`."""
+    """Run `odradek export TOPIC DIR`, which writes Parquet files, or `odradek export TOPIC --iceberg NAMESPACE.TABLE`,
+    which writes to an Iceberg table."""
     parser = Parser(
         "odradek export",
         "Write a topic into Parquet files or an Iceberg table, each record once.  A later run continues.",
@@ -99,7 +100,8 @@ def _into_iceberg(chosen: argparse.Namespace) -> None:
 
 
 def _table_name(text: str) -> str:
-    """A type for argparse. A namespace may have several levels."""
+    """Validate the name of an Iceberg table, NAMESPACE.TABLE, as an argparse type. The namespace may have several
+    levels, separated by dots."""
     if "." not in text or not all(text.split(".")) or "/" in text:
         raise argparse.ArgumentTypeError(f"{text!r} is not NAMESPACE.TABLE, as in shop.orders")
     return text

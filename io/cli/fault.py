@@ -54,7 +54,7 @@ def adding(argv: list[str]) -> int:
 
 
 def listing(argv: list[str]) -> int:
-    """Run `odradek fault list`, which shows the faults of each node with their hits."""
+    """Run `odradek fault list`, which shows the injected faults of each node, and how often each has taken effect."""
     parser = Parser(f"{PROG} list", "Show the faults of each node.", "examples:\n  odradek fault list -o json")
     args, faults = _parsed(parser, argv)
     head = " ".join(("id", "broker", *Fault._fields, "hits")).upper().replace("_", "-")

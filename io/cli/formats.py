@@ -139,47 +139,48 @@ def printer(text: str, null: bytes = b"") -> Printer:
     if parts == (Field("v", ""), b"\n"):
         return ValueLines(null)
     makers = [_maker(part, null) for part in parts]
-    return lambda place, record: b"".join([make(place, record) for make in makers])
+    return lambda partition, record: b"".join([make(partition, record) for make in makers])
 
 
 class ValueLines:
-    """The printer of the default format."""
+    """The printer for the default output format: it returns a record's value followed by a newline, or `null` for a
+    null value."""
 
     def __init__(self, null: bytes) -> None:
         self.null = null
 
-    def __call__(self, place: TopicPartition, record: Record) -> bytes:
+    def __call__(self, partition: TopicPartition, record: Record) -> bytes:
         return (self.null if record.value is None else record.value) + b"\n"
 
 
-def printed(show: Printer, place: TopicPartition, records: Sequence[Record]) -> bytes:
+def printed(show: Printer, partition: TopicPartition, records: Sequence[Record]) -> bytes:
     """Return the output of the printer `show` for all of the records, concatenated."""
     if isinstance(show, ValueLines) and isinstance(records, RecordColumns):
         null = show.null
         return b"\n".join([null if value is None else value for value in records.values] + [b""])
-    return b"".join([show(place, record) for record in records])
+    return b"".join([show(partition, record) for record in records])
 
 
 def _maker(part: Part, null: bytes) -> Printer:
     if isinstance(part, bytes):
-        return lambda place, record: part
+        return lambda partition, record: part
     encode = SPELLINGS[part.encoding]
 
     def blob(data: bytes | None) -> bytes:
         return null if data is None else encode(data)
 
     makers: dict[str, Printer] = {
-        "t": lambda place, record: place.topic.encode(),
-        "p": lambda place, record: b"%d" % place.partition,
-        "o": lambda place, record: b"%d" % record.offset,
-        "T": lambda place, record: b"%d" % record.timestamp,
-        "k": lambda place, record: blob(record.key),
-        "v": lambda place, record: blob(record.value),
-        "h": lambda place, record: b",".join([k + b"=" + (null if v is None else v) for k, v in record.headers]),
-        "K": lambda place, record: b"%d" % _size(record.key),
-        "V": lambda place, record: b"%d" % _size(record.value),
-        "H": lambda place, record: b"%d" % len(record.headers),
-        "D": lambda place, record: b"%d" % getattr(record, "deliveries", 1),
+        "t": lambda partition, record: partition.topic.encode(),
+        "p": lambda partition, record: b"%d" % partition.partition,
+        "o": lambda partition, record: b"%d" % record.offset,
+        "T": lambda partition, record: b"%d" % record.timestamp,
+        "k": lambda partition, record: blob(record.key),
+        "v": lambda partition, record: blob(record.value),
+        "h": lambda partition, record: b",".join([k + b"=" + (null if v is None else v) for k, v in record.headers]),
+        "K": lambda partition, record: b"%d" % _size(record.key),
+        "V": lambda partition, record: b"%d" % _size(record.value),
+        "H": lambda partition, record: b"%d" % len(record.headers),
+        "D": lambda partition, record: b"%d" % getattr(record, "deliveries", 1),
     }
     return makers[part.letter]
 

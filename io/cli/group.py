@@ -61,14 +61,15 @@ def main(argv: list[str]) -> int:
 
 
 def reset(argv: list[str]) -> int:
-    """Run `odradek group reset-offsets`, whose module is imported only now."""
+    """Run `odradek group reset-offsets`. Its module is imported only at this call, so that the other verbs start
+    faster."""
     from odradek.io.cli.reset import reset_offsets  # noqa: PLC0415 - start-up time
 
     return reset_offsets(argv)
 
 
 def explain(argv: list[str]) -> int:
-    """Run `odradek group explain`, whose module is imported only now."""
+    """Run `odradek group explain`. Its module is imported only at this call, so that the other verbs start faster."""
     from odradek.io.cli import group_explain  # noqa: PLC0415 - start-up time
 
     return group_explain.explain(argv)
@@ -192,8 +193,8 @@ def _describe_offsets(args: argparse.Namespace, connected: Client, state: GroupS
 
 
 def _share_rows(lag: ConsumerLag, positions: Mapping[TopicPartition, Position]) -> list[Row]:
-    """Build the lag rows of a share group, with the start offset and the number of members of each partition. Several
-    members may have a partition; the usual columns name one of them."""
+    """Build the lag table's rows for a share group. Each row gets two more columns: the partition's start offset, and
+    the number of members that it is assigned to. If there are several, the member columns show only one of them."""
     members = Counter(partition for member in lag.group.members for partition in member.assigned or ())
     more: list[Row] = [(positions[at].offset if at in positions else None, members[at]) for at in lag.partitions]
     return [(*row, *rest) for row, rest in zip_longest(lag_rows(lag), more, fillvalue=(None, None))]

@@ -33,8 +33,8 @@ FEATURES = {
     "share.version": (28, 31),
     "streams.version": (29,),
 }
-"""Maps each feature to one `metadata.version` for each of its levels, starting at level 1. From that version on, a new
-Kafka cluster has the level."""
+"""Maps each feature to a tuple with one `metadata.version` level for each of its own levels 1, 2, and so on. A new
+Kafka cluster has a feature level by default if its `metadata.version` is at least that entry."""
 
 NEEDS = {("eligible.leader.replicas.version", 1): 23}
 """The `metadata.version` that a level of a feature needs."""

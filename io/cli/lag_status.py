@@ -62,7 +62,8 @@ def _unread(report: Report, name: str) -> dict[TopicPartition, int | None]:
 
 
 def rebalancing(client: Client, report: Report) -> dict[str, str]:
-    """Return a warning for each group that keeps rebalancing. Groups with members are looked at first."""
+    """Return a warning for each group that keeps rebalancing, by group name. The number of groups that are examined and
+    the time for it are limited, so groups with members are examined first."""
     return RebalanceWatch(groups_per_poll=1000, seconds_per_poll=5.0).poll(client, report.reading.groups)
 
 

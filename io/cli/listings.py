@@ -53,9 +53,10 @@ def show_errors(errors: Iterable[object]) -> int:
 
 
 def show_gaps(what: str, errors: Iterable[ClientError]) -> int:
-    """Print the errors of optional columns, and return the exit code, as `show_errors` does.
+    """Print the errors that occurred while reading optional columns of a table, which `what` names. Returns the exit
+    code, which is 1 if there was an error.
 
-    If the user lacks a right, or the broker lacks an API, that is only a warning.
+    If the user lacks a permission, or the broker lacks an API, that is only a warning.
     """
     errors = list(errors)
     excused = [error for error in errors if is_denied(error) or isinstance(error, Unsupported)]

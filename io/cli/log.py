@@ -34,7 +34,7 @@ from odradek.io.tools.offline.verify import verify as verified
 PROG = "odradek log"
 OFFSET_MAX = 2**63 - 1
 WORD = re.compile(r"(?!(null|true|false)$)[\w./-]+")
-"""Text that needs no quotes."""
+"""Matches the values that `odradek log` can print without quotes."""
 
 BUFFER_BYTES = 64 * 1024
 
@@ -103,7 +103,8 @@ def verify(argv: list[str]) -> int:
 
 
 def repair(argv: list[str]) -> int:
-    """Run `odradek log repair`, which gives up damaged records so that the rest of their partitions can be served."""
+    """Run `odradek log repair`, which discards the damaged records of a stopped node, so that the remaining records of
+    their partitions can be served again."""
     parser = Parser(
         f"{PROG} repair",
         "Give up the damaged records of partitions that have no other copy, so that the rest is served again.  All "

@@ -34,7 +34,7 @@ def main(argv: list[str]) -> int:
 
 
 def run_mirror(argv: list[str]) -> int:
-    """Run `odradek mirror run`, whose module is imported only now."""
+    """Run `odradek mirror run`. Its module is imported only at this call, so that the other verbs start faster."""
     from odradek.io.cli import mirror_run  # noqa: PLC0415 - start-up time
 
     return mirror_run.run_mirror(argv)
@@ -81,11 +81,11 @@ def status(argv: list[str]) -> int:
 def _wait_until_caught_up(
     target: Client, args: argparse.Namespace
 ) -> tuple[list[states.Standing], list[states.Standing], dict[str, str]]:
-    """Poll the mirror's status until it has caught up, or `--wait` is over. Returns all partitions, those that have not
-    caught up, and the reasons why topics cannot be created.
+    """Poll the mirror's status until it has caught up, or `--wait` is over. Returns the status of all partitions, the
+    status of those that have not caught up, and for each topic that cannot be created the reason.
 
-    Under load some partition is always behind, so it is enough that all reach, within `NEAR_S`, the ends that the
-    source had.
+    Under load some partition is always behind the source. So the source's end offsets are noted anew every `NEAR_S`
+    seconds, and the mirror counts as caught up once every partition has reached the noted offset.
     """
     choice = options.topics_of(args)
     by, since = monotonic() + (args.wait or 0), monotonic()

@@ -25,7 +25,8 @@ if TYPE_CHECKING:
 VARIABLES = "ODRADEK_FROM_"
 SCHEMAS_TOPIC = "_schemas"
 ONCE = "leftovers"
-"""The key in `Rounds` of the step that runs only once: it copies nothing, and warns of what is not copied."""
+"""The name, in a `Rounds` dict of periodic copy functions, of the one function that runs only once. It copies nothing,
+and returns warnings about what the mirror does not copy."""
 
 Rounds = dict[str, Callable[[], list[str]]]
 """The functions that copy what a mirror copies besides topics and groups (ACLs, quotas, schemas), by name. Each returns

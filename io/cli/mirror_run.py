@@ -104,8 +104,9 @@ class _Watch:
             self.notes.counts.clear()  # They count by text, and these texts have no bound.
 
     def repeat(self, rounds: options.Rounds, interval_s: float) -> None:
-        """Copy ACLs, quotas and schemas at intervals until the mirror ends; this runs in its own thread. It changes
-        nothing after a promotion, or beside another mirror."""
+        """Call the functions in `rounds`, which copy ACLs, quotas and schemas, every `interval_s` until the mirror
+        ends. This runs in its own thread. Nothing is copied while this process mirrors no topic, as after a promotion
+        or while another process mirrors the topics."""
         logged: dict[str, list[str]] = {}
         while not self._mirror.ended:
             if not self._mirror.topics:

@@ -73,7 +73,8 @@ def main(argv: list[str]) -> int:
 
 
 def produce(argv: list[str]) -> int:
-    """Write the records of the input."""
+    """Parse the options of `odradek produce`, read records from the input, and write them to the cluster. Returns the
+    exit code."""
     chosen = _parser().parse_args(argv)
     read, decoder = _reader(chosen)
     report = _delivery_printer(chosen)
@@ -120,9 +121,10 @@ def produce(argv: list[str]) -> int:
 
 
 class _Targets:
-    """This class gives a new topic the partitions that the input names, so that a copy is exact.
+    """This class adds partitions to a newly created topic when input records name partitions that it lacks, so that
+    copied records keep their partition numbers.
 
-    A topic that existed before is never changed.
+    A topic that existed before the command is never changed.
     """
 
     def __init__(self, connected: Client, producer: Producer) -> None:
@@ -183,7 +185,7 @@ class _Completion:
         return self._key is None and not self._tombstone and self._encoder is None
 
     def warnings(self) -> list[str]:
-        """The sentences that count what the encoders have rounded."""
+        """Return warnings that say how many values the encoders had to round to fit their schema or format."""
         return [] if self._encoder is None else self._encoder.losses.sentences()
 
     def applied_to(self, read: Read) -> Read:
@@ -203,8 +205,9 @@ class _Completion:
                 raise BadInput(f"{self._unit} {number}: {error}") from None
 
     def _from_json(self, fields: Any) -> Wanted:
-        """Convert a JSON object. A key or value that is encoded again is taken from its JSON, not its original
-        bytes."""
+        """Convert one JSON object of the input to a record, and apply the options to it. If its key or value is to be
+        encoded, the decoded JSON is used, and the field `key_original` or `value_original` with the original bytes is
+        ignored."""
         wanted = record_of(fields)
         if self._encoder is not None and (topic := self._topic or wanted.topic):
             originals = fields.keys() & {f"{part}_original" for part in self._encoder.parts(topic)}

@@ -91,9 +91,9 @@ def _planned(args: argparse.Namespace, connected: Client, status: StatusLine) ->
     for node in sorted(set(args.remove_broker) - known):
         print(f"Warning: broker {node} is not running and has no replicas.", file=sys.stderr)
     status.show(f"planning for {len(loads)} partitions")
-    wishes = Wishes(tuple(args.add_broker), tuple(args.remove_broker), args.tolerance, args.disk_percent)
+    plan_options = Wishes(tuple(args.add_broker), tuple(args.remove_broker), args.tolerance, args.disk_percent)
     try:
-        return plan(sites, loads, wishes)
+        return plan(sites, loads, plan_options)
     except Impossible as error:
         raise Failed(str(error)) from None
     finally:

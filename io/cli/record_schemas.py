@@ -1,7 +1,7 @@
 """This module decodes the records that `consume` prints, and encodes those that `produce` writes.
 
-Invariant: a record is never skipped: one that does not encode ends the input, one that does not decode is printed raw.
-What is rounded or not read is counted, or with `--strict` ends the command.
+Invariant: a record is never skipped. A record that cannot be encoded ends the input, and one that cannot be decoded is
+printed raw. Data that a conversion rounds or leaves out is counted; with `--strict` it ends the command.
 """
 
 import argparse
@@ -39,7 +39,8 @@ def _registry_decoder(chosen: argparse.Namespace, command: str) -> "Decoder":
 
 
 class RecordDecoder:
-    """This class prints decoded keys and values: with `show`, or without it as JSON lines. Only `parts` are decoded."""
+    """A `RecordDecoder` decodes records and formats them for output: with the printer `show` or, if that is None, as
+    JSON lines. `parts` says which of "key" and "value" are decoded."""
 
     def __init__(self, chosen: argparse.Namespace, show: Printer | None, parts: tuple[str, ...]) -> None:
         default = AUTO if chosen.decode or chosen.registry_named else RAW
@@ -54,15 +55,16 @@ class RecordDecoder:
         """The number of keys and values that were printed without decoding."""
         self.losses = Losses(chosen.strict)
 
-    def line(self, place: TopicPartition, record: Record) -> bytes:
-        """A `Printer`. Raises `Failed` if the registry does not answer, and with `--strict` for an inexact record."""
-        decoded = {part: result for part in self._parts if (result := self._decoded(place, record, part))}
+    def line(self, partition: TopicPartition, record: Record) -> bytes:
+        """Decode a record, and return its formatted output; this method serves as a `Printer`. Raises `Failed` if the
+        schema registry does not respond and, with `--strict`, if the record cannot be decoded exactly."""
+        decoded = {part: result for part in self._parts if (result := self._decoded(partition, record, part))}
         texts = {part: _text(result) for part, result in decoded.items()}
         readable = record._replace(key=texts.get("key", record.key), value=texts.get("value", record.value))
         if self._show is not None:
-            return self._show(place, readable)
+            return self._show(partition, readable)
         nested = {part: result.value for part, result in decoded.items() if isinstance(result.value, dict | list)}
-        return record_line(place, readable, {part: getattr(record, part) for part in decoded}, nested)
+        return record_line(partition, readable, {part: getattr(record, part) for part in decoded}, nested)
 
     def _decoded(self, partition: TopicPartition, record: Record, part: str) -> Decoded | None:
         data, counterpart = (record.key, record.value) if part == "key" else (record.value, record.key)
@@ -106,7 +108,7 @@ class RecordEncoder:
         options = (*self._named.values(), *self._messages.values())
         by_schema = chosen.encode or chosen.registry_named or any(option is not None for option in options)
         self._names = {part: name or (SCHEMA if by_schema else RAW) for part, name in self._chosen.items()}
-        """The name of the encoder of each part."""
+        """Maps "key" and "value" to the name of the encoder that is used for that part of a record."""
         for part, name in self._names.items():
             if not needs_schema(name) and (self._named[part] not in (None, NONE) or self._messages[part]):
                 raise Usage(f"--{part}-encoder {name} uses no schema: leave out --{part}-schema and --{part}-message")
@@ -117,8 +119,8 @@ class RecordEncoder:
         self.losses = Losses()
 
     def parts(self, topic: str) -> dict[str, "tuple[Encoder, str | int] | None"]:
-        """The parts that are encoded for a topic. One that has a schema has its encoder, and its subject or id. Raises
-        `Failed`."""
+        """Return a dict with an entry for each of "key" and "value" that is encoded for this topic. The entry is the
+        schema's encoder with its subject or id, or None if the encoding uses no schema. Raises `Failed`."""
         if topic not in self._schemas:
             if len(self._schemas) >= TOPICS_MAX:
                 self._schemas.clear()

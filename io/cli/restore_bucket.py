@@ -39,7 +39,8 @@ class Part(NamedTuple):
     name: str | None
     content: str
     as_of_ms: int | None
-    """The part has everything that the lost cluster had at this time."""
+    """The time up to which this line's item (the metadata, the group offsets or a topic) is complete: the bucket has
+    all that the lost cluster had then."""
     bytes: int | None = None
     lost_offsets: int | None = None
     """How many offsets are known to have been used, but have no intact records in the bucket."""

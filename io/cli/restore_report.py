@@ -1,4 +1,5 @@
-"""The output that `odradek restore` has both for a backup and for a bucket."""
+"""This module has the output code that `odradek restore` shares between restoring from a backup and restoring from a
+bucket."""
 
 import sys
 from collections.abc import Iterator
@@ -13,7 +14,7 @@ WITH_DAMAGE = {"intact": "damaged", "restored": "restored_with_damage"}
 
 
 def damage_summary(damage: DamageReport) -> str:
-    """A sentence with the totals of a report."""
+    """Return one sentence with the totals of the damage that a restore has found."""
     count = sum(lost_range.last_offset - lost_range.first_offset + 1 for lost_range in damage.lost_ranges())
     return f"Missing or damaged: {plural(len(damage.bad_objects), 'object')}. Lost: {plural(count, 'offset')}."
 

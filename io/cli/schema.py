@@ -159,12 +159,12 @@ def _check_files(args: argparse.Namespace, source: Source) -> int:
         require("registry", "odradek schema check --against")
     level = args.level or "BACKWARD"
     parsed = []
-    for path, one in sources:
+    for path, file_schema in sources:
         try:
-            parsed.append(parse(one.kind, one.text))
-            if one is source:
+            parsed.append(parse(file_schema.kind, file_schema.text))
+            if file_schema is source:
                 with bounded_depth():
-                    parsed[0].validate(fields=one.kind == PROTOBUF)
+                    parsed[0].validate(fields=file_schema.kind == PROTOBUF)
         except InvalidSchema as error:
             raise Failed(shown(f"{path}: {error}")) from None
     pairs = zip(args.against, parsed[1:], strict=True)

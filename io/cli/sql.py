@@ -98,7 +98,8 @@ def load(command: str, module: str) -> None:
 
 
 def _topic_decoder(text: str) -> tuple[str, str]:
-    """A type for argparse: the topic, which is empty for all, and the name of a decoder."""
+    """Parse `[TOPIC=]DECODER` into the topic and the decoder's name, as an argparse type. An empty topic means all
+    topics."""
     topic, _, name = text.rpartition("=")
     return topic, format_name()(name)
 

@@ -1,7 +1,9 @@
-"""This module looks in the CSV file of a `copy … to` for text that a spreadsheet would run as a formula.
+"""This module checks the CSV file that a SQL `copy … to` statement wrote, for text that a spreadsheet would run as a
+formula.
 
-The producers of a topic choose its text, and a spreadsheet runs a cell that begins with `=`. `-o csv` puts an
-apostrophe before such a cell. `copy … to` writes the exact data, so its file is only checked. Both are reported.
+Any producer can put such text into a topic, and a spreadsheet runs a cell that begins with `=`. The output format `-o
+csv` puts an apostrophe before such a cell. `copy … to` must write the exact data, so its file is only checked. In both
+cases the user gets a warning.
 """
 
 import re

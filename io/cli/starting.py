@@ -25,7 +25,8 @@ def start_options(parser: argparse.ArgumentParser, announces: bool = True) -> No
 
 
 def prepare(args: argparse.Namespace, registry: bool) -> Declared:
-    """Apply `--exit-with-parent`, and read the declarations. Raises `Failed`.
+    """Apply `--exit-with-parent`, and read the topics, schemas and records that `--init` and KAFKA_CREATE_TOPICS
+    declare. Raises `Failed`.
 
     `registry` is whether the command runs a schema registry.
     """

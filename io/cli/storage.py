@@ -99,9 +99,9 @@ def trim(argv: list[str]) -> int:
                 partition: max(first[partition], resolved(target, first[partition], last[partition]))
                 for partition in partitions
             }
-        for place in partitions:
-            if starts[place] > last[place]:
-                raise Failed(f"{place} ends at offset {last[place]}: use --before end to delete all its records")
+        for to_trim in partitions:
+            if starts[to_trim] > last[to_trim]:
+                raise Failed(f"{to_trim} ends at offset {last[to_trim]}: use --before end to delete all its records")
         sizes_before = _stored_bytes(connected, partitions)
         results = delete_records(connected, starts) if args.execute else starts
         sizes_after = _stored_bytes(connected, partitions) if args.execute else {}
@@ -150,7 +150,8 @@ def _freed(
 
 
 def _kept(partitions: Sequence[TopicPartition], sizes: Mapping[TopicPartition, int]) -> str:
-    """A sentence about the partitions in which deleted records can share a segment with records that stay."""
+    """Return a message that explains why deleting records has not freed all their space in these partitions: the
+    segment with the new log start offset stays on the disk, because it also holds records that are kept."""
     names = [
         f"{partition} ({sized(sizes[partition])})" if partition in sizes else str(partition)
         for partition in partitions[:NAMED_MAX]

@@ -44,7 +44,8 @@ _clients: deque[Client] = deque(maxlen=8)
 """The clients that the running command created most recently, in any thread."""
 
 _command_lines: deque[argparse.Namespace] = deque(maxlen=1)
-"""The parsed command line from which the last of these clients was made."""
+"""Holds at most one item: the parsed command line from which the most recent client was created. `with_connection`
+takes the connection options from it."""
 
 
 class _DefaultBrokers(str):
@@ -219,8 +220,9 @@ def connection_options(args: argparse.Namespace) -> list[tuple[str, str]]:
 
 
 def with_connection(message: str) -> str:
-    """The message, with the connection options of the running command in each command that it recommends.  The
-    errors of a command with two clusters may concern either, and stay as they are."""
+    """Return the message with the running command's connection options added to each command that the message
+    recommends, so that the user can paste it. If the running command uses two clusters, the message may concern either,
+    and is returned unchanged."""
     if not _command_lines or "from_profile" in _command_lines[0]:
         return message
     from odradek.io.base.advice import with_connection_options  # noqa: PLC0415 - start-up time

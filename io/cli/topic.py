@@ -172,7 +172,8 @@ def _on_terminal() -> bool:
 
 
 def _sizes(connected: Client, topics: Mapping[str, Topic]) -> dict[str, str | None]:
-    """The size of one copy of each topic; None if a partition is unreported, as when the user lacks the right."""
+    """Return the formatted size of each topic, counting the largest replica of each partition. It is None if no broker
+    reported one of the partitions, for example because the user lacks the permission."""
     stored = replica_sizes(read_log_dirs(connected).succeeded)
     sizes = {}
     for name, topic in topics.items():

@@ -12,8 +12,8 @@ from odradek.io.client.admin.cluster import describe_cluster, raise_features
 
 
 def upgrade(argv: list[str]) -> int:
-    """Run `odradek cluster upgrade`, which raises the named feature levels, or by default those that the node
-    supports."""
+    """Run `odradek cluster upgrade`, which raises the feature levels that the command line names. By default it raises
+    each feature to the highest level that the queried node supports."""
     parser = Parser(
         "odradek cluster upgrade",
         "Enable the new features after all nodes were upgraded.  Levels are never lowered: after this, older nodes "

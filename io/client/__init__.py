@@ -202,7 +202,8 @@ class Client(AdminMethods):
         return self.metadata(()).nodes
 
     def metadata(self, topics: Iterable[str] | None = None) -> Cluster:
-        """Request the brokers and the named topics (None: all) as `cluster` does, with retries."""
+        """Request the metadata of the brokers and of the named topics, or of all topics if `topics` is None. Unlike the
+        method `cluster`, this retries after a failure."""
         names = None if topics is None else tuple(topics)
         return self.retry(lambda: self.cluster(names))
 
@@ -270,7 +271,8 @@ class Client(AdminMethods):
                 self.forget()
 
     def persist(self, act: Callable[[], T], *, passing: Iterable[ErrorCode] | None = None) -> T:
-        """Call `retry`. This is its name in release 0.2, where `retriable` was named `passing`."""
+        """A former name of `retry`, kept for code that was written for release 0.2. `passing` is the former name of the
+        argument `retriable`."""
         return self.retry(act, retriable=None if passing is None else tuple(passing))
 
     def retry_each(

@@ -19,11 +19,12 @@ RECORD_OVERHEAD, HEADER_OVERHEAD = 200, 100
 BEYOND = 1 << 28
 LOW = [BEYOND if byte & 1 else (byte & 0x7F) >> 1 for byte in range(256)]
 HIGH = [BEYOND if byte > 0x7F else byte << 6 for byte in range(256)]
-"""`LOW` and `HIGH` give what the first and the second byte of a varint add to a length. For a length that is negative
-or has more bytes, they give a position beyond any piece."""
+"""`LOW` and `HIGH` are lookup tables for decoding a length from a zigzag varint of one or two bytes: they give what its
+first and its second byte add to the length. For a negative length or a longer varint they give `BEYOND`, which is past
+the end of any buffer being decoded, so that the fast path gives up."""
 
 NULL = 1
-"""The varint of the length -1."""
+"""The zigzag varint encoding of the length -1, which marks a null key or value."""
 
 
 class Omitted(Record):

@@ -73,9 +73,10 @@ class NoBroker(Unreachable):
 
     @staticmethod
     def with_advice(reason: str, option: str | None) -> str:
-        """The message for a command that names the address with this option; None if it has no such option."""
-        question = f"{reason}: is a broker running there?"
-        return question if option is None else f"{question} Use {option} to name another"
+        """Return the error message `reason` with advice for a user of the command line. `option` is the command's
+        option for the broker's address, or None if the command has no such option."""
+        message = f"{reason}: is a broker running there?"
+        return message if option is None else f"{message} Use {option} to name another"
 
 
 class TimedOut(Unreachable):

@@ -160,8 +160,8 @@ class Fetcher:
             raise
 
     def _unpack(self) -> list[Chunk]:
-        """Decode the next records of the backlog, up to `POLL_BYTES_MAX`. If a record cannot be read, those before it
-        are returned; the next poll fetches it again, and raises."""
+        """Decode the next records from the batches that were already fetched, up to `POLL_BYTES_MAX`. If a record
+        cannot be read, the records before it are returned; the next poll fetches it again, and raises the error."""
         chunks: list[Chunk] = []
         budget = POLL_BYTES_MAX
         while self._backlog and budget > 0:
@@ -268,7 +268,8 @@ class FirstRecord(NamedTuple):
 
     record: Record | None
     offset: int
-    """The offset of the record; without one, the offset up to which there is none."""
+    """The offset of the record that was found. If none was found, the offset up to which the partition is known to have
+    no such record."""
     fetched_bytes: int
     open_transaction: int | None = None
     """The first offset of the partition's oldest open transaction, if it has one: its last stable offset."""
@@ -277,8 +278,8 @@ class FirstRecord(NamedTuple):
 def first_record(
     link: Link, place: TopicPartition, offset: int, record_bytes_max: int = RECORD_BYTES_MAX
 ) -> tuple[Record | None, int, int]:
-    """Fetch the first committed record at or after `offset`. Returns the fields `record`, `offset` and `fetched_bytes`
-    of a `FirstRecord`."""
+    """Fetch the first committed record at or after `offset`. Returns the record or None, its offset (without a record,
+    the offset up to which there is none), and the number of bytes that were fetched."""
     return fetch_first_record(link, place, offset, record_bytes_max)[:3]
 
 

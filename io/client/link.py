@@ -84,9 +84,11 @@ class Ticket(NamedTuple, Generic[R_co]):
     """The deadline for the response, in monotonic seconds."""
 
 
-def _typed(ask: Callable[..., object]) -> Ask:
-    """Give `ask` the type that maps each request class to its response class, for type checkers."""
-    return cast("Ask", ask)
+def _typed(send_request: Callable[..., object]) -> Ask:
+    """Return the function `send_request` unchanged, but typed as `Ask`, so that type checkers know the response class
+    of each request class.
+    """
+    return cast("Ask", send_request)
 
 
 def _key(api: type | int) -> int:
@@ -115,7 +117,8 @@ class Link:
         self._early_responses: deque[memoryview] = deque()
         """Responses to earlier requests that were read while waiting for the response to a re-authentication."""
         self._admitted = security is not None and security.logs_in
-        """Whether a missing login is ruled out as the cause if the broker closes the connection."""
+        """Whether this connection is known not to lack a login. If it is False and the broker closes the connection,
+        the client checks whether the broker requires SASL."""
         try:
             wait_s = self._deadline.bound(min(CONNECT_TIMEOUT_S, self._deadline.wait_s_max), f"connecting to {address}")
             self._socket = socket.create_connection(address, wait_s)
@@ -150,7 +153,8 @@ class Link:
             raise
 
     def _request_ahead(self, body: object) -> object:
-        """Send a request and wait for its response. Responses to earlier requests are kept for `receive`."""
+        """Send a request and wait for its response, although responses to earlier requests may be outstanding. These
+        arrive first, and are kept for later calls of `receive`."""
         ticket, last = self.send(body), 0
         frame = self._receive_frame(ticket)
         while last < (last := int.from_bytes(frame[:4])) < ticket.correlation_id:

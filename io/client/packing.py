@@ -32,8 +32,8 @@ _varint = _Varints().__getitem__
 
 
 def packed(records: RecordColumns, compression: int, identity: tuple[int, int], sequence: int) -> bytearray:
-    """Encode one or more records as a batch. `identity` is the producer's id and epoch, and `sequence` the batch's base
-    sequence."""
+    """Encode one or more records as a record batch. `identity` is the producer's id and epoch, and `sequence` is the
+    batch's base sequence."""
     count, first = len(records), records.timestamps[0]
     heads = {time: b"\0" + _varint(time - first) for time in set(records.timestamps)}
     headers = map(_headers, records.headers) if any(records.headers) else repeat(b"\0")

@@ -75,11 +75,14 @@ class _PartitionQueue:
         self.open_bytes = 0
         self.sequence = 0
         self.uncertain = False
-        """Whether the first batch was sent, and may have been written."""
+        """Whether the batch at the head of the queue was already sent without a definite result, so that the broker may
+        have written it."""
         self.lost = False
-        """Whether a new leader lacks earlier batches, as acks 1 allows, and rejects the next sequence number."""
+        """Whether a new leader has rejected the next sequence number because it lacks batches that the old leader
+        acknowledged. This can happen with acks 1."""
         self.identity: tuple[int, int] | None = None
-        """The producer id and epoch for this partition alone, after `restart`."""
+        """The producer id and epoch that `restart` gave to this partition alone. While it is None, the partition uses
+        those of the producer."""
 
     def restart(self, identity: tuple[int, int]) -> None:
         """Adopt a new producer id and epoch, and renumber the sequences of the queued batches from 0."""
@@ -197,7 +200,8 @@ class Producer:
                 self._client.forget()
 
     def _init_producer_id(self) -> None:
-        """Get a producer id. With acks 1, records are also written where producer ids are not available."""
+        """Request a producer id for idempotent writes. If the broker does not support or does not allow that, and acks
+        is 1, the producer continues without one."""
         try:
             self._identity = self._client.retry(self.new_identity)
         except ClientError as error:

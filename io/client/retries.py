@@ -26,7 +26,8 @@ class Deadline:
         self.at = monotonic() + seconds
         """The deadline, in monotonic seconds."""
         self.wait_s_max = inf
-        """How long a broker may be silent. This bounds a client that runs for as long as it makes progress."""
+        """The longest time for which a broker may be silent while the client waits for it. It is the time limit for a
+        client that has no overall deadline because it runs for as long as it makes progress."""
         self.ran_out = False
         """Whether a wait or a series of retries has ended because its time was over."""
 

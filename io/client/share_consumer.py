@@ -23,7 +23,8 @@ RECORDS_MAX = 500
 """The most records of one poll, as in Java's consumer."""
 
 EMPTY_ROUNDS = 2
-"""How many empty fetches from each leader mean the end: the first fetch from a partition may only load its state."""
+"""How many empty fetches from each leader are needed to conclude that no records are available. One is not enough,
+because the first fetch from a partition may only make the leader load the share partition's state."""
 
 
 class Delivery(Record):

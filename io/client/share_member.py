@@ -103,7 +103,8 @@ class ShareMember:
         return False
 
     def _wait(self, since: float | None, what: str) -> float:
-        """Return when the wait began. Raises `ClientError` if it has lasted longer than `UNASSIGNED_S`."""
+        """Check a wait for a partition assignment that began at `since`, or begins now if that is None, and return its
+        start time. Raises `ClientError` if it has lasted longer than `UNASSIGNED_S`."""
         if since is not None and monotonic() - since > UNASSIGNED_S:
             why = "the log of its coordinator says why; the topic __share_group_state may be missing or offline"
             raise ClientError(f"share group {self.group} {what} for {UNASSIGNED_S} s: {why}")

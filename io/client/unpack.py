@@ -50,7 +50,7 @@ class Piece(NamedTuple):
     weight: int
     """About how many bytes of memory the records take."""
     omitted: bool = False
-    """Whether the piece stands for a single record that was too large, and has no content."""
+    """Whether this `Piece` is only a placeholder, without content, for a single record that was too large to read."""
 
 
 def unpacked(
@@ -127,8 +127,9 @@ class _Stream:
             raise ClientError(f"{self._what} cannot be read: {error}") from None
 
     def _fill(self, size: int) -> bool:
-        """Decompress until the buffer has `size` bytes; returns False if the data ends before. An error of the codec
-        counts only if records are missing: other clients stop reading after the last record."""
+        """Decompress until the buffer has `size` bytes; returns False if the data ends before that. A decompression
+        error is reported only if it leaves records unread, because other clients stop after the last record and never
+        see later errors."""
         while len(self._buffer) < size:
             self._deadline.bound(0, f"{self._what} was unpacked")
             try:

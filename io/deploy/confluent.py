@@ -24,7 +24,8 @@ SETTINGS = "etc/kafka/kafka.properties"
 
 
 def configure(root: Path) -> int:
-    """Write the settings into a file that only its owner can read: it may have passwords."""
+    """Implement the script `configure` of Confluent's image: write the settings from the environment into a properties
+    file. Only its owner can read the file, because it may contain passwords."""
     properties = properties_of(options(image.arguments(root, os.environ)))
     if properties.get("zookeeper.connect", "").startswith("localhost:"):
         del properties["zookeeper.connect"]  # A ZooKeeper in this very container serves a cluster of one node.

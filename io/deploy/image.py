@@ -39,7 +39,8 @@ controller.quorum.voters=1@localhost:9093
 
 
 def install(root: Path) -> int:
-    """Make the directories, the default settings and the commands."""
+    """Create the container image's directories, default settings file and command scripts below `root`. Returns the
+    exit code."""
     from odradek.io.cli.shims.install import write_script  # noqa: PLC0415 - a node starts without the client
 
     for directory in (DATA, "etc/kafka/secrets", Path(MOUNTED).parent, Path(BUILT_IN).parent):
@@ -70,7 +71,8 @@ def _install_confluent(root: Path) -> None:
 
 
 def cluster_id_in(environment: Mapping[str, str]) -> str:
-    """The cluster id of the variables, or the default.  Raises `ConfigError`."""
+    """Return the cluster id that the environment variables set, or else the default id of Kafka's image. Raises
+    `ConfigError`."""
     return cluster_id(environment) or CLUSTER_ID
 
 

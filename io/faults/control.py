@@ -43,17 +43,20 @@ class Faults:
         return self.add(Fault("full", **where))
 
     def clog(self, ms: int, *, way: str = "out", **where: Any) -> "Injected":
-        """Delay responses by `ms`. With the way "in", delay requests instead."""
+        """Add a fault that delays responses by `ms` milliseconds. With `way="in"`, it delays requests before they are
+        served instead."""
         return self.add(Fault("clog", ms=ms, way=way, **where))
 
     delay = clog
 
     def drop(self, *, way: str = "out", **where: Any) -> "Injected":
-        """Never respond. With the way "in", the request is not served either."""
+        """Add a fault that makes the node serve requests but never respond. With `way="in"`, the requests are not
+        served either."""
         return self.add(Fault("drop", way=way, **where))
 
     def reset(self, *, way: str = "out", **where: Any) -> "Injected":
-        """Close the connection instead of responding. With the way "in", the request is not served either."""
+        """Add a fault that makes the node serve a request and then close the connection instead of responding. With
+        `way="in"`, the request is not served either."""
         return self.add(Fault("reset", way=way, **where))
 
     def add(self, fault: Fault) -> "Injected":

@@ -88,8 +88,9 @@ class Injector:
         return True
 
     def _control(self, call: Call, now: Now) -> None:
-        """Handle a request that sets or lists faults. It goes on to the handler without its changes, so that the
-        permissions for loggers are checked; the result is then put into its response."""
+        """Handle a request that sets or lists faults, which is sent as a request for the node's logger settings. It is
+        passed to the normal handler with its changes removed, so that the handler checks the permissions. The result of
+        the fault operation is then put into the handler's response."""
         if call.api_key not in (DESCRIBE_CONFIGS, INCREMENTAL_ALTER_CONFIGS):
             return
         if [resource.resource_type for resource in call.body.resources] != [BROKER_LOGGER]:
@@ -131,16 +132,17 @@ class Injector:
 
 
 def _plug(call: Call) -> Call:
-    """Insert a call without a response before this one. Responses leave in order, so it holds this call's response
-    back."""
+    """Insert a placeholder request, which has no response yet, before `call` in its connection's queue, and return it.
+    Responses are sent in order, so the placeholder holds back the response to `call`."""
     plug = Call(call.session, call.api_key, call.version, call.correlation_id, None, None, 0, call.received)
     call.session.calls.insert(call.session.calls.index(call), plug)
     return plug
 
 
 class _Blockage:
-    """A `_Blockage` is the timer that ends the blockage of a connection. With a `plug` it blocks the response, and its
-    time begins when the response is ready. It polls for that, so that the code that responds needs no hook."""
+    """A `_Blockage` is the timer that ends an injected delay on a connection. If it has a `plug`, the placeholder
+    request that holds back a response, the delay counts from when that response is ready. The timer polls for that
+    moment, so that the code that responds needs no hook."""
 
     def __init__(self, injector: Injector, call: Call, fault: Fault, plug: Call | None, now: Now) -> None:
         self._injector = injector

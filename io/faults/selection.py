@@ -29,7 +29,8 @@ OF_PARTITIONS = (
     *(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.TOPIC_AUTHORIZATION_FAILED),
     *(ErrorCode.UNSTABLE_OFFSET_COMMIT, ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC),
 )
-"""The errors that a coordinator gives for single partitions."""
+"""The error codes that a coordinator reports on individual partitions of a response, rather than once for the whole
+group."""
 
 MESSAGE = "a fault that a test asked for"
 
@@ -44,7 +45,8 @@ def concerns(broker: Broker, call: Call, fault: Fault) -> bool:
 
 
 def reject(broker: Broker, call: Call, fault: Fault, out: Out) -> bool:
-    """Reject the part of the request that the fault strikes. Returns whether a rest is left to be served."""
+    """Reject those topics and partitions of the request that the injected fault applies to. Returns whether the request
+    has others left that must still be served."""
     assert fault.error is not None
     code, body = ErrorCode[fault.error], call.body
     if call.api_key == PRODUCE and body.acks == 0:  # Nothing else can inform such a client.

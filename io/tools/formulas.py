@@ -10,16 +10,19 @@ FORMULA = ("=", "+", "-", "@", "＝", "＋", "－", "＠")
 
 
 def is_formula(text: str) -> bool:
-    """Whether a cell needs an apostrophe in front."""
+    """Whether a spreadsheet would run this text as a formula, so that a CSV cell with it needs an apostrophe in
+    front."""
     return text.startswith(("\t", "\r", "\n")) or text.lstrip().startswith(FORMULA)
 
 
 class CsvRows:
-    """The printer of one result. NULL is an empty cell, and an empty string is in quotes."""
+    """`CsvRows` formats the rows of one query result as CSV. NULL is an empty cell, and an empty string is in
+    quotes."""
 
     def __init__(self) -> None:
         self.guarded = 0
-        """The number of cells that have got an apostrophe."""
+        """The number of cells that were prefixed with an apostrophe, so that a spreadsheet does not run them as
+        formulas."""
 
     def text(self, rows: Sequence[Sequence[str | None]]) -> str:
         return "".join(",".join(map(self._cell, row)) + "\n" for row in rows)

@@ -72,7 +72,8 @@ _decode_digits = json.JSONDecoder(parse_float=_Number).decode
 
 
 class Wanted(NamedTuple):
-    """A record to be written.  The producer decides fields that are None."""
+    """A record that was read from the input and is to be produced. The producer chooses the values of the fields that
+    are None."""
 
     topic: str | None
     partition: int | None
@@ -88,7 +89,7 @@ def row_line(fields: Mapping[str, object]) -> str:
 
 
 def record_line(
-    place: TopicPartition,
+    partition: TopicPartition,
     record: Record,
     originals: Mapping[str, bytes | None] | None = None,
     nested: Mapping[str, object] | None = None,
@@ -96,8 +97,8 @@ def record_line(
     """Encode one record and its partition as a line of JSON, in UTF-8 with a newline. `originals` has the bytes for the
     fields whose names end in `_original`. `nested` has JSON values that replace the text of "key" or "value"."""
     fields: dict[str, object] = {
-        "topic": place.topic,
-        "partition": place.partition,
+        "topic": partition.topic,
+        "partition": partition.partition,
         "offset": record.offset,
         "timestamp": record.timestamp,
     }
@@ -129,8 +130,8 @@ def record_from(text: bytes) -> Wanted:
 
 
 def parsed(data: bytes, digits: bool = False) -> Any:
-    """Parse UTF-8 encoded JSON. Set `digits` if the result goes to `record_of`: it selects the decoding of numbers that
-    records need. Raises `BadLine`."""
+    """Parse UTF-8 encoded JSON. With `digits`, numbers keep their original digits, which a float could round; set it if
+    the result is passed to `record_of`. Raises `BadLine`."""
     try:
         text = data.decode()
     except UnicodeDecodeError as error:

@@ -76,13 +76,14 @@ def duration_ms(text: str) -> int:
     return int(sum(float(number) * UNITS_MS[unit] for number, unit in spans))
 
 
-def resolved(wish: Moment, first: int, last: int) -> int:
-    """The offset of a position that is not a time.  A position relative to an end of the log stays within the log."""
-    assert wish.kind != TIME, wish
-    if wish.kind == AT:
-        return wish.number
-    if wish.kind == BEFORE_END:
-        return max(first, last - wish.number)
-    if wish.kind == AFTER_START:
-        return min(last, first + wish.number)
-    return first if wish.kind == START else last
+def resolved(requested: Moment, first: int, last: int) -> int:
+    """Convert a position in a log, which must not be a time, to an offset. `first` and `last` are the log's start and
+    end offsets. A position relative to the start or the end is clamped to this range; an absolute offset is not."""
+    assert requested.kind != TIME, requested
+    if requested.kind == AT:
+        return requested.number
+    if requested.kind == BEFORE_END:
+        return max(first, last - requested.number)
+    if requested.kind == AFTER_START:
+        return min(last, first + requested.number)
+    return first if requested.kind == START else last

@@ -65,17 +65,17 @@ def require_empty(connected: Client, name: str, share: bool | None = False) -> I
 
 
 def new_offsets(
-    connected: Client, wish: Moment, places: list[TopicPartition], committed: Mapping[TopicPartition, int]
+    connected: Client, target: Moment, partitions: list[TopicPartition], committed: Mapping[TopicPartition, int]
 ) -> NewOffsets:
     """The new offset of each partition, limited to its log as in Kafka's tool."""
-    first = offsets_at(connected, dict.fromkeys(places, EARLIEST))
-    last = offsets_at(connected, dict.fromkeys(places, LATEST))
-    times = offsets_at(connected, dict.fromkeys(places, wish.number)) if wish.kind == TIME else {}
+    first = offsets_at(connected, dict.fromkeys(partitions, EARLIEST))
+    last = offsets_at(connected, dict.fromkeys(partitions, LATEST))
+    times = offsets_at(connected, dict.fromkeys(partitions, target.number)) if target.kind == TIME else {}
     offsets, warnings = {}, []
-    for partition in places:
-        wanted = _wanted(wish, partition, committed.get(partition), times)
+    for partition in partitions:
+        wanted = _wanted(target, partition, committed.get(partition), times)
         if wanted is None:
-            wanted = first[partition] if wish.kind == START else last[partition]
+            wanted = first[partition] if target.kind == START else last[partition]
         offsets[partition] = min(max(wanted, first[partition]), last[partition])
         if offsets[partition] != wanted:
             warnings.append(f"{partition} has no offset {wanted}: {offsets[partition]} is used instead.")
@@ -85,7 +85,9 @@ def new_offsets(
 def _wanted(
     target: Moment, partition: TopicPartition, current: int | None, times: Mapping[TopicPartition, int]
 ) -> int | None:
-    """The requested offset; None for the start or the end of the log."""
+    """Return the offset that `target` requests for a partition, before it is clamped to the log. `current` is the
+    committed offset, and `times` has the offsets that were looked up by timestamp. None means that the caller must use
+    the start or the end of the log."""
     if target.kind == AT:
         return target.number
     if target.kind == TIME:

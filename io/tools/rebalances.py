@@ -23,7 +23,8 @@ REBALANCES_MIN = 6
 """A group keeps rebalancing if it has had this many rebalances within `RECENT_MS`."""
 NAMED_MAX = 3
 GENERATED_SUFFIX = re.compile(r"(?<=.)-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$")
-"""The id of a classic member is its client id and a UUID, which is new each time that it joins."""
+"""Matches the UUID at the end of a classic member's id. That UUID is new each time that the member joins; removing it
+leaves the client id."""
 
 REREAD_S = 10.0
 UNSUPPORTED_PAUSE_S = 300.0
@@ -34,11 +35,11 @@ class Rebalances(NamedTuple):
 
     total: int
     span_ms: int
-    """The time from the first of them to the last."""
+    """The time from the first rebalance in the group's history to the last one."""
     last_ago_ms: int | None
-    """The time since the last one began; None if there is none."""
+    """The time since the group's last rebalance began; None if its history has no rebalance."""
     recent: int
-    """The number of those that began within `RECENT_MS`."""
+    """The number of rebalances that began within the last `RECENT_MS`."""
     keeps_rebalancing: bool
     causes: dict[str, int]
     """The number of rebalances by cause, the most frequent first."""
@@ -84,7 +85,9 @@ def summarize(history: Explanation) -> Rebalances:
 
 
 def _keeps_rebalancing(recent: Counter[str]) -> bool:
-    """Each member by which the group has grown or shrunk explains two rebalances, as in the cooperative protocol."""
+    """Whether the counts of a group's recent events show at least `REBALANCES_MIN` rebalances that scaling does not
+    explain. Each member by which the group has grown or shrunk explains two rebalances, as in the cooperative protocol,
+    unless members keep both joining and leaving."""
     joined = recent[JOINED]
     removed = sum(recent[event] for event in REMOVALS)
     members_come_and_go = 2 * min(joined, removed) >= REBALANCES_MIN
@@ -93,7 +96,8 @@ def _keeps_rebalancing(recent: Counter[str]) -> bool:
 
 
 def _causing_members(events: Sequence[HistoryEvent]) -> Iterator[str]:
-    """A classic group does not name the member in the event of the rebalance, but in the event of its cause."""
+    """Yield the name of the member that caused each rebalance, where it is known. A classic group's rebalance event
+    names no member, so the member is taken from the latest earlier event of the kind that caused the rebalance."""
     instances = {event.member: event.details["instance"] for event in events if event.details.get("instance")}
     last_member_by_event: dict[str, str | None] = {}
     for event in events:
@@ -113,7 +117,7 @@ class _WatchedGroup(NamedTuple):
     description: Group
     """The group as it was described when its history was read."""
     read_at: float
-    """The monotonic time of that reading."""
+    """The monotonic time at which the group's history was last read."""
     warning: str
 
 
@@ -129,7 +133,8 @@ class RebalanceWatch:
         self._seconds_per_poll = seconds_per_poll
         self._watched: dict[str, _WatchedGroup] = {}
         self._paused_until = 0.0
-        """Until this monotonic time nothing is requested, because the brokers keep no histories."""
+        """No group histories are requested until this monotonic time. It is set when the brokers turn out not to keep
+        such histories."""
 
     def poll(self, client: Client, groups: Mapping[str, Group]) -> dict[str, str]:
         """Return `Rebalances.warning` for each of `groups` that has one."""

@@ -67,7 +67,8 @@ class WebServer:
         self._ended.wait(2 * STOP_WAIT_S)
 
     def wait(self) -> None:
-        """Block until a signal raises its exception.  Raises `Failed` if the server ends by itself."""
+        """Block until a signal handler raises an exception, such as KeyboardInterrupt. Raises `Failed` if the server
+        ends by itself."""
         while not self._ended.wait(0.5):
             continue
         raise Failed(f"the web server on {self.url} has ended")

@@ -315,7 +315,8 @@ def _behind(plan: Plan) -> Plan:
 
 
 def _cut_off_from_controller(plan: Plan) -> Plan:
-    """Brokers are cut off from the controller, but continue to fetch from the other brokers."""
+    """Change the plan of a simulated run so that brokers are cut off from the controller, but continue to fetch from
+    the other brokers."""
     plan = _with_repeated_faults(plan, 5000, part={"ms": (3000, 6000), "way": "both", "other": (0, 99)})
     return _settings(
         plan, broker_session_timeout_ms="1500", broker_heartbeat_interval_ms="375", replica_lag_time_max_ms="1000"
@@ -323,7 +324,8 @@ def _cut_off_from_controller(plan: Plan) -> Plan:
 
 
 def _coming_back(plan: Plan) -> Plan:
-    """Replicas leave the ISR and join it again, over a slow network, while clients write."""
+    """Change the plan of a simulated run so that replicas leave the ISR and join it again, over a slow network, while
+    clients write."""
     plan = _with_repeated_faults(plan, 2000, kill={**_crash(0), "down_ms": (50, 500)})
     net = {**plan.net, "delay_us_max": 200_000, "cuts": False}
     clients = tuple(
@@ -382,7 +384,8 @@ def _tail_lost(plan: Plan) -> Plan:
 
 
 def _crashing_and_tied(plan: Plan) -> Plan:
-    """Nodes die and come back, and each step is compared with the specifications."""
+    """Change the plan of a simulated run so that nodes repeatedly crash and restart, and each step is checked against
+    the TLA+ specifications."""
     return attrs.evolve(_crashing(plan), tied=True)
 
 
@@ -400,7 +403,7 @@ DIVERGED = (
     "LsoReachesHw",
     "TimeLookup",
 )
-"""The rules that are violated when committed records are lost or differ."""
+"""The names of the simulator's checks that fail when committed records are lost, or differ between replicas."""
 
 CLUSTER_CANARIES: tuple[Canary, ...] = (
     Canary(

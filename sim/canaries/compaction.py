@@ -22,7 +22,8 @@ EARLY: Final = ("TombstoneKeptForDeleteRetention", "LatestPerKeyPreserved")
 
 
 def _markers_have_keys() -> list[Patch]:
-    """Look up every transaction marker under a key that the simulated producers use (KAFKA-14055)."""
+    """Plant a bug: compaction treats every transaction marker as if it had a key that the simulated producers use, so a
+    newer record with that key removes the marker (KAFKA-14055)."""
     original = CleaningPass._marker
 
     def marker(self: CleaningPass, header: Header, batch: memoryview) -> None:
@@ -35,7 +36,8 @@ def _markers_have_keys() -> list[Patch]:
 
 
 def _index_dropped_to_the_end() -> list[Patch]:
-    """Forget aborted transactions up to the end of the copies that a pass swaps in (KAFKA-13727)."""
+    """Plant a bug: when compaction swaps in its new segments, the log forgets all aborted transactions up to the end of
+    those segments (KAFKA-13727)."""
     original = swap.replace
 
     def replace(log: Log, revision: int, copies: Any, *more: Any) -> None:
@@ -69,7 +71,8 @@ def _deletions_missed() -> list[Patch]:
 
 
 def _eager(map_bytes: int = 1 << 20) -> Callable[[Plan], Plan]:
-    """Return a shape in which cleaning passes run as often as possible, and are checked against the specification."""
+    """Return a function that changes the plan of a simulated run so that compaction runs as often as possible, and is
+    checked against its TLA+ specification. `map_bytes` is the size of the cleaner's key map."""
     settings = {"backoff.ms": 20, "min.cleanable.ratio": 0, "dedupe.buffer.size": map_bytes}
     config = {f"log.cleaner.{name}": str(value) for name, value in settings.items()}
 
@@ -84,7 +87,8 @@ def _eager(map_bytes: int = 1 << 20) -> Callable[[Plan], Plan]:
 
 
 def _long_away(plan: Plan) -> Plan:
-    """Many keys are written and deleted while one node is down, and nothing else happens."""
+    """Change the plan of a simulated run so that many keys are written and deleted while one node is down. There are no
+    other clients or faults."""
     brief = {"delete.retention.ms": "0", "min.compaction.lag.ms": "0", "min.cleanable.dirty.ratio": "0"}
     topics = [
         attrs.evolve(topic, config=topic.config | brief) if topic.name == TABLE[0] else topic for topic in plan.topics

@@ -19,7 +19,7 @@ FENCED: Final = ("CommitFencedByMemberEpoch",)
 
 
 def _revoking_is_free() -> list[Patch]:
-    """Treat a partition as free while its member is still revoking it (KAFKA-16147)."""
+    """Plant a bug: the coordinator treats a partition as free while its member is still revoking it (KAFKA-16147)."""
     original = ConsumerGroup._apply_assignment
 
     def hold(self: ConsumerGroup, member: ConsumerMember, value: Any) -> None:
@@ -31,7 +31,7 @@ def _revoking_is_free() -> list[Patch]:
 
 
 def _no_way_back() -> list[Patch]:
-    """Fence a known member that joins again with epoch 0 (KAFKA-19233)."""
+    """Plant a bug: the coordinator fences a known member that joins again with epoch 0 (KAFKA-19233)."""
     original = epochs.check_join
 
     def check_join(draft: Any, group: Any, member_id: str, instance_id: str | None) -> None:

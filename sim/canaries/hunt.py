@@ -43,10 +43,11 @@ CANARIES: Final = (
 )
 SURVIVED: Final = 2
 STEPS_MAX: Final = 25_000
-"""The step limit of one hunt, over all its seeds: about four runs of the standard profile."""
+"""The most simulation steps that one hunt (a search for one planted bug) may take over all its seeds. This is about
+four runs of the standard profile."""
 
 FOUND_SHARE: Final = 0.8
-"""The share of hunts that must find a bug."""
+"""The fraction of the independent searches (hunts) for a planted bug that must find it."""
 
 HUNTS: Final = 5
 NULL_SEEDS: Final = 4
@@ -54,7 +55,8 @@ ROW: Final = "{:<13} {:<8} {:>6} {:>8} {:>8}  {:<28} {}"
 
 
 class HuntResult(NamedTuple):
-    """This is the result of one hunt."""
+    """The result of one hunt: a search that runs simulations with one planted bug, seed after seed, until a check finds
+    it."""
 
     seed: str
     """The seed in which the bug was found; empty if it was not found."""
@@ -63,11 +65,11 @@ class HuntResult(NamedTuple):
     rule: str
     """The check that found the bug."""
     remark: str
-    """The last other failure that the hunt met, if any."""
+    """The last failure during the search that did not count as finding the planted bug, or empty."""
 
 
 class CanaryResult(NamedTuple):
-    """This is the combined result of several hunts for one canary."""
+    """The combined result of several independent searches (hunts) for one planted bug."""
 
     hunts: Sequence[HuntResult]
 
@@ -94,9 +96,9 @@ class CanaryResult(NamedTuple):
 
 
 def plan_of(canary: Canary, seed: str) -> Plan:
-    """Return the plan of one run of a hunt. The plan stays within the fault budget, because many checks are disabled
-    beyond it. Unless the canary's `shape` enables that, the run is not checked against the specifications, which would
-    find the bug before the canary's own checks."""
+    """Return the plan of one simulated run that searches for the planted bug `canary`. The plan has only faults that
+    the broker must tolerate, because other faults disable many checks. Unless `canary.shape` enables that, the run is
+    not checked against the TLA+ specifications, which would find the bug before the checks that are being tested."""
     plan = extended(draw_fixed(seed, within=True, nodes=canary.nodes), canary.workloads)
     return canary.shape(attrs.evolve(plan, tied=False))
 
@@ -154,7 +156,8 @@ def hunt_repeatedly(canary: Canary, hunts: int = HUNTS) -> CanaryResult:
 
 
 def reported(canary: Canary) -> str:
-    """Run a harmless change with a few seeds. Returns the failure that was wrongly reported, or an empty string."""
+    """Run a few simulations with a planted change that is harmless, and so must not fail any check. Return the first
+    false alarm, or an empty string."""
     for number in range(NULL_SEEDS):
         outcome = run_planted(canary, f"{canary.id}-{number}")
         if outcome.code != OK:
@@ -173,7 +176,8 @@ def result_line(canary: Canary, result: CanaryResult) -> str:
 
 
 def recorded(result: CanaryResult) -> dict[str, str | int]:
-    """The stored result for a bug: the quickest find, which a test repeats, and the results of all hunts."""
+    """Return what the results file stores for one planted bug: the seed, check and steps of the quickest search, which
+    a test repeats; how many searches found the bug; and their median number of steps."""
     best = min((attempt for attempt in result.hunts if attempt.seed), key=lambda attempt: attempt.steps)
     quickest: dict[str, str | int] = {"seed": best.seed, "rule": best.rule, "steps": best.steps}
     return quickest | {"found": f"{result.found}/{len(result.hunts)}", "median": result.median}

@@ -39,7 +39,8 @@ class Mutant(NamedTuple):
     old: str
     new: str
     matters: str
-    """When the change can matter: `IF_TRUE`, `IF_FALSE`, `IF_EQUAL` or `ALWAYS`."""
+    """The condition under which the changed expression can behave differently: if the original is true (`IF_TRUE`) or
+    false (`IF_FALSE`), if the two sides of a comparison are equal (`IF_EQUAL`), or `ALWAYS`."""
 
     def source(self, text: str) -> str:
         """The changed source of the module."""

@@ -42,7 +42,7 @@ class Patch(NamedTuple):
 
 
 def as_drawn(plan: Plan) -> Plan:
-    """Leave the plan as the standard profile has drawn it."""
+    """Return the randomly generated plan of a simulated run unchanged. This is the default of `Canary.shape`."""
     return plan
 
 
@@ -55,11 +55,13 @@ class Canary(NamedTuple):
     """The checks that may find the bug. It is empty for a harmless change, which must not be reported."""
     plant: Callable[[], list[Patch]]
     shape: Callable[[Plan], Plan] = as_drawn
-    """Changes a drawn plan so that it meets the conditions of the bug more often."""
+    """A function that changes the randomly generated plan of a simulated run, so that the run meets the conditions of
+    the bug more often."""
     nodes: int = 1
     """The number of nodes in the drawn plan."""
     workloads: tuple[str, ...] = ()
-    """The optional workloads that extend the plan before `shape` does."""
+    """The names of optional workloads whose clients are added to the plan of a run, before the function `shape` changes
+    that plan."""
     edit: Edit | None = None
     """A change of the source, beside the patches of `plant`."""
 
@@ -83,7 +85,8 @@ def planted(canary: Canary) -> Iterator[None]:
 
 
 class _Newest(int):
-    """A journal number that equals any other."""
+    """A journal number that compares equal to any other. A planted bug uses it to defeat the check that a
+    clean-shutdown marker belongs to the newest journal."""
 
     def __eq__(self, other: object) -> bool:
         return True
@@ -93,7 +96,8 @@ class _Newest(int):
 
 
 def _clean_mark_stays() -> list[Patch]:
-    """The clean-shutdown marker is neither removed before loading nor compared with its journal."""
+    """Plant a bug: recovery neither removes the clean-shutdown marker before it loads the logs, nor checks that the
+    marker belongs to the newest journal."""
     original, original_read = recovery.open_directory, marker.read_marker
 
     def open_directory(*arguments: Any) -> Any:
@@ -388,7 +392,8 @@ def _static(plan: Plan) -> Plan:
 
 
 def _silent_member(plan: Plan) -> Plan:
-    """Members join and never sync; the coordinator runs long enough for its timeout."""
+    """Change the plan of a simulated run so that some group members send JoinGroup but never SyncGroup. No fault
+    restarts the coordinator, so it runs long enough to time them out."""
     return attrs.evolve(
         plan,
         faults=tuple(fault for fault in plan.faults if fault.kind not in ENDINGS),
@@ -412,7 +417,8 @@ def _near_the_wrap(plan: Plan) -> Plan:
 
 
 def _impatient(plan: Plan) -> Plan:
-    """Producers abandon a batch at its first failure, and continue in the next epoch."""
+    """Change the plan of a simulated run so that idempotent producers often abandon a batch at its first failure, and
+    continue in the next epoch."""
     return attrs.evolve(
         plan,
         clients=tuple(
@@ -457,8 +463,8 @@ LOST = (
 )
 
 TIED = "StepAllowed"
-"""The rule that is violated if no action of the specification allows a step, or the state after a crash. It is stricter
-than any named check."""
+"""The name of the check that fails if no action of the TLA+ specification allows a node's step, or its state after a
+crash. It is stricter than any check of a single named invariant."""
 
 SINGLE_NODE_CANARIES: tuple[Canary, ...] = (
     Canary(

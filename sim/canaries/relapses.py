@@ -1,4 +1,5 @@
-"""This module checks that the stored traces still reach their bugs. For each trace it has an edit that reverts the fix.
+"""This module checks that the stored traces still reach their bugs. A trace is the plan of a simulated run that once
+showed a bug; for each, this module has an edit that reverts the fix.
 
 A change of the core shifts the steps of every plan, so a trace may stop reaching its bug. `renewed` then looks for a
 similar plan that does.
@@ -34,8 +35,8 @@ def _without(module: str, old: str, new: str, *rules: str) -> Relapse:
 
 
 def _unannounced(module: str, old: str, new: str, *rules: str) -> Relapse:
-    """Return a relapse as `_without` does, in which followers also empty their logs without waiting for the
-    controller."""
+    """Return a `Relapse` that reverts a fix by replacing `old` with `new` in `module`. It also reverts a later fix that
+    would hide the bug, so that followers empty their logs without waiting for the controller."""
     edit = Edit("odradek.core.kernel.catalog", "announces_emptying = True", "announces_emptying = False")
     return _without(module, old, new, *rules)._replace(later_fixes=(edit,))
 
@@ -216,7 +217,8 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "DeadlineMoves",
     ),
 }
-"""The relapse of each stored trace, by the name of the trace."""
+"""For each stored trace (the plan of a simulated run that once showed a bug), by name: the source edit that brings its
+bug back, and the checks that may then fail."""
 
 
 def relapsed(relapse: Relapse, plan: Plan) -> Outcome:
@@ -228,8 +230,8 @@ def relapsed(relapse: Relapse, plan: Plan) -> Outcome:
 
 
 def variants(name: str, plan: Plan, count: int) -> Iterator[Plan]:
-    """Yield plans with the same clients but other delays and choices, and with the faults of the trace's scene if it
-    has one."""
+    """Yield `count` copies of the plan of the stored trace `name`, each with another seed, and so with other delays and
+    random choices. If `SCENES` has a function that arranges the faults for this trace's bug, it is applied to each."""
     for number in range(count):
         variant = attrs.evolve(plan, seed=f"{plan.seed.partition('~')[0]}~{number}")
         yield SCENES[name](variant) if name in SCENES else variant

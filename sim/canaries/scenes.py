@@ -82,7 +82,8 @@ class Scene:
         self.change(faults=(*self.plan.faults, fault), beyond=self.plan.beyond or kind in BEYOND)
 
     def aimed(self, at_ms: int, note: str, after_us: int, kind: str, on: str = "", **options: Any) -> None:
-        """Add a fault that waits for a note. Without `on` it strikes the node that wrote the note."""
+        """Add a fault that waits, from `at_ms` on, until a node logs the text `note`, and strikes `after_us` later.
+        Without `on`, it strikes the node that logged the text."""
         aim = {AFTER_NOTE: note, AFTER_US: after_us, ON_NOTER: not on}
         self.fault(at_ms, kind, on or "n1", **aim, **options)
 
@@ -92,7 +93,8 @@ class Scene:
         self.fault(at_ms, "reset", on, share=100, cut=100)
 
     def times(self, first_ms: int, every_ms: int) -> Iterable[int]:
-        """Return the start times of the attempts, in ms."""
+        """Return the times, in ms, at which the run repeats its attempt to trigger the bug: from `first_ms` on, every
+        `every_ms`, for as long as faults are injected."""
         return range(first_ms, self.plan.safety_ms - every_ms + 1, every_ms)
 
 
@@ -587,7 +589,8 @@ def _killed_while_voters_change(plan: Plan) -> Plan:
 
 
 def _killed_before_its_first_fetch(plan: Plan) -> Plan:
-    """n3 is killed when it has stored the leader of the quorum, but nothing of the log, and so knows no voter."""
+    """Return a plan in which node n3 is killed after it has stored who leads the quorum, but before it has stored any
+    of the metadata log. After its restart it therefore knows no voter."""
     scene = _voters(plan.seed, 4000)
     scene.change(clients=(), voters=("n1",))
     scene.fault(0, "kill", "n3", down_ms=2500)
@@ -633,4 +636,5 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "unfenced-before-it-knew": _unfenced_behind_old_metadata,
     "woken-again-and-again": _removals_on_a_slow_disk,
 }
-"""The function that builds the scene of each stored trace, by the name of the trace."""
+"""For each stored trace (the plan of a simulated run that once showed a bug), by name: the function that rebuilds a
+plan so that the events which trigger this bug coincide."""

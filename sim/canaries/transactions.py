@@ -1,7 +1,7 @@
-"""This module plants bugs of transactions, and shapes the plans that meet the conditions of each. `planted.py` explains
-canaries.
+"""This module plants bugs of transactions, to test that the simulator finds them, and changes the plans of runs so that
+they meet the conditions of each bug. `planted.py` explains the method.
 
-Invariant: a bug that clients can notice is hunted without the specifications.
+Invariant: if clients can notice a bug, the runs that search for it are not checked against the TLA+ specifications.
 """
 
 from collections.abc import Callable
@@ -186,8 +186,8 @@ def _racing(plan: Plan) -> Plan:
 
 
 def _evicted(plan: Plan) -> Plan:
-    """Change the plan so that the clients of the kind "copier" stall for longer than their session timeout, but for
-    less than their transaction timeout."""
+    """Change the plan so that the "copier" clients, which consume and produce in transactions, stall for longer than
+    their session timeout, but for less than their transaction timeout."""
     topics = [[topic.name, topic.partitions] for topic in plan.topics if topic.name == INPUT]
     group: Options = {"group": GROUP, "instance": "", "session_ms": 500, "rebalance_ms": 500, "vanish": 0.0}
     plan = focused(

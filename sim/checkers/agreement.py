@@ -105,7 +105,8 @@ class Agreement:
         self.led: Callable[[NamedPartition, str, int], None] = lambda partition, node, epoch: None
         """Called when a node begins to lead a partition in a new epoch."""
         self.roles: dict[str, tuple[int, int]] = {}
-        """By node: how much metadata it had applied, and how many replicas it had, when its roles were last seen."""
+        """By node: the offset up to which it had applied the metadata, and its number of replicas, when its leaders
+        were last checked. The check is skipped while both stay the same."""
         self.under_min_isr: dict[str, list[tuple[Leader, int, int]]] = {}
         """By node: each leader that is under min ISR, with its partition epoch and its high watermark at that time."""
         self.lossy_logs: dict[str, None] = {}
@@ -192,8 +193,9 @@ class Agreement:
             )
 
     def _committed(self, log_name: str) -> int:
-        """Return the largest high watermark that any replica of a log has had. For a log that may lose records only
-        recent ones count, and after a loss the result is 0."""
+        """Return the largest high watermark that any replica of a log has had. For a log whose durability lets a power
+        cut lose committed records, only the values in `self.high_watermarks` count, and after such a loss the result is
+        0."""
         if log_name in self.lost_up_to:
             return 0
         high_watermarks = (

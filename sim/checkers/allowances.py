@@ -1,8 +1,9 @@
 """This module computes what quotas allow a client, from the manual and independently of the core.
 
-The exact time at which a node read a request is unknown, so each allowance is tracked as an interval.
+Use of a quota is a debt that is paid off at the quota's rate. The exact time at which a node read a request is unknown,
+so the time at which a debt is paid off is tracked as an interval.
 
-Invariant: the instant at which a correct node considers an allowance paid lies between its `earliest` and `latest`.
+Invariant: the instant at which a correct node considers a `Debt` paid off lies between its `earliest` and `latest`.
 """
 
 from collections.abc import Mapping
@@ -48,7 +49,8 @@ class Debt:
 
 
 class Debts:
-    """This class holds the allowances at one node, starting from the moment at which the quotas are set."""
+    """This class tracks how much of its quotas each client or user has used at one node, from the moment at which the
+    quotas are set."""
 
     def __init__(self, quotas: Quotas, burst: int) -> None:
         self.quotas = quotas
@@ -56,7 +58,8 @@ class Debts:
         self._debts: dict[tuple[str, Entity, Entity], Debt] = {}
 
     def of(self, key: str, user: str, client_id: str) -> Debt | None:
-        """Return the allowance of a client, or None if no quota applies. A default quota gives each name its own."""
+        """Return the tracker of a client's use of the quota `key`, or None if no such quota applies. Under a default
+        quota, each user or client id gets a tracker of its own."""
         for entity in entities(user, client_id):
             if key in self.quotas.get(entity, {}):
                 whose = tuple((kind, user if kind == "user" else client_id) for kind, _ in entity)

@@ -61,16 +61,18 @@ class Amnesia:
 
 
 class LastFrame:
-    """This watcher calls `lost` when a node takes the damaged last frame of its journal for a torn write, and then
-    truncates a damaged log.
+    """This observer of a simulated node calls `lost` on a loss that the node cannot detect: recovery mistakes the
+    damaged last frame of the journal for a torn write and drops it, and then truncates a damaged log.
 
-    That frame may have been the only proof of the log's records.  Damage to the first frame does not count.
+    That frame may have been the only proof that the log's records were durable. Damage to the journal's first frame
+    does not count.
     """
 
     def __init__(self, lost: Callable[[], None]) -> None:
         self.lost = lost
         self.dropped = False
-        """Whether the recovery of this process has dropped such a frame."""
+        """Whether the recovery of this process has mistaken a damaged last frame of its journal for a torn write, and
+        dropped it."""
         self.scarred: set[str] = set()
         """The logs that had damage when this process started."""
 

@@ -75,17 +75,20 @@ class Atomicity:
     def __init__(self, world: World, beyond: bool) -> None:
         self.world = world
         self.beyond = beyond
-        """Whether the faults exceed the budget. A disk may then lose the decision of a transaction, or a marker."""
+        """Whether the run has faults beyond those that the broker must tolerate. A disk may then lose the decision of a
+        transaction, or a marker, so violations are not reported."""
         self.in_history = not beyond
         """Whether clients write entries for the history checker."""
         self.witness: Witness | None = None
         self.txns: list[Txn] = []
         self.writers: dict[tuple[NamedPartition, str], Txn] = {}
         self.sessions: dict[str, int] = {}
-        """By transactional id: when the newest initialized producer had sent its request."""
+        """By transactional id: the time at which the producer that was initialized last had sent its InitProducerId
+        request."""
 
     def damaged(self) -> None:
-        """Record that a fault beyond the fault budget has occurred, and detach the witness."""
+        """Record that a fault has occurred that the broker need not tolerate. From now on no violation is reported, and
+        `witness`, the observer of the producers' requests, is no longer called."""
         self.beyond, self.witness = True, None
 
     def broken(self, rule: str, what: str) -> None:
@@ -164,9 +167,9 @@ class Atomicity:
         """Check that no record of a committed transaction is missing in `read`, which has partitions that were read
         from start to end."""
         found = {(partition, text) for partition, texts in read.items() for text in texts}
-        for (place, text), txn in self.writers.items():
-            if txn.status is TxnStatus.COMMITTED and place in read and (place, text) not in found:
-                self.broken("AtomicAcrossPartitions", f"{txn.name} committed, but {text} is not in {place}")
+        for (written_to, text), txn in self.writers.items():
+            if txn.status is TxnStatus.COMMITTED and written_to in read and (written_to, text) not in found:
+                self.broken("AtomicAcrossPartitions", f"{txn.name} committed, but {text} is not in {written_to}")
 
     def exactly_once(self, read: Mapping[NamedPartition, list[str]]) -> None:
         """Check, after all input was copied, that each input record has one output, in its partition and in the order
@@ -177,11 +180,11 @@ class Atomicity:
             if partition[0] == OUTPUT
         }
         for source in [partition for partition in read if partition[0] == INPUT]:
-            for place, copies in outputs.items():
-                wanted = [text for text in read[source] if target(text, len(outputs)) == place]
+            for output, copies in outputs.items():
+                wanted = [text for text in read[source] if target(text, len(outputs)) == output]
                 found = [text for text in copies if (source, text) in self.writers]
                 if found != wanted:
                     odd = [text for text in (*wanted, *found) if found.count(text) != wanted.count(text)]
                     what = f"{found.count(odd[0])} copies of {odd[0]}" if odd else "another order than the input"
-                    self.broken("ExactlyOnce", f"{place} has {what} of {source}")
+                    self.broken("ExactlyOnce", f"{output} has {what} of {source}")
                 self.world.count("records copied exactly once", len(found))

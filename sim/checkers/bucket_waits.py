@@ -1,8 +1,9 @@
-"""Decides whether the simulated bucket explains why a replica still has uploaded records that it should discard.
+"""This module decides whether the simulated bucket of tiered storage explains why a replica is late in discarding local
+records that were uploaded.
 
-A replica reads such records from its bucket first, so the rules about "too late" must allow for that.  The allowance
-rests only on what the bucket did, and never on what the broker believes.  A replica that waits while the bucket is
-whole, and that downloads nothing new, runs out of it.
+A replica reads such records back from the bucket before it discards them, so the checks of deadlines must allow time
+for that. The extra time rests only on what the bucket did, and never on what the broker believes. It runs out if the
+bucket has no fault and the replica downloads nothing new.
 """
 
 from typing import Final
@@ -14,8 +15,8 @@ from odradek.core.types import MS, Instant, Offset
 from odradek.sim.world.host import Host
 
 READING_MS: Final = 10_000
-"""The extra time for work that shows no progress: the turns of other partitions, reading manifests and indexes, and the
-rest of a turn."""
+"""The extra time that a replica gets for discarding uploaded records. It covers work in which it downloads none of
+them: the tiering work of other partitions, reading manifests and indexes, and the rest of this partition's own turn."""
 
 
 def is_explained(host: Host, log: Log, end: Offset, waited: Instant, allowed: Instant) -> bool:

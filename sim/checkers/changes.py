@@ -30,7 +30,8 @@ class ReplicaSnapshot(Generic[Role]):
         self.replica: Role = replica
         self.values: tuple[object, ...] = ()
         self.closely = closely
-        """Whether the replica is compared with a specification, which reads more of its attributes."""
+        """Whether the replica is checked against a TLA+ specification. That check reads more of its attributes, so the
+        snapshot must cover them too."""
         self.segments: list[Segment] = []
         self.before = NO_SEGMENT
         self.last = NO_SEGMENT

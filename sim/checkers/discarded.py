@@ -1,7 +1,9 @@
-"""Checks that a replica discards uploaded records only on its own evidence.
+"""This checker verifies that a replica discards local records that were uploaded to tiered storage only after it has
+read them back itself.
 
-Invariant (DiscardedOnEvidence): when records after the start of a tier leave a replica's disk, each of their chunks is
-whole in the bucket, and the replica's machine has downloaded it.  The tie to `Tiering` says when records leave a disk.
+Invariant (DiscardedOnEvidence): when records that tiered storage must still hold leave a replica's disk, each of their
+chunks is intact in the bucket, and the replica's machine has downloaded it. The check against the TLA+ specification
+`Tiering` reports when records leave a disk.
 """
 
 from odradek.core.features.tiering import formats, manifest, names
@@ -15,8 +17,9 @@ RULE = "DiscardedOnEvidence"
 
 
 def check_discarded(bucket: SimulatedBucket, machine: str, tier: Tier, first: int, end: int) -> None:
-    """Check that a machine had the evidence to discard its records from `first` to before `end`. `tier` is the newest
-    that any node knows."""
+    """Check that the records from offset `first` to before `end`, which `machine` has discarded from its disk, are
+    intact in the bucket, and that this machine has downloaded them. `tier` is the newest description of the partition's
+    uploaded records that any node has."""
     first, end = max(first, tier.start), min(end, tier.end)
     if first >= end:
         return

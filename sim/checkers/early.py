@@ -172,8 +172,9 @@ class Early:
                     self.since.setdefault(_period(name, entry), now)
 
     def _passed_ms(self, host: Host, seen: Process, name: str, entry: TxnEntry) -> int:
-        """Return an upper bound for the time that a node can have measured, by either of its clocks, since a
-        transactional id entered its current period (see `_period`)."""
+        """Return an upper bound for the time that a node can have measured, by its wall clock or its monotonic clock,
+        since the open transaction of the transactional id `name` began. Without an open transaction, the time counts
+        from the id's last update."""
         since = self.since.get(_period(name, entry)) or Moment(self.world.now, entry.updated)
         wall = max(host.now.wall, self.world.now // MS + seen.ahead_ms)
         return max(wall - since.wall, (self.world.now - since.true) // MS) + SLACK_MS
@@ -256,8 +257,9 @@ class Early:
 
 
 def _swap(segments: list[Segment], log: str, result: CleaningResult) -> None:
-    """Replace in `segments` the inputs of a compaction pass by its outputs. Retention runs in the same step, and an
-    output without its newest records is older than its input."""
+    """Replace in `segments` the inputs of a compaction pass by its outputs. Retention runs in the same step, and must
+    be checked against the outputs: one that has lost its newest records is older than its input, and so expires
+    earlier."""
     copies = [Segment(log, summary.base, summary.created) for summary, _ in result.outputs]
     for copy, (summary, _) in zip(copies, result.outputs, strict=True):
         copy.restore(summary)
@@ -266,10 +268,11 @@ def _swap(segments: list[Segment], log: str, result: CleaningResult) -> None:
 
 
 def _ended(node: Node, name: str, ends: Callable[[TxnEntry | None], bool]) -> TxnEntry | None:
-    """Return the state of a transactional id before its last uncommitted change that `ends` accepts, or its present
-    state if the log refused that change.
+    """Return the state of the transactional id `name` just before it was aborted or expired. That is the state before
+    its last uncommitted change whose result satisfies `ends`, or its present state if the log refused that change.
 
-    The state from before the step cannot be used: one step may load a shard, and end what it finds.
+    The state from before the node's step cannot be used, because one step may both load the coordinator's state and end
+    a transaction that it finds there.
     """
     for shard_host in node.broker.coordinators[TRANSACTIONS_TOPIC].hosts.values():
         states = [step.entry for step in shard_host.shard.uncommitted.get(name, ())]

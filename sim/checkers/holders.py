@@ -89,8 +89,8 @@ class Holders:
             )
 
     def rests(self, client: str, epoch: int) -> None:
-        """Record that a client has nothing to give up in `epoch`. The group has converged when all clients report the
-        same epoch, and each partition has one owner."""
+        """Record that a client has no partition left to revoke in its member epoch `epoch`. The group has converged
+        when all clients report the same epoch, and each partition has one owner."""
         self.resting[client] = epoch
         read = sorted([partition for held in self.held.values() for partition in held])
         agreed = all(self.resting.get(member) == epoch for member in self.held)

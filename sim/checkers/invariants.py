@@ -124,10 +124,11 @@ def check_replicas(replicas: Iterable[Readable], marks: Marks, beyond: bool, los
 
 
 def check_move(replica: Readable, mark: Mark, marks: Marks, forgiven: bool) -> None:
-    """Check a move of the high watermark or of the log start of a replica.
+    """Check that a replica's high watermark and log start offset have not gone back since `mark`, and that the start is
+    not above the high watermark.
 
-    With `forgiven`, a follower may truncate committed records and fetch them again, from the start of a leader that
-    never had them.
+    With `forgiven`, both may go back on a follower: after a permitted loss it may truncate committed records, and fetch
+    again from the log start of a leader that never had them.
     """
     name, high_watermark, start = replica.log.name, replica.high_watermark, replica.log.start
     if high_watermark != mark.high_watermark:

@@ -17,8 +17,9 @@ from odradek.sim.world import Violation
 from odradek.sim.world.host import Host
 
 FLUSHES: Final = 3
-"""How many times the slowest sync is added to the bound. It covers the flush that was running when a flush became due,
-and that flush itself; each syncs a journal frame or the files."""
+"""How many times the duration of the slowest sync is added to the time within which a record must become durable. This
+covers a flush that was already running when the record's flush became due, and that flush itself; each syncs a journal
+frame or the files."""
 
 SLACK_MS: Final = 20
 

@@ -156,8 +156,8 @@ def _check_space_probes(host: Host, node: Node, pending: PendingWork, effects: l
 
 
 def _check_idle(host: Host, node: Node, pending: PendingWork) -> None:
-    """Check that no operation has waited while the disk was idle. The step after an idle time may end the wait, so the
-    state that the previous step left is judged."""
+    """Check that no truncation, new log start or closing of the directory has waited while the disk was idle. The
+    current step may have ended such a wait, so the check uses the state that the previous step left."""
     if pending.idle is not None and host.mono - pending.idle[0] > SLACK_MS * MS:
         what = f"{pending.idle[1]} waited for {(host.mono - pending.idle[0]) // MS} ms, and the disk was idle"
         raise Violation("WaitsForTheDisk", f"{host.name}: {what}")
@@ -228,8 +228,8 @@ def _why_expired(replica: Replica, oldest: Segment, wall: int) -> str:
 
 
 def _check_files(host: Host, node: Node, pending: PendingWork) -> None:
-    """Check that the files of deleted segments are removed in time. After a truncation, and in a pass of the cleaner, a
-    file name may be used again."""
+    """Check that the files of deleted segments are removed in time. A file is exempt after a truncation of its log and
+    during compaction, because its name may then be used again."""
     logs = node.store.logs
     before, pending.segments = pending.segments, {log: log.segments[:] for log in logs.values()}
     for log, segments in before.items():

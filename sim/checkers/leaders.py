@@ -40,7 +40,8 @@ class Leaders:
         """When each lagging member of an ISR was first seen to lag. The key is the member, and the last time at which
         it was caught up."""
         self.decided: list[object] = []
-        """The leadership checks that were decided but still open at the last call of `look`."""
+        """The node's checks whether it still leads that already had their result at the last call of `look`, but had
+        not been completed. They must be completed by the next call."""
 
     def isr_noted(self, fields: Any, now: Instant) -> None:
         """Record that a change of an ISR was requested or refused, and check that the requested ISR is not empty."""
@@ -142,5 +143,6 @@ class Leaders:
 
 
 def _has_epoch(progress: Progress, leader: Leader, followers: Followers) -> bool:
-    """Whether a follower certainly has a record of the leader's epoch.  An empty tiered log starts before its end."""
+    """Whether a follower certainly has a record of the leader's epoch, judging by its log start and end. With tiered
+    storage this is never certain, because even an empty local log has a start offset before its end."""
     return leader.log.tier is None and progress.end > max(progress.start, followers.epoch_start_offset)

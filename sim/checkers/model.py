@@ -162,15 +162,17 @@ class Model:
             self.leads[partition, node] = epoch
 
     def demanded(self, partition: NamedPartition, node: str) -> Known:
-        """Return what a node must know when it responds as leader: everything that any client knows. If it has a
-        successor that it is unaware of, only what clients knew before that successor began to lead."""
+        """Return the records and the high watermark that a node's response as leader must reflect: normally all that
+        any client has seen. If a newer leader exists that the node is unaware of, it is only what clients had seen
+        before that leader began."""
         kept = self.partitions[partition]
         own = max((leadership.epoch for leadership in kept.leaderships if leadership.node == node), default=-1)
         later = [leadership for leadership in kept.leaderships if leadership.epoch > own >= 0]
         return later[0].known if later else kept.known
 
     def moment(self, partition: NamedPartition) -> Moment:
-        """The state to remember when a request for a partition is sent."""
+        """Return the partition's counts of power cuts. A client keeps them when it sends a request, so that `ack` can
+        tell whether a power cut happened before the response."""
         kept = self.partitions[partition]
         return made(Moment, (kept.forgiven, kept.cuts))
 
@@ -236,8 +238,9 @@ class Model:
         kept.high_watermark = max(kept.high_watermark, high_watermark)
 
     def power_cut(self, elsewhere: bool) -> None:
-        """A node lost its page cache.  Unsynced records may be lost if their durability allows it, unless all replicas
-        were in sync and the others have them."""
+        """Forget the records that a node's power cut may have lost: those that only the leader had acknowledged, and
+        all records of partitions whose durability allows a loss. The latter are kept if `elsewhere` says that all
+        replicas were in sync, so that the others have them."""
         for kept in self.partitions.values():
             kept.cuts += 1
             kept.written.clear()

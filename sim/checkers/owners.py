@@ -87,13 +87,15 @@ class Owners:
         self.generations[group, incarnation] = max(newest, generation)
 
     def commit_sent(self, group: str, generation: int, offsets: dict[NamedPartition, int], incarnation: int = 0) -> int:
-        """A commit is about to be sent.  Returns the newest known generation."""
+        """Record the offsets of a commit that a client is about to send. Return the newest generation of the group that
+        any client knows, to be passed to `commit_acked`."""
         for partition, offset in offsets.items():
             self.floating.setdefault((group, partition), {})[offset] = None
         return self.generations.get((group, incarnation), -1)
 
     def commit_acked(self, group: str, generation: int, offsets: dict[NamedPartition, int], newest: int) -> None:
-        """Check and record an acknowledged commit. `newest` is what `commit_sent` returned."""
+        """Record an acknowledged offset commit, and check that its generation was not already outdated when it was
+        sent. `newest` is the group's newest known generation at that time, as `commit_sent` returned it."""
         if generation < newest:
             raise Violation(
                 "CommitFencedByGen",

@@ -27,12 +27,14 @@ class LogAtDeath(NamedTuple):
     durable: int
     """The end offset that must survive a power cut."""
     loose: bool
-    """Whether the log may lose records that are not durable, on every node."""
+    """Whether the topic's durability allows every replica of the log to lose records that were not yet synced to
+    disk."""
     before: list[Header]
 
 
 class Recovery:
-    """This class remembers one host's logs across its crashes. Beyond the fault budget nothing has to survive."""
+    """This class remembers one host's logs across its crashes, to check what recovery has kept. If the run has faults
+    beyond those that the broker must tolerate, no record has to survive."""
 
     def __init__(self, beyond: bool, alone: bool) -> None:
         self.beyond = beyond

@@ -22,9 +22,11 @@ class Repairs:
         self.name = name
         self.intact: dict[Leader, None] = {}
         self.suspects: list[tuple[Follower, int]] = []
-        """The followers that broke the rule at the last call of `look`, with their partition epochs."""
+        """The followers that, at the last call of `look`, kept a damaged log for too long or were wrong about whether
+        they may be elected, each with its partition epoch. It is a violation if the next call finds the same."""
         self.due_since: dict[Follower, Instant] = {}
-        """Since when each damaged follower waits only for its bucket, by the monotonic clock of the process."""
+        """For each damaged follower that may already empty its log and copy it again: since when it may, by the
+        monotonic clock of the process. Only reads from the bucket of tiered storage can excuse this delay."""
 
     def changed(self, leader: Leader, has_requested_isr: bool) -> None:
         """Check a leader with followers after a step has changed it. `has_requested_isr` says whether it requested
@@ -38,8 +40,9 @@ class Repairs:
                 raise Violation("DamagedHandsOver", f"{self.name} stays in the ISR of the damaged {leader.log.name}")
 
     def look(self, host: Host, node: Node) -> None:
-        """Check the followers of the node; this is called once a second. The node may apply metadata in several steps,
-        so a follower must break the rule in two calls in a row."""
+        """Check that each follower of the node knows whether it may be elected, and that a damaged one empties its log
+        once that is safe. This is called once a second. The node may apply metadata in several steps, so only a
+        follower that fails in two calls in a row is reported."""
         self.intact = {leader: None for leader in self.intact if leader.failure is None}
         before, self.suspects = self.suspects, []
         was_due, self.due_since = self.due_since, {}

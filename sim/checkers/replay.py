@@ -41,7 +41,8 @@ class Replays:
         self.base = (0, b"")
         """The end and the bytes of the snapshot with which `image` began."""
         self.ledgers: dict[tuple[str, int], tuple[GroupLedger, bytes]] = {}
-        """The replayed group state and the bytes that gave it, by the log's name and the limit on foreign records."""
+        """A cache of the group state that a replay has given, with the bytes that were replayed. The key is the log's
+        name and the limit `foreign_records_per_shard` that the replay used."""
 
     def check(self, node: Node, disk: Disk) -> int:
         """Compare the live metadata image and group coordinators with a replay of their logs, wherever that is possible
@@ -114,7 +115,8 @@ def _check_ids(host: ShardHost[Any], data: bytes) -> None:
 
 
 def since_checkpoint(data: bytes, key: bytes) -> bytes | None:
-    """The batches that a load would replay; None if there is no checkpoint."""
+    """Return the batches of a coordinator's log `data` that the coordinator would replay when it loads from its last
+    checkpoint. Return None if there is no checkpoint."""
     if HEADER_NAME not in data:
         return None
     view, batches = memoryview(data), list(scan(data))

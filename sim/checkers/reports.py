@@ -1,7 +1,7 @@
 """This checker verifies the warnings that an operator gets about failed logins and denied requests.
 
-Invariant (`FailuresReported`): each failure causes a warning, or is counted in the next warning. A failed login is
-merely counted only if the last minute had the same warning, or `WARNINGS_MAX` others.
+Invariant (`FailuresReported`): each failure causes a warning, or is counted in the next warning. A failed login may go
+without a warning of its own only if the last minute had the same warning, or `WARNINGS_MAX` others.
 """
 
 from collections import Counter, deque
@@ -28,7 +28,8 @@ class Reports:
         """The last warnings about logins."""
 
     def noted(self, note: Note, now: Instant) -> None:
-        """Check a note whose text is in `REPORTED`. `now` is the time of the node's clock."""
+        """Check a log message of the node about a failed login or a denied request. `now` is the time of the node's
+        clock."""
         about = dict(note.fields)
         level, counted = about.pop("level"), about.pop("not_shown", 0)
         if level == "warning":

@@ -103,8 +103,8 @@ class Watch:
             other.stepped(host, event, effects)
 
     def _loads(self, node: Node, marks: Marks) -> None:
-        """Call `on_groups_loaded` when the node has loaded a shard of groups, which it does after an election, and
-        after a full disk undid its records."""
+        """Call the callbacks `on_groups_loaded` when the node's group coordinator has newly loaded a partition of
+        `__consumer_offsets`. It does so after an election, and after a full disk undid its records."""
         coordinator = node.broker.coordinators.get(OFFSETS_TOPIC)
         for index, shard_host in coordinator.hosts.items() if coordinator is not None else ():
             if marks.shards.get(index) is not shard_host.shard:
@@ -142,7 +142,8 @@ class Watch:
                 recovery.lost()
 
     def damaged(self) -> None:
-        """Notify the checkers that a fault beyond the fault budget has occurred."""
+        """Notify the checkers that a fault has occurred that the broker need not tolerate (one beyond the fault
+        budget)."""
         self.beyond = True
         for recovery in self.recoveries.values():
             recovery.beyond = True

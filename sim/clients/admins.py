@@ -199,14 +199,16 @@ class Admin:
         partitions = [partition for partition, expected in sorted(self.model.partitions.items()) if expected.shrinks]
         if not partitions:
             return
-        place = chosen(self.client.rng, partitions)
-        kept = self.model.partitions[place]
+        target = chosen(self.client.rng, partitions)
+        kept = self.model.partitions[target]
         offset = between(self.client.rng, 0, max([0, *kept.seen]))
-        part = DeleteRecordsPartition(partition_index=place[1], offset=offset)
-        request = DeleteRecordsRequest(topics=(DeleteRecordsTopic(name=place[0], partitions=(part,)),), timeout_ms=5000)
+        part = DeleteRecordsPartition(partition_index=target[1], offset=offset)
+        request = DeleteRecordsRequest(
+            topics=(DeleteRecordsTopic(name=target[0], partitions=(part,)),), timeout_ms=5000
+        )
         forgiven = kept.forgiven
-        self.model.deletions[place] = max(offset, self.model.deletions.get(place, 0))
-        node = yield from self.client.leader(place)
+        self.model.deletions[target] = max(offset, self.model.deletions.get(target, 0))
+        node = yield from self.client.leader(target)
         response = yield from self.client.request(request, at=node)
         if response is None:
             return

@@ -32,7 +32,8 @@ SETTLED_TIMEOUT_MS: Final = 30_000
 `request.timeout.ms`."""
 QUICK_RETRIES: Final = 20
 BACKOFF_MAX: Final = 32
-"""With back-off, the delay doubles after the quick retries of an operation, up to this factor."""
+"""The largest factor by which a client with back-off lengthens its delay before a retry. The delay doubles with each
+retry of an operation after the first `QUICK_RETRIES`."""
 
 
 class Sleep(NamedTuple):
@@ -245,8 +246,9 @@ class Client:
     # Operations for programs -------------------------------------------------------------------------------------
 
     def has_read(self, log: object, offset: int) -> None:
-        """Note that a log was read up to `offset`. The final read may take any time as long as it makes progress: a
-        slow network and small segments are no failure."""
+        """Record that a log was read up to `offset`, and count it as progress if that is further than before. The read
+        at the end of a run may take any time as long as it makes progress, because a slow network and small segments
+        are no failure."""
         if offset > self.furthest.get(log, 0):
             self.furthest[log] = offset
             self.advances += 1

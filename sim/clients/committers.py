@@ -43,10 +43,12 @@ SWEPT_MS: Final = 10_000
 
 VISIT_MS: Final = 1_000
 VISITED: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.NON_EMPTY_GROUP, ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC)
-"""The errors that are expected while the member that `visit` created is still in the group."""
+"""The errors that are expected while the group still has the temporary member with which `Committer.visit` joined
+it."""
 
 SCRIPTED = {"commit": 0.1, "delete": 0.5, "look": 0.9}
-"""For each step of a script, the value of the random draw that selects this operation in `committer`."""
+"""The function `committer` normally chooses each operation by a random number. If the option `script` lists the
+operations instead, this table gives the number that selects each."""
 
 
 class OffsetState(NamedTuple):
@@ -73,7 +75,8 @@ class Committer:
             (topic, index) for topic, count in options["topics"] for index in range(count)
         ]
         self.steady = bool(options["steady"])
-        """Whether no clock jumps.  Otherwise an offset with a retention time may expire at any time."""
+        """True if no node's clock jumps in this run. If one does, an offset with a retention time may expire at any
+        time."""
         self.retention_ms = int(options["keeps_ms"])
         """The brokers' `offsets.retention.minutes` in milliseconds, or 0 if the run is too short for it to pass."""
         self.slack_ms = 10 if model.alone else CLOCKS_MS

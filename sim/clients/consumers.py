@@ -80,7 +80,8 @@ class Consuming:
         self.losses_seen: dict[NamedPartition, int] = {
             partition: model.partitions[partition].forgiven for partition in partitions
         }
-        """For each partition, the model's count of forgiven losses as this consumer last saw it (see `_forgive`)."""
+        """For each partition, the number of power cuts that were allowed to lose its acknowledged records, as this
+        consumer last saw it. When the number grows, the consumer rewinds the partition."""
         client.metadata.track(partitions)
 
     def checked_partitions(self) -> list[NamedPartition]:
@@ -336,23 +337,25 @@ def final_reader(client: Client, model: Model) -> Program:
     while idle < 200 and any(consuming.positions[partition] < ends[partition] for partition in partitions):
         client.activity = "reading " + str([p for p in partitions if consuming.positions[p] < ends[p]][:3])
         received = yield from consuming.poll(WITHOUT_WAITING)
-        for place in partitions:
-            client.has_read(place, consuming.positions[place])
+        for topic_partition in partitions:
+            client.has_read(topic_partition, consuming.positions[topic_partition])
         idle = 0 if received else idle + 1
         if not received:
             yield Sleep(20)
-    for place in partitions:
-        expected = model.partitions[place]
-        if consuming.positions[place] >= ends[place]:
+    for topic_partition in partitions:
+        expected = model.partitions[topic_partition]
+        if consuming.positions[topic_partition] >= ends[topic_partition]:
             # Retention continues during the read, and may delete records meanwhile.
             start = (
-                (yield from _positions(client, [place], messages.EARLIEST))[place]
+                (yield from _positions(client, [topic_partition], messages.EARLIEST))[topic_partition]
                 if expected.shrinks
-                else starts[place]
+                else starts[topic_partition]
             )
-            model.check_complete(place, start, consuming.read[place])
+            model.check_complete(topic_partition, start, consuming.read[topic_partition])
         elif not model.beyond:
-            raise Violation("LsoReachesHw", f"{place} cannot be read beyond {consuming.positions[place]}")
+            raise Violation(
+                "LsoReachesHw", f"{topic_partition} cannot be read beyond {consuming.positions[topic_partition]}"
+            )
 
 
 def final_ends(client: Client, model: Model) -> Generator[ClientOperation, Any, dict[NamedPartition, int]]:
@@ -360,9 +363,9 @@ def final_ends(client: Client, model: Model) -> Generator[ClientOperation, Any, 
     The end may still grow, by records for whose commit no client waited."""
     high_watermarks = {partition: expected.high_watermark for partition, expected in model.partitions.items()}
     ends = yield from _positions(client, sorted(high_watermarks), messages.LATEST)
-    for place, end in ends.items():
-        if not model.beyond and high_watermarks[place] > end:
-            raise Violation("HwMonotone", f"{place} ends at {end}, a client was told {high_watermarks[place]}")
+    for checked, end in ends.items():
+        if not model.beyond and high_watermarks[checked] > end:
+            raise Violation("HwMonotone", f"{checked} ends at {end}, a client was told {high_watermarks[checked]}")
     return ends
 
 

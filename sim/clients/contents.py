@@ -35,6 +35,6 @@ def codes(value: Any) -> set[int]:
         return {code for member in value for code in codes(member)}
     error_codes: set[int] = set()
     for field in shape(type(value)).fields if hasattr(value, "__wire__") else ():
-        one = getattr(value, field.name)
-        error_codes |= {one} if field.name in ERROR_FIELDS else codes(one)
+        field_value = getattr(value, field.name)
+        error_codes |= {field_value} if field.name in ERROR_FIELDS else codes(field_value)
     return error_codes - {0}

@@ -12,7 +12,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 OTHER: Final = "first"
-"""A user that no other user may name as its authorization id."""
+"""The name of another user, which a forged login gives as its authorization id. A server must reject that."""
 
 
 def _same(text: str) -> str:

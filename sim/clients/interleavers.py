@@ -35,15 +35,16 @@ class Round:
         self.effective = NO_OFFSET
         """The offset that a stable fetch must return."""
         self.written = 0
-        """The number of the move that wrote `effective`. A commit uses the number of its move as its offset."""
+        """The number of the operation, a commit or a deletion, that wrote the offset `effective`. The operations of a
+        round are numbered in order, and a commit uses its number as its offset."""
         self.ever_effective = {NO_OFFSET}
         """All offsets that have taken effect. A fetch that is not stable may return any of them, because it may miss a
         transaction whose marker is on its way."""
         self.open: dict[int, int] = {}
         """By producer, the offset of its open transaction."""
         self.passed: dict[int, None] = {}
-        """The offsets whose transactions were still open when an OffsetFetch with `require_stable` succeeded. These
-        transactions must have timed out."""
+        """The offsets whose transactions the client still had open when an OffsetFetch with `require_stable` succeeded.
+        An open transaction would have made that fetch fail, so these must have timed out, and must not commit."""
 
     def takes_effect(self, offset: int, written: int) -> None:
         """Record that a commit or a deletion has taken effect. It determines the offset, unless one that was written
@@ -54,8 +55,9 @@ class Round:
 
 
 class Interleaver(Actor):
-    """This client plays rounds of commits, and audits them later. Its two programs share `finished`, the list of the
-    rounds in which every outcome is known."""
+    """This client runs rounds of interleaved plain and transactional offset commits, each round in a new group
+    (`play`), and later checks each group's offset again (`audit`). The two programs share `finished`, the list of the
+    rounds in which the result of every request is known."""
 
     def play(self, finished: list[Round]) -> Program:
         """Play `ops` rounds, each in a new group."""

@@ -28,7 +28,8 @@ class Malformed(NamedTuple):
 
 
 def topology(*sources: str, **fields: Any) -> streams.StreamsGroupHeartbeatRequestTopology:
-    """One subtopology that reads these topics."""
+    """Build the Kafka Streams topology for a heartbeat, with one subtopology that reads the topics `sources`. `fields`
+    are further fields of that subtopology."""
     part = streams.StreamsGroupHeartbeatRequestSubtopology(subtopology_id="0", source_topics=sources, **fields)
     return streams.StreamsGroupHeartbeatRequestTopology(subtopologies=(part,))
 

@@ -196,7 +196,9 @@ class Member:
         }
 
     def _accepted(self, code: int, what: str) -> bool:
-        """Whether a response lets the member continue in its generation; otherwise records what it must do."""
+        """Return whether the error `code` of a response is 0, so that the member continues in its generation. Otherwise
+        update the member: forget a coordinator that has moved, forget the member id after an eviction, or mark it as
+        fenced. `what` names the request in messages."""
         if code == 0:
             return True
         now = self.client.world.now

@@ -137,11 +137,13 @@ def fetched(data: Buffer | None, offset: int) -> list[tuple[Record, int]]:
 
 
 Text = tuple[int, int, int, str | None]
-"""A record's offset, time and leader epoch, and the text of its payload; None if `batch` makes no such record."""
+"""A fetched record as (offset, timestamp, leader epoch, text of its payload). The text is None if the record is not one
+that the function `batch` could have built."""
 
 
 def texts(data: Buffer, offset: int) -> list[Text]:
-    """Return a `Text` for each fetched record from `offset` on. It is `fetched` for records that `batch` has built."""
+    """Return (offset, timestamp, leader epoch, text of the payload) for each fetched record from `offset` on. This is a
+    variant of `fetched` for the records that simulated producers build with `batch`."""
     data = bytes(data)
     records: list[Text] = []
     for at, header in scan(data):

@@ -66,7 +66,8 @@ class Process(ABC):
         self.promise: tuple[str, Instant] = ("", 0)
         """The node of a coordinator, and the time until which that coordinator must not remove this member."""
         self.late: tuple[int, list[NamedPartition]] | None = None
-        """An earlier member epoch, and partitions of that epoch which the coordinator is known to have revoked."""
+        """An earlier member epoch, and partitions of that epoch which the coordinator is known to have revoked. The
+        next `commit` uses them to imitate a delayed request."""
 
     @property
     def held(self) -> list[NamedPartition]:
@@ -74,13 +75,13 @@ class Process(ABC):
         return list(self.holders.held[self.name])
 
     def happens(self, option: str) -> bool:
-        """Decide at random whether a mishap occurs now. `option` names its probability in the plan. None occurs after
-        the faults have ended."""
+        """Decide at random whether this consumer misbehaves now, for example by crashing. `option` names the
+        probability in the client's plan. The result is always False after the run's faults have ended."""
         return not self.client.final and self.client.rng.random() < float(self.client.plan.options[option])
 
     @abstractmethod
     def step(self) -> Step:
-        """Take the next step in the protocol."""
+        """Take this member's next step in its group protocol."""
 
     @abstractmethod
     def leave(self) -> Step:
@@ -99,7 +100,8 @@ class Process(ABC):
         return (yield from self.client.request(body, timeout_ms, version, self.node))
 
     def accepted(self, code: int, what: str) -> bool:
-        """Whether a response has no error."""
+        """Return whether the error `code` of a response is 0. `what` names the request. Raises Violation for an error
+        that a correct member must never get."""
         if code:
             self.client.world.count(f"{what} in a {self.group} group refused: {ErrorCode(code).name}")
         if code in COORDINATOR_MOVED:
@@ -109,9 +111,9 @@ class Process(ABC):
         return not code
 
     def promised(self, sent_at: Instant) -> None:
-        """Note that a request sent at `sent_at` succeeded while the member had nothing to revoke, so the coordinator
-        must keep the member for a timeout. In a cluster the coordinator may have been replaced without knowing it, so
-        this promise counts only when that node has stored a commit."""
+        """Note that the coordinator must keep this member for one timeout from `sent_at`, because a request sent then
+        succeeded while the member had nothing to revoke. In a cluster the coordinator may have been replaced without
+        knowing it, so this guarantee counts only when that node has stored an offset commit."""
         timeout_ms = min(self.session_ms, self.rebalance_ms)
         self.promise = (self.node, sent_at + (timeout_ms - timeout_ms // DRIFT_SHARE) * MS)
         if self.client.plan.options["alone"]:
@@ -341,7 +343,8 @@ def migrant(client: Client, holders: Holders) -> Program:
 
 
 def processes(client: Client, holders: Holders, topics: tuple[str, ...], start: Callable[[], Process]) -> Program:
-    """Run one process after the other, until the faults have ended and the group has converged."""
+    """Run one consumer process after the other, each made by `start`, until the faults have ended and the checker
+    `holders` finds that the group's assignment has converged."""
     for topic in topics:
         yield from client.leader((topic, 0))
     while not holders.converged:

@@ -22,7 +22,8 @@ BOOT_NS = 1_000_000_000
 
 
 class MirrorProcess:
-    """This is a simulated process that runs one machine, until the machine has ended or `kill` is called."""
+    """This is a simulated process that runs the state machine of a mirror or of a promotion, until that state machine
+    has ended or `kill` is called."""
 
     def __init__(
         self, world: World, net: Net, name: str, machine: ScriptMachine, brokers: Mapping[Side, tuple[str, ...]]
@@ -50,7 +51,8 @@ class MirrorProcess:
             lane.close()
 
     def ended(self, request: ScriptRequest, response: Any) -> None:
-        """Pass the response to a request to the machine, or `NoResponse` if none will ever come."""
+        """Pass the result of a request to the state machine of the mirror: the response, or `NoResponse` if none will
+        ever come."""
         if self.alive:
             self.machine.on_response(request, response, self.now)
             self._arm(self.world.now)

@@ -9,7 +9,8 @@ from odradek.sim.clients.client import COORDINATOR_MOVED, Client, Program
 
 
 def monitor(client: Client, owners: Owners) -> Program:
-    """Send `ops` OffsetFetch requests, and let `owners` check the offsets."""
+    """Send as many OffsetFetch requests as the client's plan says (`ops`), and let the checker `owners` verify the
+    returned offsets."""
     group = str(client.plan.options["group"])
     partitions = [(topic, index) for topic, count in client.plan.options["topics"] for index in range(count)]
     while client.more():

@@ -26,12 +26,14 @@ GAP_MS_MAX: Final = 3000
 """The longest pause between two reassignments. Some of them end before the next begins, and some do not."""
 
 EXPECTED_ERRORS: Final = RETRIABLE | {ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, ErrorCode.INVALID_REPLICA_ASSIGNMENT}
-"""Expected errors of a move: there is nothing to cancel, or only new replicas are in sync."""
+"""The errors that a partition reassignment or its cancellation may get: retriable ones, there is nothing to cancel, or
+only new replicas are in sync."""
 
 
 def mover(client: Client) -> Program:
-    """Perform `ops` moves, then restore the number of replicas.  With `elects` it moves only leadership, of all
-    partitions."""
+    """Run an admin client that reassigns partitions, cancels reassignments and elects preferred leaders at random, and
+    at the end restores the number of replicas. With the option `elects`, each operation reorders the replicas of all
+    partitions and elects the preferred leaders."""
     partitions: list[NamedPartition] = [
         (topic, index) for topic, count in client.plan.options["topics"] for index in range(count)
     ]
@@ -42,14 +44,14 @@ def mover(client: Client) -> Program:
     while client.more() and not client.final:
         client.activity = f"{client.left} moves left of {client.plan.ops}"
         yield Sleep(between(client.rng, 0, GAP_MS_MAX))
-        place = chosen(client.rng, partitions)
+        to_move = chosen(client.rng, partitions)
         match between(client.rng, 0, 9):
             case 0:
-                yield from _reassign(client, {place: None})
+                yield from _reassign(client, {to_move: None})
             case 1 | 2:
                 yield from client.request(ElectLeadersRequest(election_type=PREFERRED, topic_partitions=None))
             case _:
-                yield from _reassign(client, {place: _random_replicas(client, between(client.rng, 2, REPLICAS_MAX))})
+                yield from _reassign(client, {to_move: _random_replicas(client, between(client.rng, 2, REPLICAS_MAX))})
         client.world.count("client operations")
     client.activity = "bringing replicas home"
     home = {partition: _random_replicas(client, REPLICAS_MAX) for partition in partitions}
@@ -70,7 +72,8 @@ def _random_replicas(client: Client, count: int) -> tuple[int, ...]:
 def _reassign(
     client: Client, wanted: Mapping[NamedPartition, tuple[int, ...] | None]
 ) -> Generator[ClientOperation, Any, list[NamedPartition]]:
-    """Request these replicas; None cancels.  Returns the partitions for which this succeeded, or that need no move."""
+    """Request a reassignment of each partition to its `wanted` replicas; None cancels a reassignment. Returns the
+    partitions for which the request succeeded, or that need no move."""
     topics = tuple(
         ReassignableTopic(name=topic, partitions=(ReassignablePartition(partition_index=index, replicas=nodes),))
         for (topic, index), nodes in wanted.items()

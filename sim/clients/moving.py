@@ -54,7 +54,8 @@ class Move:
         self.partitions = [(topic.name, index) for topic in topics for index in range(topic.partitions)]
         self.brokers = brokers
         self.tie = tie
-        """The checker of the partitions that lose no record in either cluster."""
+        """The checker that compares each mirrored partition with its source. It covers only partitions that can lose no
+        record in either cluster."""
         self.plan = MirrorPlan(b"", NameChoice(list(self.topics)), NameChoice([GROUP]))
         self.mirrors: list[MirrorProcess] = []
         self.processes = 0
@@ -81,7 +82,8 @@ class Move:
         return self.mirrors[-1]
 
     def operator(self, client: Client) -> Program:
-        """Kills the mirror and starts it again; sometimes the old one still runs.  It may force the promotion."""
+        """Run the mirror, and kill and restart it at random times; sometimes the old mirror process is left running. If
+        the option `force_ms` is set, force the promotion of the mirrored topics after that time."""
         options, rng, world = client.plan.options, client.rng, client.world
         self.plan = self.plan._replace(interval_ms=options["interval_ms"], buffer_bytes=options["buffer_bytes"])
         while True:
@@ -101,8 +103,8 @@ class Move:
                 yield Sleep(between(rng, 1, options["down_ms"]))
 
     def promoter(self, client: Client) -> Program:
-        """Run a planned promotion after the faults. The mirror must catch up with every topic of which the source has
-        lost no record."""
+        """After the faults, promote the mirrored topics to writable ones without force. The mirror must catch up with
+        every topic of which the source has lost no record."""
         whole = [name for name in self.topics if (name, 0) in self.tie.partitions]
         if self.forced or not whole:
             return
@@ -117,7 +119,8 @@ class Move:
             raise Violation("MirrorCatchesUp", promotion.failure)
 
     def _source_start_moved_back(self, promotion: Promotion) -> bool:
-        """Whether the promotion was refused for a copy that begins later than its source, and the source caused it."""
+        """Return whether the promotion of the mirrored topics was refused because a copy begins later than its source
+        partition, and the cause is that the source's log start offset moved back."""
         obstacle = promotion.obstacle
         if obstacle is None or obstacle.kind is not DifferenceKind.HEAD_MISSING:
             return False
@@ -128,7 +131,8 @@ class Move:
         )
 
     def forcer(self, client: Client) -> Program:
-        """Force the promotion of the topics that are not promoted yet, whatever their copies hold."""
+        """Make all remaining mirrored topics writable by a forced promotion, even if their copies lack records of the
+        source."""
         self._kill_mirrors()
         promotion = yield from self._promoted(client, PromotionPlan(force=True, timeout_ms=PROMOTION_MS))
         if promotion.failure and promotion.topics:
@@ -234,8 +238,9 @@ class Move:
                 client.world.count("copies compared with their source")
 
     def _compare(self, partition: NamedPartition, source: ReadBack, copy: ReadBack) -> None:
-        """Check that a copy has the same records as its source. Each side compacts by itself, so for a compacted topic
-        they must give the same table, unless a clock made a tombstone expire early."""
+        """Check that a mirrored partition has the same records as its source. Each cluster compacts by itself, so for a
+        compacted topic only the latest value of each key is compared, and nothing if a wrong clock may have made a
+        tombstone expire early."""
         common = range(max(source.start, copy.start), source.end)
         views: list[dict[Any, Record]] = [
             {offset: record for offset, record in side.records.items() if offset in common} for side in (source, copy)
@@ -274,11 +279,11 @@ def _read_back(client: Client, partition: NamedPartition) -> Generator[ClientOpe
 
 
 def _committed(
-    client: Client, places: list[NamedPartition]
+    client: Client, partitions: list[NamedPartition]
 ) -> Generator[ClientOperation, Any, dict[NamedPartition, int]]:
-    while places:
+    while partitions:
         response = yield from client.request(
-            messages.fetch_offsets(GROUP, places), version=9, at=(yield from client.coordinator(GROUP))
+            messages.fetch_offsets(GROUP, partitions), version=9, at=(yield from client.coordinator(GROUP))
         )
         code, offsets = (-1, {}) if response is None else messages.offsets_fetched(response)
         if not code and not any(error for error, _ in offsets.values()):

@@ -16,13 +16,13 @@ NO_ID: Final = bytes(16)
 
 
 class Form(NamedTuple):
-    """This is one form of a request, with the rights that it needs. Without them the request is rejected, or a list in
-    its response is empty."""
+    """A form is one variant of an API's request, such as Produce with a transactional id, with the ACL rights that it
+    needs. Without them the request is rejected, or a list in its response is empty."""
 
     needs: tuple[str, ...]
     """The rights that are all required. Within one entry, `|` separates rights of which one is enough."""
     values: Mapping[str, Any] = {}
-    """The field values that give the request this form."""
+    """The values that fields of the request must have to make it this variant of its API."""
     versions: range = range(1 << 15)
     hidden: str = ""
     """The path of the list in the response that is empty without the rights, if the request is not rejected."""
@@ -56,7 +56,7 @@ OPEN: Final = frozenset(
 """The APIs that need no ACL. The workload `tampering` checks which principals may use a delegation token."""
 
 UNKNOWN: Final = (Form(()),)
-"""The forms of an API that `FORMS` does not list."""
+"""The required rights of an API that `FORMS` does not list: a single `Form` that names no specific right."""
 
 FORMS: Final[dict[str, tuple[Form, ...]]] = {
     "Produce": (Form(("WRITE TOPIC",), {"transactional_id": None}), Form(("WRITE TOPIC", f"WRITE {TXN}"))),
@@ -130,14 +130,16 @@ FORMS: Final[dict[str, tuple[Form, ...]]] = {
     **_all("Vote BeginQuorumEpoch EndQuorumEpoch FetchSnapshot UpdateRaftVoter Envelope AlterPartition", ACT),
     **_all("BrokerRegistration BrokerHeartbeat ControllerRegistration AllocateProducerIds AssignReplicasToDirs", ACT),
 }
-"""The forms of each API, by its name."""
+"""For each API name, the variants of its request that need different rights, such as Produce with and without a
+transactional id."""
 
 AT_CONTROLLERS: Final = _all("Fetch", ACT) | _all("DescribeCluster", "ALTER CLUSTER")
 """The APIs that need other rights on the listeners of the controllers."""
 
 
 def forms(api: str, at_controller: bool) -> tuple[Form, ...]:
-    """The forms of a request that need a right."""
+    """Return the variants of an API's request that need an ACL right, each with its rights. `at_controller` means that
+    the request goes to a controller's listener."""
     if at_controller and api in AT_CONTROLLERS:
         return AT_CONTROLLERS[api]
     return () if api in OPEN else FORMS.get(api, UNKNOWN)

@@ -42,7 +42,8 @@ Settings = Mapping[str, str | None]
 
 
 class Abandoned(Exception):
-    """The scene is given up, because the cluster is not in the state that it needs, or that state is unknown."""
+    """A scripted test sequence (a scene) raises this to end without a verdict, because the cluster is not in the state
+    that the scene needs, or that state is unknown."""
 
 
 def alteration(kind: int, name: str, settings: Settings) -> configs.IncrementalAlterConfigsRequest:
@@ -76,8 +77,8 @@ def altered(client: Client, kind: int, name: str, settings: Settings) -> Generat
 
 
 class Operator:
-    """This is the client of one scene in a cluster that has settled. It has a topic with one partition, whose leader is
-    `nodes[0]`."""
+    """An operator is the admin client of one scripted test sequence (a scene), which runs when the cluster has
+    recovered from all faults. It has a topic with one partition, whose leader is `nodes[0]`."""
 
     def __init__(self, client: Client, hosts: Mapping[str, Host]) -> None:
         self.client = client
@@ -163,7 +164,8 @@ class Operator:
         yield Sleep(APPLIED_MS)
 
     def settings_applied(self) -> bool:
-        """Whether every broker has the settings.  A request that was forwarded twice may undo a later one."""
+        """Return whether the metadata of every broker has all settings that this client has requested. They may be
+        missing even after an acknowledgement, because a request that was forwarded twice may undo a later one."""
         for node in self.nodes:
             if (running := self.hosts[node].node) is None:
                 return False
@@ -185,7 +187,7 @@ class Operator:
         yield from self.until(lambda: len(self.leader.replicas) == len(replicas))
 
     def clear(self) -> Program:
-        """Remove the topic, and the settings of brokers."""
+        """Delete this client's topic, and remove the broker settings that it has set."""
         client = self.client
         for (kind, name), settings in self.requested_settings.items():
             while kind == BROKER_RESOURCE and not (yield from altered(client, kind, name, dict.fromkeys(settings))):

@@ -40,7 +40,7 @@ class Pipeline:
         self.outputs = [partition for partition in partitions if partition[0] == OUTPUT]
 
     def source(self, client: Client) -> Program:
-        """Write `ops` transactions."""
+        """Write the input topic of the pipeline, in as many transactions as the client's plan says (`ops`)."""
         producer = Transacting(client, self.atomicity, client.plan.options["id"])
         partitions = [partition for partition in self.partitions if partition[0] != OUTPUT]
         while client.more():
@@ -165,8 +165,9 @@ class Pipeline:
             yield from self._copy_rest(reader, producer, partition)
 
     def _copy_rest(self, reader: Isolated, producer: Transacting, partition: NamedPartition) -> Program:
-        """Copy a partition to its end.  Aborted input is skipped only once: that may take longer than an idle
-        transactional id lasts."""
+        """Copy an input partition to the output, up to its end. After a failed transaction the reader seeks past the
+        aborted records that it has already read through. Reading them again may take longer than an idle transactional
+        id lasts."""
         end, positioned, skipped = (yield from self._end(reader, partition)), False, range(0)
         while not positioned or reader.positions[partition] < end:
             yield from producer.initialize()

@@ -31,7 +31,8 @@ NOT_WRITTEN = frozenset(
 
 
 class Outgoing:
-    """This is a batch that a producer sends to one partition, together with its outcome."""
+    """This is a batch that a simulated producer sends to one partition, together with the offset that the broker
+    acknowledged, if any."""
 
     __slots__ = ("base", "data", "partition", "payloads", "producer", "sequence", "texts")
 
@@ -86,7 +87,8 @@ class Producing:
         return chosen(self.client.rng, self.partitions)
 
     def draw(self, partition: NamedPartition) -> list[Payload]:
-        """Generate the payloads of the next batch for a partition, and report them to the model as sent."""
+        """Generate the payloads of the next batch for a partition, and report them as sent to `Model`, the simulator's
+        record of what each partition may contain."""
         rng = self.client.rng
         count = between(rng, 1, self.records_max)
         payloads, times, time_ms = [], {}, self.time_ms
@@ -119,7 +121,8 @@ class Producing:
         return None if self.by_id else messages.BY_NAME
 
     def invoke(self, batches: list[Outgoing]) -> None:
-        """Record in the history that these batches are being sent. Partitions that are not judged are left out."""
+        """Record in the clients' history that these batches are being sent. Batches for partitions that the history
+        checker does not cover are left out."""
         value = []
         for batch in batches:
             if self._judged(batch):
@@ -129,7 +132,8 @@ class Producing:
             self.client.history.add("invoke", self.process, "send", value)
 
     def complete(self, kind: str, batches: list[Outgoing]) -> None:
-        """Record the outcome of the operation that `invoke` recorded; an unknown one ends this logical process."""
+        """Record in the clients' history how the sending of these batches ended: `kind` is "ok", "fail", or "info" for
+        an unknown result. After "info", the producer's process id in the history must not be used again."""
         value: list[Any] = []
         for batch in batches:
             if self._judged(batch):

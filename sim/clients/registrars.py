@@ -93,7 +93,8 @@ class Registrar:
         return {voter.replica_id: bytes(voter.replica_directory_id) for voter in part.current_voters}
 
     def change(self, voters: Voters) -> Generator[ClientOperation, Any, None]:
-        """Remove a lost voter, add a missing one, or else remove one that the quorum can spare."""
+        """Make one change of the quorum's voters: remove a voter that has lost its disk, add a node that is not a
+        voter, or else remove a voter that the quorum can spare."""
         living, rng = self.living, self.client.rng
         lost = [node for node, disk in voters.items() if living[node] != disk]
         missing = [node for node in living if node not in voters]
@@ -106,7 +107,8 @@ class Registrar:
             yield from self.remove(node, voters[node])
 
     def dispensable(self, voters: Voters) -> bool:
-        """Whether any one of these voters, which are all alive, may be removed."""
+        """Return whether the quorum would keep a live majority if any one of these voters, which all have their disks,
+        were removed. It is always False before the time in the option `free_ms`, until which disks may be lost."""
         if self.client.world.now < self.client.plan.options["free_ms"] * MS:
             return False
         living = self.living

@@ -174,8 +174,8 @@ class Sharer:
         """For each node and partition, the offsets that the member has acquired and not yet acknowledged."""
 
     def happens(self, option: str) -> bool:
-        """Decide at random whether a mishap occurs now. `option` names its probability in the plan. None occurs after
-        the faults have ended."""
+        """Decide at random whether this member misbehaves now, for example by stalling or crashing. `option` names the
+        probability in the client's plan. The result is always False after the run's faults have ended."""
         return not self.client.final and self.client.rng.random() < self.client.plan.options[option]
 
     def work(self) -> Step:
@@ -248,9 +248,9 @@ class Sharer:
         request = self._request(-1 if closes else epoch, acks, partitions if fetches else None, wanted)
 
         poll, ack_processes = client.history.process(), {partition: client.history.process() for partition in acks}
-        for place, process in ack_processes.items():
-            acknowledged = [[offset, kind] for offset, kind in acks[place].items() if kind != "renew"]
-            self._note("invoke", process, "share-ack", {str(client.history.key(*place)): acknowledged})
+        for topic_partition, process in ack_processes.items():
+            acknowledged = [[offset, kind] for offset, kind in acks[topic_partition].items() if kind != "renew"]
+            self._note("invoke", process, "share-ack", {str(client.history.key(*topic_partition)): acknowledged})
         if fetches:
             self._note("invoke", poll, "share-poll", None)
         response = yield from client.request(request, at=node)
@@ -264,9 +264,14 @@ class Sharer:
                 for item in topic.partitions
             }
         )
-        for place, process in ack_processes.items():
+        for topic_partition, process in ack_processes.items():
             self._note(
-                "fail" if refused else self._outcome(place, acks[place], results.get(place)), process, "share-ack", None
+                "fail"
+                if refused
+                else self._outcome(topic_partition, acks[topic_partition], results.get(topic_partition)),
+                process,
+                "share-ack",
+                None,
             )
         if fetches:
             acquired = self._record_acquired(node, results)
@@ -276,10 +281,10 @@ class Sharer:
             _expect(refused, type(request).__name__)
         if response is not None and not refused and not closes:
             self.sessions[node] = (channel, epoch + 1, partitions if fetches else wanted)
-        for place in (
+        for topic_partition in (
             partitions if response is None else [partition for partition, item in results.items() if item.error_code]
         ):
-            client.metadata.forget(place)
+            client.metadata.forget(topic_partition)
 
     def _request(
         self, epoch: int, acks: Acks, partitions: list[NamedPartition] | None, wanted: list[NamedPartition]

@@ -66,8 +66,9 @@ class Subscriber:
 
 
 class Scenes:
-    """This class plays the scenes for one client. A scene that waits for an assignment continues as long as its
-    heartbeats succeed, so a wrong assignment violates the rule `EveryoneFinishes`."""
+    """This class plays scripted tests of the group protocols (scenes) for one client. A scene that waits for an
+    assignment continues as long as its heartbeats succeed. So with a wrong assignment the client never finishes, which
+    violates the rule `EveryoneFinishes`."""
 
     def __init__(self, client: Client) -> None:
         self.client = client
@@ -191,8 +192,8 @@ class Scenes:
             yield from self._refused("MemberEpochFence", "in the previous epoch, with lost partitions", request)
 
     def _check_history(self, member: Subscriber) -> Program:
-        """Check the group's history, if it begins with the join of the only member: it must show which partitions the
-        member reads, and why the other partitions are not read."""
+        """Check the event history that the coordinator keeps for the group, if it begins with the join of the only
+        member. It must show which partitions the member reads, and why the other partitions are not read."""
         self.client.client_id = HISTORY_QUERY
         try:
             response = yield from self._done(DescribeGroupsRequest(groups=(self.group,)))

@@ -24,7 +24,8 @@ from odradek.sim.world.host import EPOCH_WALL_MS
 from odradek.sim.world.randomness import between, chosen
 
 TABLE: Final = ("table", 0)
-"""The partition of the compacted topic. No fault within the budget may lose one of its records."""
+"""The only partition of the compacted topic. It may lose no record to any fault that a correct broker must survive (the
+fault budget)."""
 
 WINDOW: Final = ("window", 0)
 """The partition of a compacted topic that also has retention, and may have any durability."""
@@ -37,7 +38,8 @@ class Tables:
 
     def __init__(self, beyond: bool) -> None:
         self.beyond = beyond
-        """Whether the faults exceed the budget. Records may then be lost, so none is reported to the history."""
+        """Whether the run has faults that even a correct broker cannot survive without loss. Records may then be lost,
+        so none is reported to the history checker."""
         self.sent: dict[str, Record] = {}
         self.end = 0
         """The offset after the last acknowledged record of `TABLE`."""
@@ -141,7 +143,8 @@ class Tables:
                 )
 
     def auditor(self, client: Client, nodes: Sequence[str]) -> Program:
-        """Reads the whole of TABLE from each of these nodes."""
+        """Read the compacted partition `TABLE` from its start to its end at each of these nodes, so that the history
+        checker sees every replica."""
         for node in nodes:
             process, offset, high_watermark = self._seek(client, TABLE, 0), 0, -1
             while not self.end <= high_watermark <= offset:
@@ -194,7 +197,7 @@ class Tables:
 
 
 def tuner(client: Client) -> Program:
-    """Switches the compaction of TABLE off and on."""
+    """Repeatedly switch `cleanup.policy` of the compacted topic to "delete" and back to "compact"."""
     while client.more() and not client.final:
         yield client.gap()
         for policy in ("delete", "compact"):

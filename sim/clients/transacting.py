@@ -76,7 +76,8 @@ class Transacting:
         return f"{self.client.name}.{len(self.atomicity.txns)}"
 
     def initialize(self) -> Generator[ClientOperation, Any, None]:
-        """Get a new epoch if one is needed: as the same producer (KIP-360), or else as a new one."""
+        """Send InitProducerId if the producer needs a new epoch. The request names the current producer id and epoch
+        (KIP-360); if that fails or the version is too old, it names none, as a new instance does."""
         while not self.ready:
             fresh = ProducerIdentity(self.identity.transactional_id)
             identity, sent_at = self.identity if self.dialect.init >= 3 else fresh, self.client.world.now

@@ -38,7 +38,8 @@ Exchange = Generator[ClientOperation, Any, Any]
 
 
 class SceneOver(Exception):
-    """A request that the scene depends on failed, or has no known outcome."""
+    """This exception ends a scripted test sequence (a scene) without a verdict, because a request that it depends on
+    failed or got no response."""
 
 
 class Actor:
@@ -125,14 +126,17 @@ class Actor:
 
 
 Stale = tuple[NamedPartition | str | ProducerIdentity, Any, int | None]
-"""Where a request goes, the request, and its version."""
+"""A request with an outdated generation or epoch: its destination (a partition's leader or a coordinator), its body,
+and its version."""
 
 
 class Zombie(Actor):
-    """This client gets a newer generation or epoch, and then uses the older one. Each scene has a group of its own."""
+    """This client gets a newer group generation or epoch, and then checks that requests with the older one are
+    rejected. Each such scripted test (a scene) has a group of its own."""
 
     def play(self) -> Program:
-        """Play `ops` scenes."""
+        """Run the four tests of stale requests in turn: as a classic member, a static member, a KIP-848 member and a
+        transactional producer. The client's plan says how many are run (`ops`)."""
         client, scenes = self.client, (self._classic, self._static, self._consumer, self._producer)
         while client.more():
             yield client.gap()

@@ -105,7 +105,8 @@ class Classes(argparse.Action):
 
 
 def overrides(options: argparse.Namespace) -> dict[str, bool]:
-    """The terms set on the command line; they override those in the history."""
+    """Return the checker's assumptions about the workload (`Terms`) that the command line sets, by name. They override
+    those in the history file."""
     terms = {"complete": False} if options.incomplete else {}
     return terms | {name: True for name in ("gapless", "ww_deps") if getattr(options, name)}
 

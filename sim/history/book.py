@@ -70,7 +70,7 @@ class EndSeen(NamedTuple):
 
 
 class Owned(NamedTuple):
-    """This is the record that a group member was assigned a key in a generation."""
+    """This entry says that a group member was assigned a partition (a "key" of the history) in a generation."""
 
     group: str
     generation: int
@@ -92,7 +92,8 @@ class OddFields(NamedTuple):
 
 
 class Book:
-    """A book holds all columns of one history. The reader fills it once, and the rules only read it."""
+    """A book holds the operations of one client history as columns of numbers, to save memory. `Reader` fills it once,
+    and the checker's rules only read it."""
 
     __slots__ = (
         "began_ns",
@@ -186,8 +187,8 @@ class Book:
     # -- numbering ---------------------------------------------------------------------------------------------------
 
     def key(self, name: object) -> int:
-        """Return the number that stands for a key, and assign one if the key is new. An int key and its decimal text
-        are the same key."""
+        """Return the number that stands for a partition (a "key" of the history), and assign one if the key is new. An
+        int key and its decimal text are the same key."""
         text = str(name)
         kid = self.key_ids.get(text)
         if kid is None:
@@ -246,6 +247,7 @@ class Book:
         return f"line {began}, never completed" if ended > self.entries else f"lines {began}-{ended}"
 
     def op_lines(self, *ops: int) -> tuple[int, ...]:
-        """The lines of operations in order; an operation that never completed has only its invocation."""
+        """Return the sorted line numbers in the history at which these operations were invoked and completed. An
+        operation that never completed has only the line of its invocation."""
         lines = {line for op in ops for line in (self.invoked[op], self.completed[op])}
         return tuple(sorted(line for line in lines if line <= self.entries))

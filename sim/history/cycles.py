@@ -34,7 +34,8 @@ REASONS = {"ww": "which wrote behind it", "process": "the next of that process",
 
 
 def check_cycles(view: IsolationView, findings: Findings, *, ww_deps: bool) -> None:
-    """Report one shortest cycle of each component, under the most severe class that its edges allow."""
+    """Report operations that depend on themselves: one shortest cycle for each strongly connected component of the
+    dependency graph, under the most severe class in `LEVELS` that its edges allow."""
     for window in _windows(view, ww_deps):
         graph = _Graph(view, window, ww_deps)
         for component in components(window, graph.merged(graph.kinds, set(window))):
@@ -89,7 +90,8 @@ def _overwrites(view: IsolationView) -> Iterator[tuple[int, int]]:
 
 
 def _windows(view: IsolationView, ww_deps: bool) -> list[list[int]]:
-    """Return the operations of each window, which is a range of lines that backward edges span."""
+    """Return the groups of operations among which a dependency cycle is possible. Each group lies in one range of
+    history lines (a window) that is spanned by edges from a later line to an earlier one."""
     book = view.book
     spans: list[tuple[int, int]] = []
     lines = [_line(book, op) for op in range(book.ops)]
@@ -120,7 +122,8 @@ def _windows(view: IsolationView, ww_deps: bool) -> list[list[int]]:
 
 
 class _Graph:
-    """The edges among the operations of one window, by kind."""
+    """This is the dependency graph of the operations in one range of history lines, with the edges kept by kind:
+    write-read, write-write, process order and realtime order."""
 
     def __init__(self, view: IsolationView, window: list[int], ww_deps: bool) -> None:
         self.leg, self.book = view, view.book
@@ -140,8 +143,8 @@ class _Graph:
         self.kinds[kind].setdefault(before, []).append(after)
 
     def _time(self, window: list[int]) -> None:
-        """Add the process edges, and the realtime edges that no others imply. An info operation may take effect after
-        its completion, so no realtime edge leaves it."""
+        """Add the edges of process order, and those edges of realtime order that no others imply. An operation with an
+        unknown outcome (type info) may take effect after its completion, so no realtime edge leaves it."""
         book = self.book
         last: dict[int, int] = {}
         ended: list[int] = []
@@ -158,7 +161,7 @@ class _Graph:
                 ended.append(op)
 
     def merged(self, kinds: "tuple[str, ...] | dict[str, Edges]", inside: set[int]) -> Edges:
-        """The edges of some kinds as one graph, among some operations."""
+        """Return one graph with all edges of these `kinds` that connect two operations in `inside`."""
         chosen = [self.kinds[kind] for kind in kinds if kind in self.kinds]
         edges: Edges = {}
         for edges_of_kind in chosen:

@@ -19,7 +19,8 @@ ALLOWED_IF_DEPOSED = dict.fromkeys(
     ("committed-offset-regressed", "end-offset-below-ack", "end-offset-regressed"),
     "a leader that was cut off does not know of its successor",
 )
-"""Classes that are also allowed if leaders may have been deposed (see terms.py)."""
+"""The classes of findings that are also allowed if a leader may have been replaced without knowing it
+(`Terms.deposed`), each with the reason."""
 
 CLASSES = {
     "inconsistent-offsets": "one offset held two values",

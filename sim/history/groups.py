@@ -50,7 +50,8 @@ def _judge_fetch(book: Book, register: "_Register", fetched: Fetched, findings: 
 
 
 class _Register:
-    """The commits of one group and key."""
+    """A register holds the offset commits of one group for one partition, to decide which offsets an OffsetFetch may
+    return."""
 
     def __init__(self) -> None:
         self.wrote: dict[int | None, list[Commit]] = {}  # offset → commits, in order of their beginning
@@ -68,9 +69,9 @@ class _Register:
             self._end(completed, commit)
 
     def witnessed(self, commit: Commit, fetched: Fetched) -> None:
-        """Record that a fetch saw this commit, so the commit had happened when the fetch ended, whatever its reported
-        outcome. Fetches arrive in the order of their ends, but after all commits were entered, so the position must be
-        searched."""
+        """Record that an offset fetch saw this commit, so the commit had happened when the fetch ended, whatever result
+        was reported for it. This is called after all commits were entered, so the entry is inserted at its sorted
+        position in `ended` rather than appended."""
         if commit.type == OK and commit.completed <= fetched.completed:
             return
         at = bisect_left(self.ended, fetched.completed)
@@ -128,7 +129,8 @@ def check_zombies(book: Book, findings: Findings) -> None:
 
 
 def check_exclusive(book: Book, findings: Findings) -> None:
-    """Check the rule group-exclusivity: within one generation, a key has one owner."""
+    """Check the rule group-exclusivity: within one generation of a group, a partition is assigned to only one
+    member."""
     owners: dict[tuple[str, int, int, int], tuple[str, int]] = {}
     for owned in book.owned:
         scope = (owned.group, owned.incarnation, owned.generation, owned.key)

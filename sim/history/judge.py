@@ -34,7 +34,8 @@ def judge(
 
 
 def judge_book(book: Book, terms: Terms) -> Verdict:
-    """Judge what a Reader has read."""
+    """Apply every rule to a history that `Reader` has stored in `book`, under the assumptions in `terms`, and return
+    the verdict."""
     findings = Findings(terms.examples_max, terms.deposed)
     information = _information(book)
     for view in views(book):

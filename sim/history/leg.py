@@ -59,12 +59,14 @@ class IsolationView:
         return [] if self.at[vid] < 0 else [self.at[vid]]
 
     def first(self, vid: int) -> int:
-        """Return the first index of the value in the order of offsets, or UNKNOWN if its offset is not known."""
+        """Return the index of a value's lowest offset among the sorted known offsets of its partition, or UNKNOWN if it
+        has no known offset. A duplicated value has several offsets."""
         seen = self.seen_at(vid)
         return bisect_left(self.offsets[self.book.value_key[vid]], min(seen)) if seen else UNKNOWN
 
     def last(self, vid: int) -> int:
-        """Return the last index of the value in the order of offsets, or UNKNOWN if its offset is not known."""
+        """Return the index of a value's highest offset among the sorted known offsets of its partition, or UNKNOWN if
+        it has no known offset. A duplicated value has several offsets."""
         seen = self.seen_at(vid)
         return bisect_left(self.offsets[self.book.value_key[vid]], max(seen)) if seen else UNKNOWN
 

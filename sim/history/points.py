@@ -74,7 +74,8 @@ def check_phantoms(view: IsolationView, findings: Findings) -> None:
 
 
 def _keys_sent_to(book: Book, phantom: int) -> list[str]:
-    """The keys to which the value was sent."""
+    """Return the names of the partitions to which this value was sent. `phantom` is the number of a value that was read
+    from a partition to which no client sent it."""
     value, sent_to = book.values[phantom], []
     for kid, known in enumerate(book.value_ids):
         vid = known.get(value, UNKNOWN)

@@ -113,7 +113,8 @@ class _Broker:
         return [self._complete(client)]
 
     def drained(self) -> Iterator[Entry]:
-        """End the pending operations; some never complete."""
+        """Let every pending operation of the model's clients take effect, and yield the completion entries. About one
+        in five gets none, as if it had never completed."""
         for client in self.clients:
             if not client.f:
                 continue

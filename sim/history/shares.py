@@ -122,8 +122,9 @@ class ShareBook:
                     yield from self._check_finished((end["group"], str(key), offset), end["limit"], letters, line)
 
     def _check_ack(self, record_id: RecordId, ack: Acknowledged) -> Iterator[ShareFinding]:
-        """Check the deliveries of a record against one acknowledgement. If that succeeded, its member has held the
-        record since its last delivery."""
+        """Yield the violations among the deliveries of a record, given one acknowledgement of it. A successful
+        acknowledgement proves that its member held the record from its last delivery to that member until the
+        acknowledgement."""
         deliveries, name = self.delivered.get(record_id, []), _name(record_id)
         own = [
             delivered

@@ -32,10 +32,10 @@ def versions_by_key(book: Book, terms: Terms) -> list[Versions]:
 
 
 def removable(view: IsolationView, table: list[Versions]) -> Iterator[tuple[int, int]]:
-    """Yield the values that compaction may remove, each with the first line at which it may be gone: the line where a
-    newer value was sent.
+    """Yield each value that compaction may remove, with the first line of the history at which it may be gone: the line
+    where a newer value with its record key was sent.
 
-    A send whose offset no client learned may be the newer one, if it is a tombstone or was itself replaced.
+    A send whose offset no client learned may be that newer value, if it is a tombstone or was itself replaced.
     """
     book = view.book
     for versions in table:

@@ -42,7 +42,8 @@ class Terms:
 
 
 def stated(terms: Terms, value: Mapping[str, Any]) -> Terms:
-    """The terms changed by a config entry's value.  Raises ValueError for a name or a value that is not one of ours."""
+    """Return `terms`, the checker's assumptions about the workload, with the fields replaced that a history's config
+    entry sets. Raises ValueError for an unknown name or an invalid value."""
     changes: dict[str, Any] = {}
     for name, wanted in value.items():
         if name == "isolation" and wanted in {"read_committed", "read_uncommitted"}:

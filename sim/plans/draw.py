@@ -161,11 +161,9 @@ def draw_deaths(seed: str, safety_ms: int = SAFETY_MS, nodes: int = 3) -> Plan:
 
 
 def with_changing_voters(plan: Plan) -> Plan:
-    """The same plan with changing voters (KIP-853) and frequent metadata snapshots.
-
-    Nodes get bootstrap servers instead of voters, and a client adds and removes voters.  Disks are lost early; until
-    then no voter is removed that the quorum may need.
-    """
+    """Return the plan with a quorum whose voters change (KIP-853), and with frequent metadata snapshots. Nodes get
+    bootstrap servers instead of voters, and a client adds and removes voters. The faults that destroy disks strike
+    early in the run; until they have, the client removes no voter that the quorum may need."""
     rng = stream(plan.seed, "changing")
     names = tuple(node.name for node in plan.nodes)
     count, first = between(rng, 1, len(names)), between(rng, 0, len(names) - 1)
@@ -194,7 +192,8 @@ def with_changing_voters(plan: Plan) -> Plan:
 
 
 def _with_bootstrap_servers(rng: Random, life: Life, names: tuple[str, ...]) -> Life:
-    """The settings of a process with bootstrap servers instead of voters, and with snapshots."""
+    """Return the settings and limits of a node's process with `controller.quorum.bootstrap.servers` in place of
+    `controller.quorum.voters`, and with frequent metadata snapshots."""
     config = {name: value for name, value in life.config.items() if name != "controller.quorum.voters"}
     servers = ",".join(f"{name}:{QUORUM_PORT}" for name in names)
     return Life(
@@ -419,8 +418,8 @@ def _consuming(rng: Random, topics: list[list[Any]]) -> Options:
 
 
 def _faults(seed: str, off: list[str], safety_ms: int, names: tuple[str, ...]) -> tuple[FaultPlan, ...]:
-    """Draw the faults of a plan, each kind from its own stream and with its own frequency. Faults beyond the budget
-    come late, because the node may refuse to serve after them."""
+    """Draw the faults of a plan, each kind from its own random stream and with its own frequency. Faults that even a
+    correct broker cannot survive without loss come late, because the node may refuse to serve after them."""
     planned: list[FaultPlan] = []
     for kind, definition in faults.KINDS.items():
         rng = stream(seed, "faults", kind)

@@ -35,7 +35,8 @@ class TopicPlan:
 
 @attrs.frozen(kw_only=True)
 class NodePlan:
-    """A node plan describes one machine."""
+    """A node plan describes one simulated computer, and the broker or controller processes that run on it one after the
+    other."""
 
     name: str
     lives: tuple["Life", ...]
@@ -100,7 +101,8 @@ class Plan:
     liveness_ms: int
     """The time within which every client must finish after the faults have stopped."""
     off: tuple[str, ...]
-    """The kinds of faults and the client programs that swarm testing left out for this seed."""
+    """The kinds of faults and the client programs that are switched off for this seed. Each seed omits a random subset
+    (swarm testing)."""
     nodes: tuple[NodePlan, ...]
     topics: tuple[TopicPlan, ...]
     clients: tuple[ClientPlan, ...]
@@ -108,7 +110,8 @@ class Plan:
     net: Options
     disk: Options
     tied: bool = False
-    """Whether every step is also checked against the specifications, until the first fault beyond the budget."""
+    """Whether every step of the nodes is also checked against the TLA+ specifications. That check ends at the first
+    fault that even a correct broker cannot survive without loss."""
     dead: tuple[str, ...] = ()
     """Nodes that are gone for good when the faults stop: the others must do without them."""
     next_ack_ms: int = 0

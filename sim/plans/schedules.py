@@ -13,7 +13,7 @@ from odradek.sim.world import faults
 from odradek.sim.world.randomness import between, chosen, stream
 
 SHARE: Final = 0.15
-"""The share of clusters that get a schedule."""
+"""The share of the plans with several nodes that get a prepared sequence of coinciding faults (a schedule)."""
 
 SALT: Final = "72058"
 """A part of the name of the random stream that selects the clusters with a schedule. It is chosen so that the
@@ -25,7 +25,8 @@ SHUTDOWN_MS_MAX: Final = 2_600
 
 
 def rare(plan: Plan) -> Plan:
-    """Return the plan with a rare schedule if its seed is selected for one, and otherwise unchanged."""
+    """Return the plan with a prepared sequence of coinciding faults that random drawing rarely produces, if its seed is
+    selected for one. Otherwise return it unchanged."""
     if plan.beyond or stream(plan.seed, "schedules", SALT).random() >= SHARE:
         return plan
     return removed_and_killed(plan) if plan.voters else stopped_while_cut_off(plan)

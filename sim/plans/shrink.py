@@ -107,7 +107,8 @@ def shrunk(
 
 
 def shorter(plan: Plan) -> Iterator[Plan]:
-    """Yield plans with a shorter safety phase, without the faults after it, or with a shorter liveness phase."""
+    """Yield shorter variants of a plan: with a shorter phase of faults (`safety_ms`) and without the faults after its
+    new end, or with less time for the clients to finish afterwards (`liveness_ms`)."""
     for share in (2, 4):
         ms = plan.safety_ms * (share - 1) // share
         if ms >= 500:
@@ -126,7 +127,8 @@ def fewer_ops(plan: Plan) -> Iterator[Plan]:
 
 
 def plainer_node(plan: Plan) -> Iterator[Plan]:
-    """Yield plans in which one node has a single `Life`, an exact clock, or one more limit at its default."""
+    """Yield variants of a plan in which one node is simpler: it has the same settings at every restart, an exact clock,
+    or one more limit at its default."""
     for index, node in enumerate(plan.nodes):
         if len(node.lives) > 1:
             yield _with_node(plan, index, lives=node.lives[:1])

@@ -54,8 +54,8 @@ def shown(step: Step, dialogue: Dialogue) -> str:
 
 
 def _taken(step: Step, dialogue: Dialogue) -> str:
-    """Describe the offered frames that the node accepted in this step. The other frames are delivered again, in steps
-    of their own."""
+    """Describe the frames that a node accepted in a step in which it was offered several at once. The frames that it
+    did not accept are delivered again, in steps of their own."""
     counts = next((emitted.counts for emitted in step.effects if isinstance(emitted, ef.Taken)), [])
     return "; ".join(
         about(step.subject, ev.Received(conn, frame), dialogue)

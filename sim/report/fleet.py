@@ -34,8 +34,9 @@ class SeedResult(NamedTuple):
 
 
 def quickly(plan: Plan, hashed: bool = False) -> Outcome:
-    """Run a plan in the fast mode, and drop its history, which is large. A plan that fails is run again exactly, to
-    find the step and the digest."""
+    """Run a plan with `exact=False`, which is faster but may report a failure late, and drop the clients' history,
+    which is large. A plan that fails is run again with `exact=True`, to find the failing step and the hash of the
+    run."""
     outcome = perform(plan, hashed=hashed, exact=False)
     if outcome.code != OK:
         again = perform(plan)
@@ -169,7 +170,8 @@ def effective_faults(result: SeedResult) -> int:
 
 
 def shortfalls(result: SeedResult) -> dict[str, int]:
-    """The requirements of the standard profile (duration, operations, faults) that a run missed, with its values."""
+    """Return the minimums of a standard run that this run missed (simulated duration, client operations, effective
+    faults), each with the value that it reached."""
     had = {
         "client operations": (result.outcome.tallies.get("client operations", 0), STANDARD_OPS),
         "faults that took effect": (effective_faults(result), STANDARD_FAULTS),
@@ -179,7 +181,8 @@ def shortfalls(result: SeedResult) -> dict[str, int]:
 
 
 def is_standard(result: SeedResult) -> bool:
-    """Whether a run meets the standard profile."""
+    """Return whether a run reached the minimums of a standard run: simulated duration, client operations, and faults
+    that took effect."""
     return not shortfalls(result)
 
 

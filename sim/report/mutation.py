@@ -45,8 +45,8 @@ class MutationSite(NamedTuple):
 
 
 class Baseline(NamedTuple):
-    """A run of the unchanged code: how often it executed each line, by module, and how often each mutant would have
-    mattered."""
+    """A baseline is a run of the unmutated code. It holds how often each line was executed, by module, and how often
+    each mutant would have behaved differently from the original code."""
 
     plan: Plan
     outcome: Outcome
@@ -76,14 +76,15 @@ def target_of(text: str) -> MutationSite:
 def sampled(targets: Sequence[MutationSite], size: int, seed: str) -> list[Mutant]:
     """Draw `size` mutants, taking one from each target in turn."""
     pools = [target.mutants() for target in targets]
-    for place, pool in zip(targets, pools, strict=True):
-        stream(seed, "mutants", place.name).shuffle(pool)
+    for site, pool in zip(targets, pools, strict=True):
+        stream(seed, "mutants", site.name).shuffle(pool)
     in_turn = dict.fromkeys(mutant for row in zip_longest(*pools) for mutant in row if mutant is not None)
     return sorted(list(in_turn)[:size])
 
 
 def baseline(plan: Plan, modules: Sequence[str], sample: Sequence[Mutant]) -> Baseline:
-    """Run a plan with the code as it is."""
+    """Run a plan with the unmutated code, and count the executed lines of `modules` and how often each mutant in
+    `sample` would have behaved differently."""
     selected = {name: [mutant for mutant in sample if mutant.module == name] for name in modules}
     with ExitStack() as stack:
         probes = {name: stack.enter_context(probing(name, source_of(name), selected[name])) for name in modules}
@@ -93,14 +94,15 @@ def baseline(plan: Plan, modules: Sequence[str], sample: Sequence[Mutant]) -> Ba
 
 
 def chosen(mutant: Mutant, baselines: Sequence[Baseline], tries: int) -> list[Baseline]:
-    """Return up to `tries` baseline runs in which the mutant would have mattered most often. Runs beyond the fault
-    budget come last, because fewer checks apply to them."""
+    """Return up to `tries` runs of the unmutated code in which the mutant would have behaved differently most often.
+    Runs with faults that may lose data come last, because fewer checks apply to them."""
     selected = [run for run in baselines if run.cases[mutant]]
     return sorted(selected, key=lambda run: (run.plan.beyond, -run.cases[mutant]))[:tries]
 
 
 def result_of(mutant: Mutant, baselines: Sequence[Baseline]) -> tuple[str, str]:
-    """Run a mutant with the plans of these baselines, and return the result and its evidence."""
+    """Run a mutant with the plans of these unmutated runs. Returns `FOUND` if a run fails, `CHANGED` if only its steps
+    differ, or else `SAME`, and a text that names the seeds."""
     changed = []
     for run in baselines:
         most = LINES_GROWN * run.lines[mutant.module].total() + LINES_SPARE
@@ -136,11 +138,11 @@ def measure(targets: Sequence[MutationSite], plans: Sequence[Plan], size: int, t
     print("\nlines that no seed reaches")
     print("\n".join(f"  {_file(name)}: {spans(lines, name)}" for name, lines in missed.items() if lines))
     print("\n" + ROW.format("place", "mutants", *FATES, "lines reached"))
-    for place in targets:
-        counts = Counter(results[mutant] for mutant in place.mutants() if mutant in results)
-        lines = sum(len(statements(source_of(name))) for name in place.modules)
-        reached = f"{lines - sum(len(missed[name]) for name in place.modules)} of {lines}"
-        print(ROW.format(place.name, counts.total(), *[counts[result] for result in FATES], reached))
+    for site in targets:
+        counts = Counter(results[mutant] for mutant in site.mutants() if mutant in results)
+        lines = sum(len(statements(source_of(name))) for name in site.modules)
+        reached = f"{lines - sum(len(missed[name]) for name in site.modules)} of {lines}"
+        print(ROW.format(site.name, counts.total(), *[counts[result] for result in FATES], reached))
     return max(finished.outcome.code for finished in runs)
 
 

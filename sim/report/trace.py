@@ -28,8 +28,8 @@ def traced(plan: Plan, path: Path) -> Outcome:
 
 
 def walked(plan: Plan, module: str, path: Path, revision: str = "") -> Outcome:
-    """Run a plan with the specifications tied to it, and write every walk through one specification to the file, one
-    action on each line.
+    """Run a plan while checking it against the TLA+ specifications, and write the actions that it took in the
+    specification `module` to the file, one on each line.
 
     Raises TraceError if there is nothing to write, or if TLC cannot read a number. If the run itself fails, its outcome
     is returned instead, because it is more informative.

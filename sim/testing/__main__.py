@@ -1,4 +1,5 @@
-"""The processes that `simulate` starts: `search DIRECTORY` runs seeds, `service FILE` is one service in real time."""
+"""This is the entry point of the child processes of `simulate`. `search DIRECTORY` runs the seeds of a scenario, and
+`service FILE` runs one of the user's services in real time."""
 
 import asyncio
 import inspect
@@ -12,7 +13,8 @@ from odradek.sim.testing.shipping import unpacked
 
 
 def serve(file: Path) -> None:
-    """SIGTERM ends the service in order, as in the simulation."""
+    """Run the service function that is pickled in `file`. SIGTERM raises `SystemExit`, so that the service ends
+    gracefully, as in the simulation."""
     function = unpacked(pickle.loads(file.read_bytes()))
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit())
     if inspect.iscoroutine(result := function()):

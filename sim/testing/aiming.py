@@ -31,7 +31,8 @@ FAULT_S_MAX: Final = 1200
 
 
 def check_aim(stage: Stage, fault: str, seconds: float, at: float) -> None:
-    """Raise ValueError unless this fault can strike a node of the stage."""
+    """Validate a fault that a scenario requests for a node. Raises ValueError if its name is unknown, the cluster
+    (`stage`) does not support it, or its duration `seconds` or delay `at` is out of range."""
     if fault not in OF_NODES:
         raise ValueError(f"no fault of a node is called {fault!r}: use {', '.join(OF_NODES)}")
     if not stage.can("node-kill" if fault == OUTAGE else fault):
@@ -46,7 +47,8 @@ def check_aim(stage: Stage, fault: str, seconds: float, at: float) -> None:
 async def strike_node(
     stage: Stage, target: str | Callable[[], Awaitable[str]], role: str, fault: str, seconds: float, at: float
 ) -> None:
-    """Strike a node after `at` seconds, and return when the fault is over. A function names the node at that time."""
+    """Apply a fault to a node after `at` seconds, and return when the fault is over. `target` is the node's name, or an
+    async function that is called at that time and returns the name."""
     await asyncio.sleep(at)
     node = target if isinstance(target, str) else await target()
     text = OF_NODES[fault].text.format(s=f"{seconds:.1f}")
@@ -56,7 +58,8 @@ async def strike_node(
 
 
 async def wait_for(stage: Stage, moment: str, service: Service | None, timeout_s: float) -> None:
-    """Return just after the next such event of a service, or of any. Raises TimeoutError if none comes."""
+    """Return just after the next event of the kind `moment` (see `MOMENTS`) in `service`, or in any service if that is
+    None. Raises TimeoutError if none comes within `timeout_s`."""
     if moment not in MOMENTS:
         raise ValueError(f"no moment is called {moment!r}: use {', '.join(MOMENTS)}")
     if not stage.sees_wire:

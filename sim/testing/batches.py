@@ -1,4 +1,4 @@
-"""The whole batches in the records of a request or a response."""
+"""This module splits the `records` field of a Produce request or a Fetch response into record batches."""
 
 from collections.abc import Iterator
 
@@ -6,7 +6,8 @@ from odradek.core.records.batch import HEADER_BYTES, parse
 
 
 def batches_in(records: bytes | memoryview | None) -> Iterator[memoryview]:
-    """A fetch may end with a part of a batch, which is left out."""
+    """Yield each complete record batch in `records`. A Fetch response may end with a part of a batch, which is left
+    out."""
     rest = memoryview(records or b"")
     while len(rest) >= HEADER_BYTES and (size := parse(rest).size) <= len(rest):
         yield rest[:size]

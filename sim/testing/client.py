@@ -25,7 +25,8 @@ from odradek.sim.testing.observed import Message, Partition, named
 
 T = TypeVar("T")
 Route = tuple[Address, str, int]
-"""A leader, a topic and a producer id."""
+"""The key by which batches are grouped into one Produce request: the leader's address, the topic and the producer
+id."""
 
 VERSIONS: Final = {0: 8, 1: 11, 3: 8, 9: 7, 10: 2, 19: 5, 22: 1}
 """The version in which each API is used, by API key."""
@@ -154,7 +155,8 @@ class ScenarioClient:
                 return messages, not self.unstable[partition]
 
     async def has_hidden_records(self, partition: Partition) -> bool:
-        """Whether an open transaction has kept the last `read` from records that are committed."""
+        """Return whether the last `read` of a partition missed committed records, because they lie behind an open
+        transaction and so beyond the last stable offset."""
         position, end = self.unstable[partition].start, self.unstable[partition].stop
         while position < end:
             data = await self._retry(partial(self._fetch, partition, position, READ_UNCOMMITTED))
@@ -204,7 +206,8 @@ class ScenarioClient:
         return self._leader_ids[partition]
 
     async def _send(self, route: Route) -> dict[int, Any]:
-        """The results by partition.  Its task begins when the other tasks that are ready have added their batches."""
+        """Send all batches that wait for this leader, topic and producer in one Produce request, and return the results
+        by partition. It runs as a new task, so other tasks that are ready can add their batches first."""
         topic = produce.TopicProduceData(name=route[1], partition_data=tuple(self._unsent.pop(route)[0]))
         request = produce.ProduceRequest(transactional_id=None, acks=-1, timeout_ms=2000, topic_data=(topic,))
         return {

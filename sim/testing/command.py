@@ -42,7 +42,8 @@ class ServiceTest(NamedTuple):
 
 
 async def scenario(test: ServiceTest, world: World) -> None:
-    """Feed the records to some instances of the service, and check the promises."""
+    """Produce the input records, start the instances of the user's service, and check that its group consumes all input
+    and loses no record. With `test.exactly_once`, also check that no output appears twice."""
     world.expose_cluster(*test.cluster_addresses)
     if test.postgres_url is not None:
         database = world.postgres(test.postgres_url)

@@ -18,7 +18,8 @@ DOUBLED: Final = "doubled"
 REORDERED: Final = "reordered"
 ABORTED: Final = "aborted"
 UNCOMMITTED: Final = "uncommitted"
-"""The record is one that a broken promise names: the group has skipped it, or stalls at it."""
+"""The kind of finding for a record that a failed check of the scenario names: the consumer group has skipped the
+record, or stalls at it."""
 
 DEADLY: Final = ("kill", "stop")
 INTERRUPTING: Final = (*DEADLY, "pause", "cut")
@@ -40,13 +41,13 @@ class Finding(NamedTuple):
     target: str
     """The topic, table, route or ledger in which it went wrong; empty if there is none."""
     symptom: str
-    """The rest of a sentence that begins with the record."""
+    """What went wrong, as the rest of a sentence whose subject is the record, such as "never reached orders"."""
     cause: str = ""
     """What happened and what to do about it; empty unless the events prove it."""
     evidence: tuple[int, ...] = ()
     """The indexes of events that the report must show besides those of the record."""
     other: Followed | None = None
-    """The record that has overtaken it."""
+    """If the record is out of order: the later record that has overtaken it."""
     possibility: str = ""
     """A cause that fits the events, but depends on something that they cannot show."""
 
@@ -64,7 +65,8 @@ class Diagnosis:
         self._events = history.events
 
     def findings(self) -> Iterator[Finding]:
-        """Yield what went wrong in each target of the services."""
+        """Yield the records that were lost, doubled, reordered or read although aborted, for each topic, table, HTTP
+        route or ledger that the services write to."""
         history = self._history
         for target, actions in history.actions.items():
             link, is_topic = history.links.get(target), actions[0].written is not None
@@ -142,7 +144,9 @@ class Diagnosis:
             yield finding._replace(possibility=COMMITTED_EARLY) if only_at_ends and is_direct else finding
 
     def _passing_commit(self, record: Followed, target: str) -> tuple[int, int] | None:
-        """Return the last delivery of the record to each group that feeds the target, and the commit past it."""
+        """Return the event indexes of the record's last delivery to a group that writes to `target` (a topic, table,
+        route or ledger), and of the offset commit past the record. Returns None if there is no such commit, or if
+        `target` is a topic that the scenario has not read since."""
         history = self._history
         for delivery in reversed(record.deliveries):
             if self._events[delivery].detail in self._groups.get(target, (self._events[delivery].detail,)):
@@ -155,7 +159,8 @@ class Diagnosis:
 
     @cached_property
     def _groups(self) -> dict[str, set[str]]:
-        """For each target with a direct link, the groups whose members act on it."""
+        """The consumer groups whose members write to each topic, table, route or ledger. It covers only those whose
+        writers have consumed the records themselves, unlike the relay of an outbox."""
         group_of = {event.who: event.detail for event in self._events if event.kind == observed.DELIVERY}
         return {
             target: {group_of.get(action.who, "") for action in self._history.actions[target]}
@@ -191,14 +196,16 @@ class Diagnosis:
         return "", (commit,) if end is None else (commit, end)
 
     def _ended_before_catching_up(self, record: Followed, target: str, commit: int) -> bool:
-        """Whether the life that committed has ended, and had not acted on any later record of the partition."""
+        """Return whether the service process that committed past the record (in the event `commit`) has ended, without
+        having written this or any later record of the partition to `target`."""
         life = self._events[commit].who
         partition, offset = record.copies[0]
         return self._end_of(life, commit) is not None and self._furthest.get((target, life, partition), -1) < offset
 
     @cached_property
     def _furthest(self) -> dict[tuple[str, str, Partition], int]:
-        """For each target, life and partition, the highest offset of a record whose action has taken effect."""
+        """The highest offset of an input record for which a write took effect, by the written topic, table, route or
+        ledger, the service process, and the input partition."""
         furthest: dict[tuple[str, str, Partition], int] = {}
         for (partition, offset), record in self._history.at.items():
             for target, actions in record.actions.items():
@@ -208,7 +215,8 @@ class Diagnosis:
 
     @cached_property
     def _early_committers(self) -> dict[str, set[str]]:
-        """For each target, the lives that were seen to commit past a record, and to act on it only afterwards."""
+        """For each topic, table, route or ledger: the service processes that were seen to commit past a record first,
+        and to write it there only afterwards."""
         history = self._history
         lives: dict[str, set[str]] = {target: set() for target in history.links}
         for target, link in history.links.items():
@@ -235,7 +243,8 @@ class Diagnosis:
         return f"{text} its write was not acknowledged. Flush the producer before you commit. {CHECK_SENDS}", (commit,)
 
     def _half_done(self, record: Followed, target: str, delivery: int) -> Cause:
-        """One attempt changed another target and was interrupted, and the next attempt did nothing."""
+        """Return the cause of a record's loss if one process wrote it elsewhere and died before writing it to `target`,
+        and the process that received it again did nothing. Otherwise return `UNKNOWN`."""
         earlier = [action for actions in record.actions.values() for action in actions if action.took_effect]
         if any(action.position > delivery for action in earlier) or target not in self._unfiltered:
             return UNKNOWN
@@ -252,7 +261,8 @@ class Diagnosis:
 
     @cached_property
     def _unfiltered(self) -> set[str]:
-        """The targets for which no record is filtered out: each record that only one life received has reached them."""
+        """The topics, tables, routes and ledgers for which the services filter out no input record: each record that
+        was delivered to only one process has reached them."""
         targets = set()
         for target, link in self._history.links.items():
             records = self._history.topics[link.topic].values()
@@ -276,7 +286,8 @@ class Diagnosis:
         return self._why_unwritten(attempts) if attempts and attempts[-1].written is not None else UNKNOWN
 
     def _marks_first(self, target: str) -> bool:
-        """Whether a life was seen to change the target for a record, and to get its write acknowledged afterwards."""
+        """Return whether a service process was seen to change `target`, such as an outbox table, for a record before
+        Kafka had acknowledged its write of that record."""
         for record in self._history.topics[self._history.links[target].topic].values():
             for mark in record.actions.get(target, ())[:1]:
                 actions = (action for actions in record.actions.values() for action in actions)
@@ -396,7 +407,8 @@ class Diagnosis:
                     yield Finding(DOUBLED, record, target, f"reached {target} late", *self._zombie(second, own, other))
 
     def _too_slow(self, record: Followed, delivery: int, before: int) -> Cause:
-        """The consumer left its group while it worked on the record, although nothing had disturbed it."""
+        """Return the cause of a failure if the consumer left its group while it still worked on the record, without any
+        fault: it exceeded `max.poll.interval.ms`. Otherwise return `UNKNOWN`."""
         history, life = self._history, self._events[delivery].who
         left = next(history.of_life(life, (observed.LEFT, FAULT), delivery, before), None)
         if left is None or self._events[left].kind == FAULT:
@@ -421,11 +433,13 @@ class Diagnosis:
         return any(self._events[position].detail == "stop" for position in faults)
 
     def _ending(self, position: int) -> str:
-        """Return what a fault or a crash did to a life, as a short phrase."""
+        """Return a short phrase for what the fault or crash in the event at `position` did to a service process, such
+        as "crashed"."""
         return "crashed" if self._events[position].kind == CRASH else self._events[position].text
 
     def _end_of(self, life: str, after: int) -> int | None:
-        """Return the index of the event that ended a life, if that came after another."""
+        """Return the index of the crash, kill or stop that ended the service process `life`, or None if there is none
+        after the event index `after`."""
         for position in self._history.of_life(life, (FAULT, CRASH), after):
             if self._events[position].kind == CRASH or self._events[position].detail in DEADLY:
                 return position
@@ -464,7 +478,8 @@ class Diagnosis:
 
 
 def _program(life: str) -> str:
-    """Return `billing` for `billing-2#1`."""
+    """Return the name of a service's program from the name of one of its processes: `billing` for `billing-2#1`, a
+    process of the instance `billing-2`."""
     return life.rpartition("-")[0]
 
 
@@ -490,7 +505,9 @@ def _distinct_attempts(attempts: list[Action]) -> list[Action]:
 
 
 def _ranks(in_log: list[Followed], target: str) -> dict[Followed, int]:
-    """Return the order that records should have: that of the input, of their own numbers, or of their first sends."""
+    """Return a sort key for each record that gives the expected order in the topic `target`. The key is the input
+    offset for records copied from another topic. Otherwise it is the number in the record, if these numbers mostly
+    ascend, or else the time of its first send."""
     if in_log[0].topic != target:
         return {record: record.copies[0][1] for record in in_log}
     words = [next(iter(record.identities), "") for record in in_log]

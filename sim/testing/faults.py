@@ -44,7 +44,8 @@ OF_DATABASES: Final = {
     "db-cut": Kind(1, (1000, 10_000), "was cut off from {node} for {s} s"),
     "db-lost-reply": Kind(3, (3000, 3000), "lost its connection to {node} after a commit, before the reply"),
 }
-"""These strike only in a scenario that has a database. `db-lost-reply` waits for a commit as long as it lasts."""
+"""The kinds of faults that strike a database server, so only in a scenario that has one. `db-lost-reply` drops the
+reply to the next commit that comes within the fault's duration."""
 KINDS: Final = OF_SERVICES | OF_NODES | OF_DATABASES
 SETS: Final = {
     "all": tuple(KINDS),
@@ -55,7 +56,8 @@ SETS: Final = {
 }
 
 TRIGGERS: Final = ("", "delivery", "commit", "ack")
-"""A fault of a service may wait for its next event of such a kind: the moments after these are the dangerous ones."""
+"""The kinds of events for which a fault of a service may wait, because a failure just after them is the most dangerous.
+With "" the fault does not wait."""
 
 
 class Fault(NamedTuple):

@@ -32,13 +32,15 @@ WORDS_MAX: Final = 40
 TEXT_BYTES_MAX: Final = 600
 WHOLE_VALUE: Final = "(value)"
 SAMPLE: Final = 200
-"""A link is chosen by at most this many actions."""
+"""The most writes to one topic, table or route that are examined to decide which topic's records cause them."""
 AGREEMENT: Final = 0.95
-"""The share of the actions that must agree with a link."""
+"""The share of the writes to a topic, table or route that must carry the id of a record received earlier, for that
+record's topic to count as their cause."""
 LINKED_RECORDS_MIN: Final = 3
 
 Field = int | str
-"""A word is known by its position, and also by the word before it, such as the name of a field in JSON."""
+"""The key by which a word of a record or a write is identified: its position in the text, or the word before it, such
+as the name of a field in JSON."""
 Location = tuple[Partition, int]
 
 
@@ -47,13 +49,13 @@ class Action:
     """An action is one attempt of a service to write a record, or to change something outside of Kafka."""
 
     position: int
-    """The index of its event."""
+    """The index of this action's event in the run's list of events."""
     who: str
     target: str
     description: str
     fields: dict[Field, str]
     took_effect: bool | None
-    """None for a write to a topic whose outcome the producer never learned."""
+    """Whether the write or change took effect; None for a write to a topic whose result the producer never learned."""
     idempotency_key: str = ""
     may_be_idempotent: bool = False
     written: "Followed | None" = None
@@ -74,14 +76,15 @@ class Followed:
     value: bytes | None
     fields: dict[Field, str]
     copies: list[Location] = attrs.Factory(list)
-    """Where it is committed."""
+    """The partition and offset of each committed copy of this record."""
     aborted_copies: list[Location] = attrs.Factory(list)
     deliveries: dict[int, list[Location]] = attrs.Factory(dict)
     """The copies that each delivery contained, by the index of its event."""
     sends: list[Action] = attrs.Factory(list)
     """The attempts of services to write this record."""
     actions: dict[str, list[Action]] = attrs.Factory(dict)
-    """What services did because of it, by target."""
+    """The writes that services made because of this record, by the name of the written topic, table, route or
+    ledger."""
     identities: dict[str, None] = attrs.Factory(dict)
     """The words that identify it among the records of its topic."""
 
@@ -89,18 +92,18 @@ class Followed:
         content = self.value if self.value is not None else self.key
         text = (content or b"")[:70].decode(errors="backslashreplace") + "…" * (len(content or b"") > 70)
         where = self.copies or self.aborted_copies
-        place = f"{observed.named(where[0][0])} at {where[0][1]}" if where else f"for {self.topic}"
-        return f"{text if text.isprintable() else repr(text)} ({place})"
+        location = f"{observed.named(where[0][0])} at {where[0][1]}" if where else f"for {self.topic}"
+        return f"{text if text.isprintable() else repr(text)} ({location})"
 
 
 class Link(NamedTuple):
-    """A link says that the actions on a target are done for the records of a topic."""
+    """A link says that the writes to one topic, table, route or ledger are caused by the records of a certain topic."""
 
     topic: str
     record_field: Field
     action_field: Field
     is_direct: bool
-    """Whether the life that acts has received the record itself. The relay of an outbox has not."""
+    """Whether the process that writes has consumed the record itself. The relay of an outbox has not."""
 
 
 def fields_of(text: str) -> dict[Field, str]:
@@ -126,7 +129,7 @@ class History:
         """All actions by target. The target of a write is the name of its topic."""
         self.links: dict[str, Link] = {}
         self._positions: dict[tuple[str, str], list[int]] = {}
-        """The indexes of the events, by life and kind."""
+        """The indexes of the run's events, by the name of the service process and the kind of event."""
         for partition, log in logs.items():
             for message in log.messages:
                 record = self.at[partition, message.offset] = self._record(partition[0], message.key, message.value)
@@ -144,17 +147,20 @@ class History:
                         record.identities[record.fields[field]] = None
 
     def of_life(self, life: str, kinds: tuple[str, ...], after: int, before: int | None = None) -> Iterator[int]:
-        """Yield the indexes of a life's events of these kinds, between two indexes."""
+        """Yield the indexes of the events of these `kinds` that the service process `life` had between the event
+        indexes `after` and `before`."""
         end = len(self.events) if before is None else before
         by_kind = (self._positions.get((life, kind), []) for kind in kinds)
         return merge(*(_between(positions, after, end) for positions in by_kind))
 
     def last_delivery(self, record: Followed, life: str, before: int) -> int | None:
-        """Return the index of the last event before another in which a life received the record."""
+        """Return the index of the last event in which the service process `life` received the record, before the event
+        index `before`; None if there is none."""
         return next((at for at in reversed(record.deliveries) if at < before and self.events[at].who == life), None)
 
     def commit_past(self, record: Followed, delivery: int, kinds: tuple[str, ...]) -> int | None:
-        """Return the index of the receiver's first event of these kinds that has an offset beyond the record."""
+        """Return the index of the first event of these `kinds` in which the process that received the record (in the
+        event `delivery`) commits an offset beyond it; None if there is none."""
         partition, offset = record.deliveries[delivery][0]
         for position in self.of_life(self.events[delivery].who, kinds, delivery):
             committed = self.events[position].offsets.get(partition)
@@ -246,7 +252,9 @@ class History:
                     record.actions.setdefault(target, []).append(action)
 
     def _agreeing(self, actions: list[Action], field: Field, by_word: dict[str, Followed], is_direct: bool) -> int:
-        """Return how many records the actions name in this field; 0 if that is too few, or too many actions do not."""
+        """Score `field` as the part of these writes (`actions`) that holds the id of an input record. Returns how many
+        records, received earlier, the writes name in that field; 0 if they are too few, or too many writes name
+        none."""
         named: set[Followed] = set()
         misses = 0
         for action in actions:
@@ -266,7 +274,8 @@ def _between(positions: list[int], after: int, before: int) -> Iterator[int]:
 
 
 def _identifying_fields(known: list[Followed]) -> dict[Field, dict[str, Followed]]:
-    """Return the fields that have another word in each record, each with the record for each word."""
+    """Return the fields whose value differs in every record, so that they can serve as ids. Each comes with a map from
+    the value to its record."""
     by_field: dict[Field, dict[str, Followed]] = {}
     counts: Counter[Field] = Counter()
     for record in known:

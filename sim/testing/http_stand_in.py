@@ -33,7 +33,7 @@ DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 
 
 class HttpRequest(NamedTuple):
-    """A request to a stand-in."""
+    """This is an HTTP request that a service has sent to the scenario's fake web service (`World.serve_http`)."""
 
     method: str
     target: str
@@ -140,7 +140,7 @@ class HttpStandIn:
         return None if self._randomness.random() < self.timeouts else (head, body)
 
     def _record(self, request: HttpRequest, status: int | None) -> None:
-        """Add the call to the timeline. A request that only reads is no change."""
+        """Record the HTTP call as an event of the run. A request that only reads is recorded without a `Change`."""
         body = request.body[:BODY_BYTES_SHOWN].decode(errors="replace")
         key = next((value for name, value in request.headers.items() if KEY_HEADER.search(name)), "")
         text = f"called {request.method} {self.address}{request.target} {body}".rstrip()

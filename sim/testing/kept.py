@@ -25,7 +25,8 @@ def stem_of(test: str) -> str:
 
 
 def versions() -> dict[str, str]:
-    """What the steps of a run depend on, besides the user's code."""
+    """Return the versions of Python, Odradek and the installed `LIBRARIES`. A stored run may take different steps if
+    one of them changes."""
     installed = {"python": platform.python_version(), "odradek": VERSION}
     for name in LIBRARIES:
         with suppress(metadata.PackageNotFoundError):
@@ -34,7 +35,8 @@ def versions() -> dict[str, str]:
 
 
 def keep(folder: Path, stem: str, run: Run) -> Path:
-    """Write the file of a run."""
+    """Store the seed and the faults of a failed run in a file in `folder`, so that later tests run it first, and return
+    the path."""
     folder.mkdir(exist_ok=True)
     path = folder / f"{stem}-{run.seed}.json"
     content = {"seed": run.seed, "faults": [fault._asdict() for fault in run.faults], "versions": versions()}

@@ -14,7 +14,8 @@ CRASH: Final = "crash"
 ASSIGNED: Final = "assigned"
 DELIVERY: Final = "delivery"
 COMMIT_SENT: Final = "commit sent"
-"""The group may have this commit even if the service never reads the response."""
+"""The kind of event in which a service has sent an offset commit. The group may have the commit even if the service
+never reads the response."""
 COMMIT: Final = "commit"
 REFUSED: Final = "refused"
 LEFT: Final = "left"
@@ -26,9 +27,10 @@ SEND: Final = "send"
 ACK: Final = "ack"
 WRITE_REFUSED: Final = "write refused"
 STORED: Final = "stored"
-"""A service has added a value to a ledger, or to a container that it shares with the scenario."""
+"""The kind of event in which a service has added a value to a `Ledger`, or to a list, set or dict that it shares with
+the scenario."""
 HTTP_CALL: Final = "HTTP call"
-"""A stand-in has handled a request."""
+"""The kind of event in which a fake web service (`World.serve_http`) has handled a request."""
 OUTPUT: Final = "output"
 TRANSACTION: Final = "transaction"
 STATEMENT: Final = "statement"
@@ -37,7 +39,8 @@ DATABASE_COMMIT: Final = "database commit"
 """A database has committed changes, even if the service never reads the reply."""
 DATABASE_ROLLBACK: Final = "database rollback"
 DEFECT: Final = "defect"
-"""A fault of a client library, not of the service."""
+"""The kind of event that reports a known bug of a Kafka client library, for which the user's service is not to
+blame."""
 
 # The tags of events.
 WITHOUT_OFFSETS: Final = "without offsets"
@@ -47,22 +50,23 @@ READ_UNCOMMITTED: Final = "read_uncommitted"
 """A delivery may contain records of open or aborted transactions."""
 WITHOUT_ALL_ACKS: Final = "without acks=all"
 OVERWRITES: Final = "overwrites"
-"""The container also loses values. Only its state after a turn is seen, so a missing value proves nothing."""
+"""The tag of an event for a shared list, set or dict from which values are also removed. Its contents are seen only
+when a thread blocks, so a missing value does not prove that it was never added."""
 FAILED: Final = "failed"
 """An HTTP call was answered with an error status."""
 
 LOST_RESPONSE: Final = "lost-response"
-"""The `detail` of the fault in which a stand-in has acted, and its response was lost."""
+"""The `detail` of the fault in which a fake web service has handled a request, and its response was lost."""
 LOST_REPLIES: Final = (LOST_RESPONSE, "db-lost-reply")
 
 NO_STALL: Final = "no partition stalls"
 NOTHING_SKIPPED: Final = "nothing skipped"
 GROUP_PROMISES: Final = (NO_STALL, NOTHING_SKIPPED)
-"""The names of the promises whose `offsets` are those of a group's input."""
+"""The names of the built-in checks whose failure (`PromiseBroken`) carries offsets of a consumer group's input."""
 
 ANY_SERVICE: Final = "*"
 SOURCE: Final = "the scenario"
-"""Who writes the input records."""
+"""The name under which events show the writer of the input records."""
 EVENTS_MAX: Final = 500_000
 BATCH_BYTES_MAX: Final = 64 << 20
 """The events of one run keep at most this many bytes of record batches."""
@@ -112,7 +116,8 @@ class Event(NamedTuple):
     detail: str
     """The kind of the fault, or the name of the group or the database."""
     tag: str = ""
-    """One of the tags above, if the kind alone does not say enough."""
+    """A constant that refines `kind`, such as `WITHOUT_OFFSETS` or `READ_UNCOMMITTED`; empty if the kind says
+    enough."""
     changes: tuple[Change, ...] = ()
     batches: Mapping[Partition, bytes] = {}
     """The record batches that were sent or delivered. Only a report decodes them."""
@@ -129,7 +134,7 @@ class Observed:
         """The callbacks for the next event, by the name of a life, a service or `ANY_SERVICE`, and by kind."""
         self.logs: dict[Partition, LogRead] = {}
         self.is_complete = True
-        """False if a bound has kept records or changes out of the events."""
+        """False if records or changes are missing from the events, because a size limit was reached."""
         self.before_event: Callable[[], None] = lambda: None
         """Called first by `add`, to record what has happened before that event."""
         self._batch_bytes = 0
@@ -168,12 +173,13 @@ class Observed:
         self.logs[partition] = LogRead(len(self.events), messages)
 
     def latest_life(self, service: str) -> str:
-        """Return the name of the latest life of a service, or the given name if it is not that of a service."""
+        """Return the name of the latest process of a service, such as `billing-2#1`, or the given name if it is not
+        that of a service."""
         return self._lives.get(service, service)
 
 
 def service_of(life: str) -> str:
-    """Return `billing-2` for `billing-2#1`."""
+    """Return the name of the service to which a process belongs: `billing-2` for `billing-2#1`."""
     return life.partition("#")[0]
 
 

@@ -30,7 +30,7 @@ from odradek.sim.testing.warden import Warden
 from odradek.sim.testing.world import World
 
 FAULTS: Final = ("kill", "stop", "pause", "node-kill", "node-stop", "node-pause")
-"""The other kinds need a simulated network or disk."""
+"""The kinds of faults that can be injected into real processes. The other kinds need a simulated network or disk."""
 LIMIT_S: Final = 300.0
 OUTPUT_BYTES_MAX: Final = 20_000
 
@@ -132,7 +132,8 @@ class RealStage:
         return self._children[-1]
 
     def close(self) -> None:
-        """Kill the services that still run: a supervisor that is cancelled before its first step does not."""
+        """Kill the services that still run. Normally the task that supervises a service does that, but not if it was
+        cancelled before its first step."""
         for child in self._children:
             child.kill()
 
@@ -146,10 +147,11 @@ class RealStage:
         return False
 
     def add_host(self, host: str, service: str) -> None:
-        """Real services have no host names: they all listen on this machine."""
+        """Do nothing: real services have no host names, because they all listen on this computer."""
 
     def watch(self, values: Iterable[object]) -> None:
-        """Real services run at the same time, so nothing tells which of them has changed a ledger."""
+        """Do nothing: real services run at the same time, so a change of a ledger cannot be attributed to one of
+        them."""
 
     def can(self, fault: str) -> bool:
         return fault in FAULTS
@@ -166,7 +168,8 @@ class RealStage:
             self._operator.submit(step)
 
     def _pause(self, node: RealNode, seconds: float) -> None:
-        """A node ends by itself with the process that started it, but only if it runs."""
+        """Suspend a node's process for `seconds`. If the test process dies meanwhile, the `Warden` process resumes the
+        node, because only a running node notices that its parent is gone and exits."""
         if (pid := node.pid) is not None:
             self._warden.watch(pid, signal.SIGCONT)
             node.pause()

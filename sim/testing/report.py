@@ -78,9 +78,11 @@ def _named_by_promise(run: Run, diagnosis: Diagnosis, findings: list[Finding]) -
 
 
 def _named_by_message(message: str, findings: list[Finding]) -> list[Finding]:
-    """Return the findings of the sort that a message most likely is about, the record that it names first in front.
+    """Return the findings that an assertion's message most likely is about: those of one kind and target whose records
+    it names, in the order in which it names them.
 
-    A number in a message may also be a count. So the sorts are compared by the share of their records that it names.
+    A number in a message may be a count rather than the id of a record. So the groups of findings are compared by the
+    share of their records that the message names.
     """
     order = {word: index for index, word in enumerate(dict.fromkeys(WORD.findall(message)))}
     sorts: dict[tuple[str, str], list[Finding]] = {}
@@ -95,7 +97,8 @@ def _named_by_message(message: str, findings: list[Finding]) -> list[Finding]:
 
 
 def _mentions(run: Run) -> Iterator[str]:
-    """Without a record to follow, show the output that has a number of the failure's message."""
+    """Yield the report's lines of service output that contain a number from the failure's message. They are shown when
+    the failure cannot be traced to a record."""
     numbers = {word for word in WORD.findall(run.message) if not word.isalpha()}
     output = [event for event in run.events if event.kind == OUTPUT][:-OUTPUT_LINES]
     if lines := [_line(event) for event in output if numbers.intersection(event.text.replace(":", " ").split())]:
@@ -133,8 +136,8 @@ def _steps(history: History, record: Followed) -> dict[int, str]:
     for delivery in record.deliveries:
         steps[delivery] = f"received it, in {observed.spans(_only(events[delivery], record, delivery))}"
         sent = history.commit_past(record, delivery, (COMMIT_SENT,))
-        answered = history.commit_past(record, delivery, (COMMIT, REFUSED))
-        for position in filter(None, (sent if answered is None else None, answered)):
+        commit_response = history.commit_past(record, delivery, (COMMIT, REFUSED))
+        for position in filter(None, (sent if commit_response is None else None, commit_response)):
             steps[position] = events[position].text
     for action in (*record.sends, *(action for actions in record.actions.values() for action in actions)):
         is_another = action.position in steps and action.written is None
@@ -186,7 +189,8 @@ def _circumstances(history: History, record: Followed, steps: dict[int, str]) ->
 
 
 def _is_mentioned(record: Followed, line: str) -> bool:
-    """A number that is part of a time or of an address does not count."""
+    """Return whether a line of output contains a word that identifies the record. A number that is part of a time or of
+    an address does not count."""
     parts = (part.strip(":.") for part in line.split())
     words = (word for part in parts if ":" not in part and "." not in part for word in WORD.findall(part))
     return any(word in record.identities for word in words)
@@ -218,7 +222,7 @@ def _incidents(events: Sequence[Event], is_explained: bool) -> list[str]:
 
 
 def _returns(events: Sequence[Event]) -> Iterator[Event]:
-    """Yield an event for each partition that comes back to a life after another has read it."""
+    """Yield an event for each partition that returns to a service process after another process has read it."""
     readers: dict[tuple[str, Partition], list[str]] = {}
     for event in events:
         for partition in event.offsets:

@@ -75,7 +75,7 @@ class Run(NamedTuple):
     logs: dict[Partition, LogRead] = {}  # noqa: RUF012 - it is never changed
     """The partitions that the scenario has read."""
     is_complete: bool = True
-    """False if a bound has kept records or changes out of `events`."""
+    """False if records or changes are missing from `events`, because a size limit was reached."""
 
     def planned(self) -> "Run":
         """Return the input of this run, without its result."""

@@ -27,13 +27,15 @@ from odradek.sim.testing.virtual import patches
 PROGRESS_FILE: Final = "progress"
 OUTPUT_BYTES_MAX: Final = 20_000
 AHEAD_PER_CORE: Final = 4
-"""How many runs may begin or wait with their results behind one that is slow."""
+"""For each core, how many later runs may be started or finished while the result of an earlier, slow run is still
+awaited."""
 RUN_S_MAX: Final = 600
 """The real time after which a run is ended."""
 
 
 class Search(NamedTuple):
-    """A search is the input of the search process. Each of its `runs` has a seed and faults, and no result yet."""
+    """This is the input of the child process in which `simulate` searches for a failing seed. Each of its `runs` has a
+    seed and faults, and no result yet."""
 
     parcel: Parcel
     setup: Setup
@@ -42,7 +44,7 @@ class Search(NamedTuple):
 
 
 class Findings(NamedTuple):
-    """The findings are the output of the search process."""
+    """This is the result of the child process in which `simulate` searches for a failing seed."""
 
     passed: list[Run]
     """The runs that passed, without their events."""
@@ -128,7 +130,8 @@ def _loaded() -> tuple[list[str], Codecs, Codecs]:
 
 
 def _load(modules: list[str], decoders: Codecs, encoders: Codecs) -> None:
-    """Later forks inherit these, and need not load them again.  No run can observe it."""
+    """Import these broker modules and build these codecs in the parent process, so that later forks inherit them and
+    need not load them again. This does not change the behaviour of any run."""
     for name in modules:
         import_module(name)
     for make, codecs in ((decoder, decoders), (encoder, encoders)):

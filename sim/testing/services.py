@@ -75,7 +75,8 @@ def _words(code: Sequence[str] | os.PathLike[str]) -> list[str]:
 
 
 def _script(path: str, directory: str) -> str:
-    """The import path is searched too, because it has the folder of the scenario, wherever pytest was started."""
+    """Return the absolute path of a script in `directory` or on the import path, or raise ValueError. The import path
+    has the folder of the scenario, wherever pytest was started."""
     for folder in (directory, *sys.path):
         if os.path.isfile(os.path.join(folder, path)):
             return os.path.abspath(os.path.join(folder, path))
@@ -97,7 +98,7 @@ class Service:
         self.lives = 0
         """The number of times that the service has been started."""
         self.crashes = 0
-        """The number of its lives that have ended with an error of their own."""
+        """How many of the service's processes have ended with an error of their own, rather than by a fault."""
         self.last_error = ""
         self.life = ""
         """The name of its latest process, such as `billing-2#1`."""

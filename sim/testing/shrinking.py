@@ -46,7 +46,8 @@ class Shrinker:
                 size //= 2
 
     def _reduce_records(self) -> None:
-        """The records that stay keep their times, so the run is the same up to the first that is left out."""
+        """Find by bisection a smaller number of input records with which the run still fails. The remaining records
+        keep their times, so the run is unchanged up to the first record that is left out."""
         full = self._best
         if full.records_produced < 2 or not (full.faults or full.offsets):
             return

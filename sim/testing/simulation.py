@@ -112,7 +112,8 @@ def simulate(
 
 
 def _checked(config: dict[str, str], nodes: int, real: bool) -> dict[str, str]:
-    """A real node has other listeners and can read files, so it judges its settings itself when it starts."""
+    """Validate the broker settings of a scenario, and return them. With `real`, only their types are checked: a real
+    node has other listeners and can read files, so it validates its settings itself when it starts."""
     for name, value in config.items():
         if not (isinstance(name, str) and isinstance(value, str)):
             raise TypeError(f"config: names and values are strings, not {name!r}: {value!r}")
@@ -126,7 +127,8 @@ def _name(scenario: Callable[..., object]) -> str:
 
 
 def _searched(search: Search, show: Callable[[str], object]) -> Findings:
-    """The order of sets of strings is part of a run, so the search has a process with a fixed hash seed."""
+    """Run the seeds in a child process, and return its results. The child has a fixed `PYTHONHASHSEED`, because the
+    order of sets of strings affects a run."""
     with tempfile.TemporaryDirectory(prefix="odradek-scenario-") as home, Warden(home) as warden:
         Path(home, "search").write_bytes(pickle.dumps(search))
         command = [sys.executable, "-P", "-u", "-m", "odradek.sim.testing", "search", home]

@@ -27,20 +27,22 @@ class Process(Protocol):
     """A process is one life of a service, from a start to its end."""
 
     def ending(self) -> str | None:
-        """None while it runs; "" if it ended without an error; otherwise the error."""
+        """Return how the process ended: None while it runs, "" if it ended without an error, and otherwise the
+        error."""
 
     def kill(self) -> None:
         """`kill -9`: none of its code runs again."""
 
     def terminate(self) -> None:
-        """SIGTERM."""
+        """Send SIGTERM to the process."""
 
     def pause(self, seconds: float) -> None:
         """Suspend the process for this time, with its connections open."""
 
 
 class Stage(Protocol):
-    """This is the interface that the simulated and the real stage share."""
+    """A stage is what a scenario runs on: a cluster, and a way to start processes and inject faults. One implementation
+    is simulated, and one uses real processes."""
 
     bootstrap_servers: str
     nodes: list[str]

@@ -31,11 +31,13 @@ class Warden:
         )
 
     def watch(self, group: int, number: int = signal.SIGKILL) -> None:
-        """`group` is the id of a process that leads its group; `number` is the signal for it."""
+        """Make the warden process send the signal `number` to a process group when the `with` block ends or this
+        process dies. `group` is the id of the group's leader."""
         self._send(f"{group} {number:d}")
 
     def forget(self, group: int) -> None:
-        """Call this when the process has ended: another one may get its id."""
+        """Stop watching a process group. Call this when its leader has ended, because another process may get its
+        id."""
         self._send(f"{group} 0")
 
     def __enter__(self) -> "Warden":

@@ -101,7 +101,7 @@ class World:
         """While a run is shrunk, each call of `produce` writes only its first so many records."""
         self._client = ScenarioClient(stage.bootstrap_servers)
         self._pending: list[asyncio.Task[None]] = []
-        """The producers and the faults."""
+        """The background tasks that produce input records or inject faults."""
         self._inputs: dict[str, None] = {}
         self._ledgers = 0
         self._records_read = 0
@@ -372,7 +372,9 @@ class World:
                 raise PromiseBroken(f"nothing lost: the record {finding.record} {finding.symptom}", offsets)
 
     def _topics_of(self, group: str, committed: dict[Partition, int]) -> list[str]:
-        """A topic of `produce` counts if it is assigned to the group, even if the group never commits any of it."""
+        """Return the topics that a group must consume. If it has `committed` offsets, these are their topics, and the
+        input topics of `produce` that were assigned to it even if it never commits there. Otherwise they are all input
+        topics, or else the assigned ones."""
         events = [event for event in self._stage.observed.events if event.kind == ASSIGNED and event.detail == group]
         assigned = {topic for event in events for topic, _ in event.offsets}
         if committed:
@@ -419,7 +421,8 @@ class World:
             self._client.close()
 
     def _warn_of_crash_loops(self) -> None:
-        """A service whose latest life has finished some work has recovered, as after a crash of its database."""
+        """Add a warning for each service that crashed at nearly every start. A service is exempt if its latest process
+        runs and has committed or written something: it has recovered, as after a crash of its database."""
         working = {event.who for event in self._stage.observed.events if event.kind in (COMMIT, ACK, DATABASE_COMMIT)}
         for service in self.services:
             if service.crashes >= max(2, service.lives - 1) and not (service.running and service.life in working):
@@ -497,7 +500,8 @@ class World:
 
 
 def _batches(pairs: list[Pair]) -> Iterator[list[Pair]]:
-    """A record that is larger than `BATCH_BYTES_MAX` has a batch to itself."""
+    """Split (key, value) pairs into batches of at most `BATCH_BYTES_MAX` bytes. A larger record has a batch to
+    itself."""
     batch: list[Pair] = []
     held = 0
     for key, value in pairs:

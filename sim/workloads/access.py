@@ -38,8 +38,8 @@ SETTINGS: Final = {"authorizer.class.name": STANDARD_AUTHORIZER, "super.users": 
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Add the authorizer, the warden and the guest. All other clients and the nodes are super users, but quotas limit
-    those clients too."""
+    """Add an authorizer to the plan, with a client that changes ACLs (the warden) and a client that is subject to them
+    (the guest). All other clients and the nodes are super users, but quotas limit those clients too."""
     nodes = tuple(
         attrs.evolve(node, lives=tuple(attrs.evolve(life, config=life.config | SETTINGS) for life in node.lives))
         for node in plan.nodes
@@ -52,8 +52,8 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def attach(run: "Run") -> None:
-    """Register the programs and the watcher. Beyond the fault budget metadata may be lost, so there it is only checked
-    that the guest has no right that was never granted."""
+    """Register the clients that change and test ACLs, and their checker. If the run has faults that may destroy
+    metadata, it is only checked that the restricted client has no right that was never granted."""
     rights = GuestRights(run.plan, run.hosts)
     run.watch.others.append(rights)
     run.programs |= {"warden": rights.warden, GUEST: rights.guest}
@@ -73,7 +73,7 @@ class GuestRights:
         self.users = {client.name: client.options[USER] for client in plan.clients if USER in client.options}
         self.requested = self.acked = -1
         self.reached: dict[str, int] = {}
-        """For each node, the last step of the warden that the node is known to have enforced."""
+        """For each node, the number of the last ACL change that the node is known to have enforced."""
 
     def began(self, host: Host) -> None: ...
 
@@ -111,7 +111,8 @@ class GuestRights:
             yield from self._check_visible_topics(client, node)
 
     def _applied(self, name: str) -> int:
-        """Return the last step of the warden whose ACL the node would describe now."""
+        """Return the number of the last ACL change whose ACL the node `name` would list in a DescribeAcls response
+        now."""
         node = self.hosts[name].node
         known = node.broker.access.acls if node is not None and node.life.is_current() else {}
         return next((step for step in range(self.requested, -1, -1) if _entry(step) in known), -1)

@@ -112,12 +112,14 @@ ATTEMPTS: Final = (
 
 
 def fits(plan: Plan) -> bool:
-    """The workload needs the authorizer of `access`, and metadata that is never lost."""
+    """Return whether this workload can be added to a plan: it needs the authorizer of the workload `access`, and no
+    fault that may destroy metadata."""
     return "access" in plan.workloads and not plan.beyond
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Add a client that creates ACLs, and a client whose name makes it the guest."""
+    """Add a client that creates ACLs, and a client that sends requests as the restricted principal of the workload
+    `access`. The client's name selects that principal."""
     clients = [
         ClientPlan(name=kind, kind=kind, start_ms=0, ops=ops, gap_ms=plan.safety_ms // ops, options={})
         for kind, ops in (("shaper", ENTRIES), (f"{GUEST}-shapes", 150))
@@ -273,8 +275,8 @@ def _filter(rng: Random, entries: Sequence[Acl]) -> AclFilter:
 
 
 def _drawn(rng: Random) -> Acl:
-    """Draw a random ACL. None covers all topics, or all resources for all users, because `access` and `trespass` have
-    models of their own."""
+    """Draw a random ACL. No drawn ACL covers all topics, or all resources for all users, because it would change the
+    rights that the workloads `access` and `trespass` expect."""
     resource = chosen(rng, (TOPIC, TOPIC, GROUP, TXN))
     literal = [(name, PatternType.LITERAL) for name in (*NAMES, "shape-", "shape-a*")]
     prefixed = [(name, PatternType.PREFIXED) for name in (*["shape-"] * 4, "shape-a", "shape-abc", "*")]

@@ -48,8 +48,8 @@ FAULTS: Final = 12
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Return the plan with additional faults that each wait for a note. Many never occur, because their note is never
-    emitted."""
+    """Return the plan with additional faults that each strike when a node emits a certain `Note`, which marks a
+    half-done operation. Many never strike, because their note is never emitted."""
     kinds = [kind for kind in FAULT_KINDS if kind not in plan.off]
     more = [
         aimed(plan, rng, chosen(rng, NOTES), chosen(rng, kinds), rng.random() < 0.8) for _ in range(FAULTS) if kinds
@@ -58,8 +58,8 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def aimed(plan: Plan, rng: Random, note: str, kind: str, on_noter: bool) -> FaultPlan:
-    """Draw a fault that waits for a note. With `on_noter` it strikes the node that emitted the note, and otherwise a
-    random node."""
+    """Draw a fault that strikes when a node emits the `Note` effect with the text `note`. With `on_noter` it strikes
+    that node, and otherwise a random node."""
     options = KINDS[kind].draw(rng)
     if "pending" in options:
         options |= {"pending": False, "lag_us": 0}

@@ -79,8 +79,8 @@ def _beside(client: ClientPlan) -> ClientPlan:
 
 
 def attach(run: "Run") -> None:
-    """Give a run its workers, programs and checkers.  `Model` does not judge these partitions: it expects a record at
-    every offset."""
+    """Give a run its compaction workers, and the programs and checkers of compacted topics. These partitions are
+    excluded from the checker `Model`, because it expects a record at every offset."""
     workers = []
     for host in run.hosts.values():
         host.worker = SimulatedWorker(host.timed_disk)

@@ -31,27 +31,28 @@ POSTPONED: Final = "steps with a postponed commit round"
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Add a copy of each producer, which writes only to the first topic and fills its pipeline. Set the limits so that
-    some or all appends count as large."""
+    """Add a copy of each producer, which writes only to the first topic with five requests in flight. Lower the limit
+    `large_append_bytes`, so that the nodes treat some or all appends as large."""
     producers = [client for client in plan.clients if client.kind in ("plain", "idempotent")]
     more = []
-    for number, one in enumerate(producers):
-        options = {**one.options, "topics": producers[0].options["topics"][:1], "in_flight": 5}
-        more.append(attrs.evolve(one, name=f"{NAME}{number}", gap_ms=between(rng, 50, 250), options=options))
+    for number, producer in enumerate(producers):
+        options = {**producer.options, "topics": producers[0].options["topics"][:1], "in_flight": 5}
+        more.append(attrs.evolve(producer, name=f"{NAME}{number}", gap_ms=between(rng, 50, 250), options=options))
     limits = {"large_append_bytes": chosen(rng, (1, 300, 3000))}
     return attrs.evolve(configured(plan, {}, limits), clients=(*plan.clients, *more))
 
 
 def attach(run: "Run") -> None:
-    """Attach the checker of offered frames to a run, and make the run wait for the crowd's producers before the cluster
-    must settle. On a slow network, followers cannot stay in sync while these producers write."""
+    """Attach the checker `Offers` to a run, and make the run wait for this workload's additional producers before it
+    expects the cluster to settle. On a slow network, followers cannot stay in sync while these producers write."""
     run.disturbers += [client for client in run.clients if client.name.startswith(NAME)]
     run.watch.others.append(Offers())
 
 
 class Offers:
-    """This `Watcher` makes each process gather frames, checks that no batch stays staged, and counts the steps that
-    requests share."""
+    """This `Watcher` makes each node wait briefly for more frames, so that one step handles several requests. It checks
+    that no batch is left in a log's `staged` list, unwritten, after a step, and counts the steps that requests
+    share."""
 
     def began(self, host: Host) -> None:
         host.gather_ns = chosen(host.world.stream("gather", host.name, str(host.lives)), (1, 3, 10)) * MS

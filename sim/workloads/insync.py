@@ -43,7 +43,7 @@ def fits(plan: Plan) -> bool:
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Add one client that writes, and one that changes the setting."""
+    """Add one client that produces, and one that changes `min.insync.replicas` of its topic."""
     clients = [
         ClientPlan(name=kind, kind=kind, start_ms=1000, ops=max(1, plan.safety_ms // gap_ms), gap_ms=gap_ms, options={})
         for kind, gap_ms in ((WRITER, 400), (TUNER, chosen(rng, (500, 3000))))

@@ -53,8 +53,9 @@ once."""
 
 
 def fits(plan: Plan) -> bool:
-    """The workload fits plans within the fault budget, and without `access` and `logins`. The mirror does not log in,
-    and silent damage leaves nothing to compare with."""
+    """Return whether mirroring can be added to a plan. The plan must not have the workloads `access` or `logins`,
+    because the mirror does not log in. Nor may its faults silently damage data, which would leave nothing to compare
+    the copy with."""
     return not plan.beyond and not {"access", "logins"} & set(plan.workloads)
 
 
@@ -190,7 +191,7 @@ def _finishing(client: Client) -> Client:
 
 
 def _waiting(begin: Callable[[], Client], client: Client) -> Program:
-    """Wait for a client of the second cluster."""
+    """Start a client of the mirror's target cluster with `begin`, and let `client` wait until it has finished."""
     other = begin()
     while not other.done:
         client.activity = f"waiting for {other.name} ({other.activity})"

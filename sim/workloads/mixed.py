@@ -25,7 +25,8 @@ KIND: Final = "migrant"
 
 
 def fits(plan: Plan) -> bool:
-    """The workload fits plans within the fault budget. Beyond it, a coordinator may forget what it has promised."""
+    """Return whether the plan has only faults that a correct broker survives without loss. After other faults, a
+    coordinator may forget the members and assignments that it has acknowledged."""
     return not plan.beyond
 
 
@@ -57,7 +58,8 @@ def timeouts(group_type: str, session_ms: int, rng: Random) -> dict[str, str]:
 
 
 def members(plan: Plan, rng: Random, kind: str, prefix: str, session_ms: int) -> list[ClientPlan]:
-    """Draw the plans of two to four clients, with the probabilities of their mishaps."""
+    """Draw the plans of two to four group members, with the probabilities that they crash, stop or otherwise
+    misbehave."""
     shared: Options = {
         "alone": len(plan.nodes) == 1,
         "session_ms": session_ms,

@@ -50,7 +50,8 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def attach(run: "Run") -> None:
-    """Schedule the scenes after the faults, when no clock jumps. Each scene is short enough for the slowest network."""
+    """Schedule the scripted tests of OAUTHBEARER logins after the faults, when no clock jumps. Each test is short
+    enough for the slowest network."""
     holder = TokenHolder(run)
     forging: list[Callable[[], Program]] = [partial(holder.forge, part) for part in range(PARTS)]
     minute = [holder.wait] * (2 if len(run.hosts) == 1 else 0)
@@ -71,7 +72,8 @@ class TokenHolder:
         self.issuer = Issuer(self.rng)
 
     def play(self, scene: Callable[[], Program], client: Client) -> Program:
-        """Play one scene, unless the node stays dead."""
+        """Run one scripted login test (`scene`) with this client. It is skipped if the broker under test stays dead
+        after the faults."""
         self.client, self.issuer.now_s = client, self.host.now.wall // 1000
         yield from scene() if self.host.ready else ()
 
@@ -99,8 +101,8 @@ class TokenHolder:
             yield from self._unserved("the end of a token")
 
     def wait(self) -> Program:
-        """Wait half a minute. After a whole minute, a node must warn of the same failure again. Only plans with one
-        node wait, because it costs more in a cluster."""
+        """Wait half a minute between two login tests, so that the run reaches the minute after which a node must warn
+        of a repeated login failure again. Only plans with one node wait, because that costs more in a cluster."""
         yield Sleep(30_000)
 
     def rotate(self) -> Program:

@@ -114,7 +114,8 @@ class Payer:
         self.topic_id = messages.NO_ID
 
     def play(self, scene: Callable[[], Program], client: Client) -> Program:
-        """Play one scene, unless the node stays dead."""
+        """Run one scripted quota test (`scene`) with this client. It is skipped if the broker under test stays dead
+        after the faults."""
         self.client = client
         try:
             yield from scene() if self.host.ready else ()
@@ -137,7 +138,8 @@ class Payer:
         return responses[0]
 
     def _altered(self, quotas: Quotas) -> Generator[ClientOperation, Any, bool]:
-        """Replace all quotas.  Until that is acknowledged, the old and the new ones may exist."""
+        """Send one AlterClientQuotas request that replaces all quotas by `quotas`, and return whether it was
+        acknowledged. Until then `self.quotas` lists both the old and the new ones, because either may exist."""
         old = self.quotas
         self.quotas = {entity: {**old.get(entity, {}), **quotas.get(entity, {})} for entity in (*old, *quotas)}
         changes = {
@@ -218,8 +220,8 @@ class Payer:
                 raise Violation(AS_SET, f"an invalid quota of {entry.entity} was accepted")
 
     def round(self) -> Program:
-        """Exceed byte and request-time quotas as several users and client ids. No two rates are equal, so each
-        allowance is new."""
+        """Set random byte and request-time quotas, and exceed them as several users and client ids. No rate is used
+        twice, so the broker carries no usage over from an earlier quota."""
         rng, quotas = self.rng, dict[Entity, dict[str, float]]()
         for key in (PRODUCED, FETCHED, TIME):
             for entity in entities(self.users[0], IDS[0]):
@@ -288,8 +290,8 @@ class Payer:
         return messages.produce(PARTITION, batch, 1, self.topic_id)
 
     def _fetched(self, response: Any, debt: Debt) -> int:
-        """Return the size of the records in a fetch response. It may be the saved allowance, or what a tenth of a
-        second allows, plus one batch."""
+        """Return the size of the records in a fetch response, and check it against the quota. It may exceed by one
+        batch the greater of the client's unused allowance and a tenth of a second at the quota's rate."""
         size = sum(len(part.records or b"") for topic in response.responses for part in topic.partitions)
         if size > max(debt.saved(self.host.now.mono), debt.rate / 10) + BATCH_BYTES_MAX:
             raise Violation(THROTTLED, f"{self.node} sends {size} bytes at once under a quota of {debt.rate:g}")
@@ -314,7 +316,8 @@ class Payer:
             raise Violation(THROTTLED, f"{self.node} creates a topic for a user who is over {MUTATIONS}")
 
     def connections(self) -> Program:
-        """Open one connection more than is saved up, under a quota of two a second."""
+        """Check the connection rate quota: under a quota of two a second, open one connection more than the burst
+        allows, and verify that the broker delays it."""
         yield from self._set({(("ip", chosen(self.rng, (ADDRESS, SPELLED, None))),): {CONNECTIONS: 2}})
         self.client.name, debt = ADDRESS, Debt(2, self.burst)
         for _ in range(2 * self.burst // SECOND + 1):

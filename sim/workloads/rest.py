@@ -27,8 +27,9 @@ if TYPE_CHECKING:
 GROUP: Final = "resting"
 PERIODS: Final = 3
 PERIODS_MAX: Final = 7
-"""The number of periods for which a table must grow to count as a leak. A work queue, such as the scrub's, may be
-longer by chance at the end of a few periods, but a leak continues."""
+"""The number of samples over which a node's in-memory table must keep growing to count as a leak. One is taken after
+every `ROUNDS` rounds of requests. A work queue, such as that of the log scrubber, may be longer by chance in a few
+samples, but a leak continues."""
 ROUNDS: Final = 8
 SETTLE_MS: Final = 3_000
 REST_MS: Final = 5_000
@@ -48,7 +49,8 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def fits(plan: Plan) -> bool:
-    """The workload fits plans within the fault budget. Beyond it, nodes may retry for ever."""
+    """Return whether the plan has only faults that a correct broker survives without loss. After other faults, nodes
+    may retry for ever, and so never become idle."""
     return not plan.beyond
 
 
@@ -70,8 +72,8 @@ class Rest:
         self.sends: Counter[str] = Counter()
 
     def rounds(self, client: Client) -> Program:
-        """Run one period of rounds, and sample the sizes of the nodes' tables. Each round commits and fetches an
-        offset, requests the metadata, and opens a new connection."""
+        """Run `ROUNDS` rounds of requests, and then sample the sizes of the nodes' in-memory tables to detect leaks.
+        Each round commits and fetches an offset, requests the metadata, and opens a new connection."""
         if self.periods >= PERIODS and not any(growing(samples, ROUNDS) for samples in self.samples.values()):
             return
         self.periods += 1

@@ -18,7 +18,8 @@ FLIPS_MAX: Final = 3
 
 
 def fits(plan: Plan) -> bool:
-    """The workload fits plans beyond the fault budget, because a flipped bit may lose data that was durable."""
+    """Return whether the plan allows faults that even a correct broker cannot survive without loss (`plan.beyond`). A
+    flipped bit is such a fault: it may lose data that was durable."""
     return plan.beyond
 
 

@@ -30,8 +30,8 @@ JUDGED: Final = "scrubs judged"
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Give all processes short scrub intervals. Beyond the fault budget, also flip bits early enough for a pass to find
-    them."""
+    """Give all nodes short intervals for the scrub, the background check of stored logs. If the plan allows faults that
+    destroy data, also flip bits early enough for the scrub to find them."""
     nodes = tuple(attrs.evolve(node, lives=tuple(_life(life, rng) for life in node.lives)) for node in plan.nodes)
     flips = [
         FaultPlan(at_ms=between(rng, 2000, plan.safety_ms), kind="flip_rest", on=chosen(rng, nodes).name, options={})

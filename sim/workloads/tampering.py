@@ -231,8 +231,8 @@ class Forger:
             client.world.count(ENDED)
 
     def last(self, client: Client) -> Program:
-        """Delete the user, and check that neither it nor a revoked token can log in. This is skipped beyond the fault
-        budget, where a revocation may be lost."""
+        """Delete the SCRAM user of this workload, and check that neither it nor a revoked delegation token can log in.
+        The check is left out if the run has faults that may destroy data, because a revocation may then be lost."""
         if self.run.plan.beyond:
             return
         request = AlterUserScramCredentialsRequest(deletions=(ScramCredentialDeletion(name=OWN.user, mechanism=1),))

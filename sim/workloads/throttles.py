@@ -46,7 +46,8 @@ COPY_MS_MAX: Final = 45_000
 """The longest time to copy all batches. It covers Kafka's window of 11 s, the time that the rate needs, and a slow
 fetch for each batch."""
 ACK_MS: Final = 8000
-"""The timeout of a produce request. It is less than the window, for which a far exceeded throttle delays a replica."""
+"""The timeout of a produce request. It is less than Kafka's quota window of 11 s, for which a far exceeded throttle
+delays a replica, so such a delay shows as a timeout."""
 BUSY_SHARE: Final = 0.75
 """The share of the fault phase in which throttles change. After it nothing is throttled, so that replicas catch up in
 the usual time."""
@@ -116,7 +117,8 @@ class Copy:
         self.began = 0
 
     def begin(self, rate: int) -> Program:
-        """Set the throttle, and reassign."""
+        """Create and fill a partition with one replica, set the replication throttle to `rate` bytes a second, and add
+        the second replica by a reassignment."""
         operator = self.operator
         named = chosen(operator.client.rng, ("*", f"0:{number_of(self.node)}", f"1:9,0:{number_of(self.node)}"))
         yield from operator.create(self.pair[:1], {THROTTLED.format(self.side): named})
@@ -132,7 +134,8 @@ class Copy:
         return 0 if replica is None else replica.log.size
 
     def fail(self, rule: str, what: str) -> None:
-        """Raise `Violation`, or `Abandoned` if the leader or the settings have changed."""
+        """Report that the throttled copy broke `rule`, by raising `Violation`. If the leader or the settings have
+        changed meanwhile, the test proves nothing, and `Abandoned` is raised instead."""
         size = self.operator.leader.log.size
         if not self.operator.settings_applied():
             raise Abandoned

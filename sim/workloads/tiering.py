@@ -84,7 +84,7 @@ def _life(rng: Random, life: Life, described_ms: int) -> Life:
 
 
 def switch(client: Client) -> Program:
-    """Switches the tiering of a topic off and on."""
+    """Run a client that switches tiered storage off and on for the topic `SWITCHED`."""
     while client.more() and not client.final:
         for value in ("false", "true"):
             yield from set_topic(client, SWITCHED, ENABLE, value)
@@ -92,7 +92,7 @@ def switch(client: Client) -> Program:
 
 
 def attach(run: "Run") -> None:
-    """Give a run its bucket."""
+    """Give the nodes of a run a simulated object store for tiered storage."""
     bucket = SimulatedBucket(run.world)
     for host in run.hosts.values():
         host.bucket = bucket

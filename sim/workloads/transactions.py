@@ -69,7 +69,9 @@ def _topics(plan: Plan, rng: Random) -> list[TopicPlan]:
 
 
 def _beside(client: ClientPlan, topics: list[TopicPlan]) -> ClientPlan:
-    """Adapt a client of the standard profile to run beside the pipeline."""
+    """Adapt one of the standard clients to a run with the transactional pipeline. Most do less work, so that the run is
+    not much longer. The client that reassigns partitions also moves those of `topics` and of the transaction state
+    topic."""
     options = dict(client.options)
     if client.kind == "mover":
         more = [[topic.name, topic.partitions] for topic in topics]
@@ -118,12 +120,12 @@ def _producing(rng: Random, transactional_id: str, dialects: tuple[str, ...]) ->
 
 
 def attach(run: "Run") -> None:
-    """Give a run the programs of the pipeline, and their checkers.  `Model` does not judge its partitions: it expects a
-    record at every offset."""
+    """Give a run the programs of the consume-transform-produce pipeline, and their checkers. The pipeline's partitions
+    are excluded from the checker `Model`, because it expects a record at every offset."""
     plan = run.plan
     partitions = [partition for partition in run.model.partitions if partition[0] in TOPICS]
-    for place in partitions:
-        del run.model.partitions[place]
+    for excluded in partitions:
+        del run.model.partitions[excluded]
     atomicity = Atomicity(run.world, beyond=False)
     atomicity.in_history = not plan.beyond
     run.faults.damaged.append(atomicity.damaged)

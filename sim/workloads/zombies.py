@@ -24,7 +24,8 @@ def fits(plan: Plan) -> bool:
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Add the two clients and their topic."""
+    """Add a client that sends requests with stale generations and epochs, a client that interleaves plain and
+    transactional offset commits, and their topic."""
     clients = [
         ClientPlan(name=kind, kind=kind, start_ms=1000, ops=ops, gap_ms=plan.safety_ms // (2 * ops), options={})
         for kind, ops in (("zombie", 8), ("interleaver", 4))

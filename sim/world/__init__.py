@@ -131,7 +131,8 @@ class World:
         self.tallies[what] = self.tallies.get(what, 0) + by
 
     def struck(self, fault: str) -> None:
-        """Record that a fault of this kind has begun. It is counted only when `took_effect` reports an effect."""
+        """Record that a fault of this kind has begun. It is added to the run's counters only when `took_effect` is
+        called for that kind."""
         self._without_effect[fault] = True
 
     def took_effect(self, fault: str) -> None:

@@ -24,7 +24,8 @@ FLAKY: Final = "bucket_flaky"
 LATE: Final = "bucket_late"
 """The fault in which requests to the bucket time out, and take effect later."""
 DAMAGING: Final = "bucket_damaging"
-"""Half of the puts store damaged bytes, which the driver notices when it reads them back."""
+"""The fault in which half of the puts to the bucket store damaged bytes. The driver notices that when it reads the
+object back."""
 BUCKET_FAULTS: Final = (SLOW, GONE, REFUSING, FLAKY, LATE, DAMAGING)
 
 LATENCY_MS_MAX: Final = 120
@@ -78,7 +79,7 @@ class GetHistory:
         self.hindered_until: Instant = 0
         """The completion time of the last get that a fault has failed or slowed."""
         self.missed_at: dict[str, Instant] = {}
-        """For each folder, with its final slash, when a get last came for an object that had been deleted."""
+        """For each folder of the bucket (with its final slash): when a get last requested a deleted object in it."""
         self.first_served_at: dict[tuple[str, int], Instant] = {}
         """For the name and the first byte of each get, when it first succeeded."""
 
@@ -191,7 +192,8 @@ def _is_corrupt(effect: PutObject, disk: TimedDisk, now: Instant) -> bool:
 
 
 def _read(effect: ObjectEffect, disk: TimedDisk) -> ObjectEffect | None:
-    """The effect with bytes in place of its slices; None if they cannot be read."""
+    """Return a put with its file slices replaced by their bytes from the disk, or None if they cannot be read. Other
+    effects are returned unchanged."""
     if not isinstance(effect, PutObject):
         return effect
     parts = [disk.send_slice(*chunk) if isinstance(chunk, FileSlice) else bytes(chunk) for chunk in effect.chunks]

@@ -205,7 +205,8 @@ class Disk:
         self.unreadable.clear()
 
     def _survive(self, file: File) -> None:
-        """Replay the journal of one file onto its platter, each change kept, dropped or torn by itself."""
+        """Decide what a power cut leaves of one file: apply its unsynced changes to its durable copy, and keep, drop or
+        tear each of them independently."""
         ours = file.platter is not None
         for change in file.changes:
             kept = self.rng.random() < 0.5

@@ -36,7 +36,8 @@ class Job:
         self.effect = effect
         self.due = due
         self.upto: Job | None = None
-        """For a sync, the last earlier job of its file, until that job completes."""
+        """If this job is a sync: the last job that was submitted before it for the same file. It becomes None when that
+        job completes."""
 
     def end(self) -> None:
         """Complete the job at its due time, unless the process that submitted it has died."""
@@ -165,7 +166,8 @@ class TimedDisk:
         self.deliver(event)
 
     def _cover(self, lane: Lane, job: Job) -> None:
-        """Fix which changes are covered by the syncs that waited for this job."""
+        """Now that `job` is complete, record for each sync that waited for it the number of the disk's latest change.
+        That sync makes the file's changes up to this number durable."""
         for sync in lane.syncing:
             if sync.upto is job:
                 sync.upto = None
@@ -258,8 +260,9 @@ class TimedDisk:
         return Failed(then, "ENOSPC")
 
     def delivered(self, event: Event) -> None:
-        """Record that the node has received this event. If it is an ENOSPC failure, the node emits later appends with
-        knowledge of it."""
+        """Record that the node has received this completion event. If it is an ENOSPC failure, the appends to that file
+        that were submitted until now fail too. Later ones may succeed, because the node submits them with knowledge of
+        the failure."""
         for file, (first, upto) in self.stuck.items():
             if first is event and upto == NOT_DELIVERED:
                 self.stuck[file] = (first, self.numbers)

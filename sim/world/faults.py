@@ -65,9 +65,10 @@ class Faults:
         self.rng = world.stream("faults")
         self.ended = False
         self.beyond = False
-        """Whether a fault beyond the budget has struck.  Until then every rule holds, in any plan."""
+        """Whether a fault has struck that even a correct broker cannot survive without loss. Until then every rule is
+        checked, even in a plan that has such faults."""
         self.damaged: list[Callable[[], None]] = []
-        """Callbacks that run before the first fault beyond the budget."""
+        """The callbacks that run just before the first fault that even a correct broker cannot survive without loss."""
         self.lost_records_undetected = False
         """Whether damage has made a node lose records in a way that it cannot detect."""
         self.lost_power = False
@@ -84,7 +85,7 @@ class Faults:
         self.refusals: dict[str, int] = {}
         """By host: how many processes in a row halted before they were ready."""
         self.aimed: dict[str, list[FaultPlan]] = {}
-        """The aimed faults that are waiting, by the text of the note that triggers them."""
+        """The faults that wait until a node emits a certain `Note` effect, by the text of that note."""
         for host in hosts.values():
             host.on_halt = partial(self._halted, host)
             host.on_note = partial(self.noted, host)
@@ -96,8 +97,8 @@ class Faults:
         self.aimed.setdefault(fault.options[AFTER_NOTE], []).append(fault)
 
     def noted(self, host: Host, text: str) -> None:
-        """Trigger the first fault that waits for this note, and all others that wait for it and were planned for the
-        same time."""
+        """Handle a `Note` effect with this text from a node: trigger the first fault that waits for it, and all others
+        that wait for it and were planned for the same time."""
         waiting = self.aimed.get(text)
         first = waiting[0].at_ms if waiting and not self.ended else None
         while waiting and waiting[0].at_ms == first:
@@ -127,7 +128,7 @@ class Faults:
                 callback()
 
     def kill_permanently(self) -> None:
-        """Kill some machines permanently; the others have all their data."""
+        """Kill the nodes in `plan.dead`, and never restart them. The other nodes have all their data."""
         for name in self.plan.dead:
             self.gone[name] = None
             self.world.step(name, "is gone for good")
@@ -178,7 +179,7 @@ class Faults:
             callback(elsewhere)
 
     def wipe(self, host: Host, options: Options, tries: int = WIPE_TRIES) -> None:
-        """Take a machine's disk away, as soon as the others have all that it has."""
+        """Replace a node's disk by an empty one, as soon as the other nodes have all its data."""
         if self.ended or not tries:
             return
         if not level(self.hosts.values()) or not spare(host, self.hosts.values()):
@@ -209,8 +210,8 @@ class Faults:
         host.start()
 
     def _halted(self, host: Host, why: str) -> None:
-        """The process halted.  Restart it, as a supervisor would, unless it keeps halting: beyond the budget it may
-        refuse to serve."""
+        """Restart a node that has halted, as a supervisor would. It stays down if it keeps halting after a fault that
+        may have destroyed data, because it may then refuse to serve."""
         if why:
             self.world.count("halts after a fault")
             self.refusals[host.name] = 0 if host.served else self.refusals.get(host.name, 0) + 1

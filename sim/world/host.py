@@ -136,7 +136,8 @@ class Host:
         self.last_pause_end: Instant = 0
         """The end of the last pause of any process."""
         self.armed: Instant | None = None
-        """The true time for which the timer is set."""
+        """The time for which the node's timer is set, on the simulation's true clock rather than the host's drifting
+        one; None if it is not set."""
         self._deadline: Instant | None = None
         """The node's deadline after its last step."""
         self._due: Instant = 0
@@ -169,7 +170,8 @@ class Host:
         return Now(mono, EPOCH_WALL_MS + self.skew_ms + mono // MS)
 
     def _to_true_time(self, mono: Instant) -> Instant:
-        """The first instant at which this machine's clock shows `mono` or more, or the nanosecond after it."""
+        """Convert a reading of this host's drifting monotonic clock to the simulation's true time. Returns the first
+        instant at which the clock shows `mono` or more, or the nanosecond after it."""
         shown = mono - self.boot_mono if mono > self.boot_mono else 0
         passed = shown * MILLION // self._rate
         remainder = shown - passed * self._rate // MILLION
@@ -426,8 +428,8 @@ class Host:
         socket.send(frame)
 
     def _check_sent(self, chunk: ef.FileSlice) -> None:
-        """Check that the node sends no bytes that were already corrupt when it had to verify them, which is at the
-        fetch or shortly before it."""
+        """Check that a file slice that the node sends has no byte that has been corrupt for long. The node must verify
+        bytes at the fetch or shortly before it, so only a more recent corruption is excused."""
         assert self.node is not None
         if not self.disk.files[chunk.file].corruptions:
             return

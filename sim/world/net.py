@@ -81,7 +81,7 @@ class Pipe:
         self.queue: deque[bytes] = deque()
         """The pieces in flight, in order."""
         self.held = 0
-        """The number of deliveries that a clog or a black hole holds back."""
+        """The number of deliveries in this direction that are held back because a fault blocks the network path."""
         self.overdue_since: Instant = 0
         """Since when a delivery is overdue; 0 if none is."""
         self.ended = False
@@ -329,7 +329,8 @@ class Net:
         self._refusing[server] = self.world.now + ms * MS
 
     def reset_some(self, server: str, share: float, kept: float) -> None:
-        """Break some of the connections to an end; see `Conn.reset`."""
+        """Reset each connection of the endpoint `server` with the probability `share`. The fraction `kept` of its bytes
+        in flight still arrives."""
         rng = self.world.stream("reset", server, str(self.world.now))
         for conn in list(self.conns.values()):
             if server in (conn.server, conn.client) and rng.random() < share:

@@ -122,10 +122,11 @@ class Checker:
         self.result.complete = True
 
     def add(self, known: "Checker", part: Spec) -> Result:
-        """Extends the search of `known` to a module that allows more steps.
+        """Extend the finished search `known` to a mutated specification that allows more steps, and return the result.
 
-        `part` is that module with Next reduced to the steps that may be new. These steps are taken from every known
-        state, and the states that they reach are expanded as usual. Only new states count against `states_max`.
+        `part` is that specification with Next reduced to the steps that may be new. These steps are taken from every
+        state that `known` has visited, and the states that they reach are expanded as usual. Only new states count
+        against `states_max`.
         """
         if self.states_max is not None:
             self.states_max += len(known.parents)

@@ -207,8 +207,8 @@ class Mutation:
         return Spec(module, (self.path.parent,), without_bug(config))
 
     def planted(self, guard: Guard) -> Outcome | None:
-        """Returns the outcome that is expected by the configuration that disables this guard, or None if there is no
-        such configuration."""
+        """Return the result of deleting a guard without a search, if a configuration `<Module>_<Bug>.cfg` already
+        disables the guard and names the expected violation. Otherwise return None."""
         for bug in PLANTED.findall(guard.text):
             config = self.path.with_name(f"{self.path.stem}_{bug}.cfg")
             if config.exists() and (breaks := read_config(config).expect) is not None:
@@ -235,7 +235,8 @@ class Mutation:
 
 
 def without_bug(path: Path) -> Config:
-    """Reads a configuration, and switches off the bug that it plants, if any."""
+    """Read a .cfg file, and switch off the deliberate bug that its constant `Bug` enables in the specification, if
+    any."""
     config = read_config(path)
     if "Bug" in config.constants and config.expect is not None:
         config.constants["Bug"] = "none"

@@ -58,7 +58,8 @@ class Refusal:
 
 
 class Frame(NamedTuple):
-    """A frame is a point of the descent: its context, and the Python values of the locals in that context."""
+    """A frame is a position in the search for the false part of a formula: the compile context there, and the Python
+    values of the locals in that context."""
 
     cx: Context
     locals: dict[str, Any]
@@ -90,7 +91,8 @@ class Explainer:
         return self.descend(operator.definition.body, frame, pair)
 
     def failure(self, error: Exception, operator: Operator, args: Sequence[Value], s: Any, t: Any) -> Refusal:
-        """The conjunct whose evaluation raised the error."""
+        """Return a `Refusal` that names the conjunct of `operator` whose evaluation raised `error`. If that cannot be
+        found, it names the whole operator."""
         try:
             return self.why(operator, args, s, t)
         except PYTHON_ERRORS:
@@ -259,7 +261,8 @@ class Explainer:
         return by_text
 
     def names(self, node: Expr, cx: Context, bound: frozenset[str] = frozenset()) -> list[Expr]:
-        """Variables, primed or not, and bound names, in the order they appear."""
+        """Return the state variables, primed or not, and the names bound by enclosing scopes that an expression
+        mentions, in order of appearance. Names in `bound` are left out."""
         if isinstance(node, tla.Builtin) and node.op == "prime" and isinstance(node.args[0], tla.Name):
             return [node]
         if isinstance(node, tla.Name) and not node.args and node.name not in bound:

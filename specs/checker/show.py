@@ -52,7 +52,7 @@ def rows(spec: Spec, before: State | None, state: State) -> Iterator[str]:
 
 
 def never_fired(spec: Spec) -> list[str]:
-    """Actions and disjuncts that no step has passed."""
+    """Return a description of each action, and each disjunct of an action, that was true in no step."""
     return [
         f"{mark.at}: {'the action' if mark.is_action else 'a disjunct in'} {mark.label}"
         for mark, count in spec.coverage()
@@ -61,7 +61,7 @@ def never_fired(spec: Spec) -> list[str]:
 
 
 def coverage(spec: Spec) -> str:
-    """How often each action was passed, and what never was."""
+    """Format a report of how often each action was taken, and which actions and disjuncts never were."""
     actions = [(mark.label, count) for mark, count in spec.coverage() if mark.is_action]
     width = max([len(name) for name, _ in actions], default=0)
     lines = [f"  {name:<{width}}  {count:>12,}" for name, count in sorted(actions)]

@@ -29,7 +29,7 @@ from odradek.specs.tla.values import READY, UNSET, EvalError, Value, boolean, fr
 
 State: TypeAlias = tuple[Value, ...]
 Label: TypeAlias = tuple[str, Sequence[Value]]
-"""An action and its witnesses: ("Fetch", ("f", "l", 2))."""
+"""A label names the TLA+ action that a step takes, and its arguments: ("Fetch", ("f", "l", 2))."""
 
 
 class Spec:
@@ -71,7 +71,8 @@ class Spec:
     # -- what the configuration names
 
     def behaviour(self) -> tuple[Operator | None, Operator | None, Expr | None]:
-        """Init, Next and the subscript, from INIT and NEXT or from the parts of SPECIFICATION."""
+        """Return the initial predicate, the next-state action, and the subscript v of [][Next]_v. They come from the
+        configuration's INIT and NEXT, which give no subscript, or from the conjuncts of its SPECIFICATION."""
         if self.config.specification is None:
             init, following = self.config.init or "Init", self.config.next or "Next"
             return self.optional(init), self.optional(following), None
@@ -337,7 +338,8 @@ class Spec:
     # -- coverage
 
     def coverage(self) -> list[tuple[Mark, int]]:
-        """Actions and disjuncts of actions, with how often each was passed since the specification was loaded."""
+        """Return each action and each disjunct of an action, with how often it was true since the specification was
+        loaded."""
         return list(zip(self.program.marks, self.program.hits, strict=True))
 
     def actions(self) -> list[Operator]:

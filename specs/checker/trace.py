@@ -57,7 +57,8 @@ class Verdict:
     steps: int = 0
     nodes: int = 0
     unexplained: int = 0
-    """Lines that change the state without an action: OBSERVE and ASSUME."""
+    """The number of trace lines that change the state without an action of the specification: those labelled `OBSERVE`
+    or `ASSUME`."""
     wrong: WrongLine | None = None
     header: dict[str, Any] = field(factory=dict)
 
@@ -88,8 +89,9 @@ def line(i: int, node: object, labels: Sequence[Label], changed: Mapping[str, Va
 
 
 def resumed(held: Values, now: Values, actor: Value, own: Collection[str]) -> dict[str, Value]:
-    """Return the values after the action Resume for the variables that Recall replaced. Each gets its `held` value
-    back, except that the variables in `own` keep their current entry for `actor`."""
+    """Return the variables after a trace's label `RESUME`, which undoes the temporary replacement of variables by the
+    label `RECALL`. Each variable gets its `held` value back, except that those in `own` keep their entry for `actor`
+    from `now`."""
     return {name: with_value(old, actor, apply(now[name], actor)) if name in own else old for name, old in held.items()}
 
 
@@ -138,7 +140,8 @@ class TraceValidator:
         self.spec, self.judge, self.initial = spec, Judge(spec), initial
         self.states: dict[object, State] = {}
         self.recalled: dict[object, tuple[Values, Value, Value]] = {}
-        """By node, between Recall and Resume: the values that were replaced, and the witnesses of Recall."""
+        """For each node whose variables the label `RECALL` has temporarily replaced, until the label `RESUME`: the
+        former values, and the arguments of `RECALL`."""
         self.unexplained = 0
 
     def follow(self, found: Iterable[tuple[int, dict[str, Any]]], verdict: Verdict) -> Verdict:

@@ -52,7 +52,8 @@ class Search:
             yield frame.operator
 
     def divides(self, node: Expr) -> bool:
-        """Whether the definition only chooses between actions."""
+        """Return whether an expression only chooses among named actions, as a disjunction or an existential quantifier
+        does, so that the search for a step's action can descend into it."""
         match node:
             case tla.Junction(op="or") | tla.Name():
                 return True

@@ -324,7 +324,8 @@ class Calls:
         return self.target(names, bound.tupled)
 
     def key(self, bounds: tuple[Bound, ...], cx: Context) -> str:
-        """The element of a function's domain that the bound names make up."""
+        """Return Python source for the argument of a TLA+ function that is defined over these bounds: the one bound
+        variable, or a tuple of all of them."""
         parts = [
             self.target([self.local_of(cx, name) for name in pattern], bound.tupled)
             for bound in bounds

@@ -107,8 +107,9 @@ class Expressions(Calls):
         return f"({py} is TRUE or {py} is not FALSE and truth({py}))" if SIMPLE.fullmatch(py) else f"truth({py})"
 
     def hoisted(self, node: Expr, cx: Context) -> str | None:
-        """Evaluates a constant expression at compile time and returns the text that refers to its value. Returns None
-        if the expression is not suitable."""
+        """Evaluate a constant expression at compile time, and return the Python text that refers to its value. Returns
+        None for a literal, a name, an operator, a condition, or an expression that depends on a state or a bound
+        name."""
         if isinstance(node, tla.Number | tla.Text | tla.Truth | tla.Name | tla.Lambda | tla.Operator):
             return None
         if self.facts.level(node, cx) != CONSTANT or self.facts.uses_locals(node, cx):
@@ -366,7 +367,8 @@ class Expressions(Calls):
         return body
 
     def defined(self, node: tla.Let, definition: Definition, cx: Context) -> tuple[tuple[str, str] | None, Context]:
-        """Calls `definition` with what the LET expression shows about how the definition is used."""
+        """Compile one definition of the LET expression `node` with the method `definition`, passing how often the LET
+        uses it and whether its body always evaluates it."""
         return self.definition(
             definition, self.uses(node, definition), cx, always_evaluates(node.body, definition.name)
         )

@@ -316,9 +316,11 @@ class Reader:
 
     def read_let_in(self, node: tree_sitter.Node) -> Expr:
         inner = [child for child in self.parts(node, "definitions") if child.type != "recursive_declaration"]
-        for one in inner:
-            if one.type not in ("operator_definition", "function_definition"):
-                raise SpecError(self.at(one), f"{one.type.replace('_', ' ')} inside LET is not supported")
+        for definition_node in inner:
+            if definition_node.type not in ("operator_definition", "function_definition"):
+                raise SpecError(
+                    self.at(definition_node), f"{definition_node.type.replace('_', ' ')} inside LET is not supported"
+                )
         definitions = tuple([self.definition(child) for child in inner])
         return tla.Let(at=self.at(node), definitions=definitions, body=self.expr(self.part(node, "expression")))
 

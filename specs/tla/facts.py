@@ -155,7 +155,8 @@ class Facts:
         bound: frozenset[str],
         home: Scope | None = None,
     ) -> bool:
-        """Whether an argument that depends on the state is put where the definition primes it."""
+        """Return whether the call `node` passes a state-dependent argument for a parameter that the operator's `body`
+        primes. Such an argument must be substituted rather than passed by value."""
         return any(
             self.primes(body, param.name, home or cx.scope) and self.level(arg, cx, bound) >= STATE
             for param, arg in zip(params, node.args, strict=False)
@@ -264,7 +265,8 @@ class Facts:
     # -- names of Python locals
 
     def uses_locals(self, node: Expr, cx: Context, bound: frozenset[str] = frozenset()) -> bool:
-        """Whether the value depends on what enclosing scopes bound."""
+        """Return whether an expression mentions `@`, or a name that an enclosing scope has bound, such as a parameter
+        or a quantified variable."""
         if isinstance(node, tla.Previous):
             return True
         if isinstance(node, tla.Name) and not node.path and node.name not in bound and node.name in cx.env:

@@ -61,7 +61,7 @@ class Program:
         self.functions: dict[Operator, str] = {}
         self.constants: dict[Operator, str] = {}
         self.hits: list[int] = []
-        """How often each entry of `marks` was passed."""
+        """For each coverage point in `marks` (an action or a disjunct of one): how often it was true."""
         self.namespace["hit"] = self.hits
         self.marks: list[Mark] = []
         self.marked: dict[object, int] = {}

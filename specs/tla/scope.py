@@ -65,7 +65,7 @@ class Substituted:
 
 @define(eq=False)
 class Inner:
-    """A named instance is loaded when it is first used."""
+    """This is a named instance, as in `Inst == INSTANCE M`. Its module is loaded when it is first used."""
 
     home: "Scope"
     instance: Instance

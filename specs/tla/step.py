@@ -243,7 +243,8 @@ class Steps:
     # -- values for variables
 
     def target(self, node: Expr, cx: Context) -> int | None:
-        """The variable that an equation gives a value to: x' in an action, x in an initial predicate."""
+        """Return the index of the variable to which an equation with the left side `node` gives a value: x' in an
+        action, or x in an initial predicate. Returns None if it gives none."""
         if cx.next is None:
             return self.variable(node, cx)
         if isinstance(node, tla.Builtin) and node.op == "prime":

@@ -319,10 +319,10 @@ def _parts(node: Expr) -> Iterator[Part]:
             yield Part(body, params)
         case Let(definitions=definitions, body=body):
             names = tuple([definition.name for definition in definitions])
-            for one in definitions:
-                bound_here = (*[p.name for p in one.params], *[n for b in one.bounds for n in b.names()])
-                yield from [Part(b.set, names) for b in one.bounds]
-                yield Part(one.body, (*names, *bound_here))
+            for defined in definitions:
+                bound_here = (*[p.name for p in defined.params], *[n for b in defined.bounds for n in b.names()])
+                yield from [Part(b.set, names) for b in defined.bounds]
+                yield Part(defined.body, (*names, *bound_here))
             yield Part(body, names)
 
 

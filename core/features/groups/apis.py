@@ -41,8 +41,9 @@ _MEMBERSHIP: Final = Order(
         *(ApiKey.FETCH, ApiKey.SHARE_FETCH),
     )
 )
-"""The order of requests about membership: they need not wait for earlier ones of these APIs. A group knows at once
-which members join and leave, and a fetch does not change it."""
+"""The ordering rule for requests about group membership: on one connection, they need not wait for the responses to
+earlier membership requests or fetches. That is safe because a group applies a join or leave as soon as it arrives, and
+a fetch does not change the group."""
 
 _GROUP_SIZE: Final = BoundedBy("the limits on the size of a group")
 

@@ -103,8 +103,9 @@ class ClusterView:
         return TopicShape(name, topic.topic_id, len(topic.partitions), tuple(racks), int.from_bytes(digest, "big"))
 
     def digest(self, names: Iterable[str]) -> int:
-        """An int64 hash of these topics, equal on all nodes that have the same metadata for them; 0 if none of them
-        exists.  No name may occur twice."""
+        """Return an int64 hash of the ids, partition counts and racks of the named topics, by which a group notices
+        that they changed. It is equal on all nodes that have the same metadata, and 0 if none of the topics exists. No
+        name may occur twice in `names`."""
         total = sum([shape.digest for shape in map(self.topic, names) if shape is not None]) % _HASH_RANGE
         return total - _HASH_RANGE if 2 * total >= _HASH_RANGE else total
 

@@ -59,8 +59,8 @@ class Growth:
         self.replaces = replaces
         """Whether the new offsets replace the committed ones at once.  The offsets of a transaction do not."""
         self.bytes = first
-        """The additional memory.  It begins with the size of the group itself (`first`) if this commit creates the
-        group."""
+        """The memory that the commit adds to the group, in bytes. If the commit creates the group, this includes the
+        group itself, whose size is the constructor's argument `first`."""
         self.fresh: dict[TopicAndPartition, None] = {}
         """The partitions that had no committed offset before."""
 
@@ -83,8 +83,8 @@ def check_commit(ctx: ShardContext, group: Group, request: OffsetCommitRequest) 
 
 
 def check_txn_commit(group: Group, request: OffsetCommitRequest) -> None:
-    """Reject the offsets of a producer whose consumer has lost its partitions (KIP-447).  Old clients name no
-    consumer."""
+    """Reject a TxnOffsetCommit whose consumer is no longer a member of the current generation, and so has lost its
+    partitions (KIP-447). Older clients do not name their consumer, so their commits are accepted."""
     generation = request.generation_id_or_member_epoch
     named = request.member_id or request.group_instance_id is not None
     if generation < 0 and (group.state is GroupState.EMPTY or not named):

@@ -37,7 +37,7 @@ class Draft:
         """Further records that are written before `changes`, in the same batch, such as the tombstones of a group that
         this one replaces."""
         self.changes: dict[RecordKey, LedgerChange] = {}
-        """The latest change of each record that differs from the ledger."""
+        """The unwritten changes: the latest one for each record whose value now differs from the stored value."""
         self.events: list[tuple[str, dict[str, Any]]] = []
         """The events of these changes, each with its fields.  A draft that is discarded reports none of them."""
 
@@ -46,7 +46,8 @@ class Draft:
         self.events.append((event, fields))
 
     def publish_events(self) -> None:
-        """Pass the events on, because the changes are accepted."""
+        """Report the collected events to the group's history and to the node's log, now that the draft's changes will
+        not be discarded."""
         for event, fields in self.events:
             self.ctx.report(self.group, event, **fields)
         self.events = []
@@ -94,8 +95,12 @@ class Draft:
         self.first, self.changes = [], {}
 
     def respond(self, ticket: Ticket, body: Any, *, after_commit: bool) -> None:
-        """Write the changes with this response.  If there are none, the response is sent at once, unless it shows state
-        of earlier records and must wait for them: `after_commit`.  Raises `Refused` as `write` does."""
+        """Write the draft's changes, and send the response `body` once they are committed. Raises `Refused` as `write`
+        does.
+
+        If there are no changes, the response is sent at once. With `after_commit` it still waits until the shard's
+        earlier records are committed, which is needed if it shows their state.
+        """
         if self.changes:
             self.write([(ticket, body)])
         else:
@@ -103,7 +108,7 @@ class Draft:
             self.ctx.out.reply(ticket, body, after_commit=after_commit)
 
     def discard(self) -> None:
-        """Undo the changes: restore the group's records from the ledger."""
+        """Undo the unwritten changes in the group in memory, by restoring the stored value of each changed record."""
         stored_records = self.ctx.ledger.records_of(self.group.id)
         for key in reversed(self.changes):
             apply_record(self.group, key, stored_records.get(key))

@@ -108,7 +108,8 @@ class EpochGroup(ABC, Generic[Member]):
         self.digest = 0
         """The hash of the group's topics, by which their changes are noticed."""
         self.checked = -1
-        """The version of the cluster's metadata at which `digest` was last compared.  It is not stored."""
+        """The version of the cluster metadata (`ClusterView.version`) at which the group last checked whether its
+        topics have changed. It is only kept in memory."""
 
     # Records -----------------------------------------------------------------------------------------------------
     def apply(self, key: RecordKey, value: Any) -> None:
@@ -209,9 +210,11 @@ class EpochGroup(ABC, Generic[Member]):
         return self.topics()
 
     def age_from(self, committed: WallMs) -> WallMs:
-        """When the retention of an offset begins: as for classic groups, not before the group became empty.
+        """Return the time from which the retention of an offset counts: its commit time `committed`, but not before the
+        group became empty, as for classic groups.
 
-        Kafka counts from the commit, so there the offset of a quiet partition may expire while its consumers restart.
+        Kafka counts from the commit alone, so in Kafka the offset of a quiet partition may expire while its consumers
+        restart.
         """
         return committed if self.members else max(committed, self.target_at)
 

@@ -32,7 +32,8 @@ class EpochRules(GroupRules[Group]):
         self.membership.repair(t, group, list(group.members))
 
     def remove_expired(self, t: ShardContext, group: Group, due: Timer) -> bool:
-        """Remove a member whose session or rebalance timeout has expired.  Returns whether that was written."""
+        """Remove a member whose session or rebalance timeout has expired. Returns False if the records of the removal
+        could not be written, in which case the member stays."""
         member = group.members[due.member]
         if due.kind == SESSION:
             event = events.TIMED_OUT
@@ -47,7 +48,8 @@ class EpochRules(GroupRules[Group]):
         return True
 
     def refused(self, t: ShardContext, group: Group, undo: Undo) -> None:
-        """Repair the timers of the members that the rejected batch had removed or added."""
+        """Handle a batch that the log rejected: bring the timers in line again for the members that the batch had
+        removed or added."""
         keys = [key for key, _ in undo if isinstance(key, RecordKey) and key.group == group.id]
         self.membership.rolled_back(t, group, keys)
 

@@ -35,8 +35,9 @@ STRING_BYTES_MAX: Final = 32_767
 
 WAITING_INTERVAL_MS: Final = 500
 WAITING_MS_PER_MEMBER: Final = 2
-"""A member that waits for partitions gets a shorter heartbeat interval: half a second, or more in a large group, so
-that its waiting members send at most 500 heartbeats per second."""
+"""The heartbeat interval of a member that waits for partitions, in milliseconds per member of its group. The interval
+is at least half a second, and grows with the group so that its waiting members send at most 500 heartbeats per second
+together."""
 
 MEMBER_EPOCHS_SINCE: Final = 9
 """The first version of OffsetCommit that members with member epochs may use. A version of TxnOffsetCommit that supports
@@ -118,7 +119,8 @@ def check_join(draft: Draft, group: AnyEpochGroup, member_id: str, instance_id: 
 
 
 def check_budget(draft: Draft, group: AnyGroup) -> None:
-    """Reject a member whose records are in the draft, if there is no memory for them."""
+    """Raise `Refused` if the memory budget for groups does not allow the unwritten records in `draft`, which add or
+    change a member."""
     if not draft.fits_budget():
         draft.ctx.report(group, "member would make groups too large", total=draft.ctx.ledger.memory_budget.used)
         raise Refused(ErrorCode.GROUP_MAX_SIZE_REACHED, "The coordinator has no memory for this member.")
@@ -177,8 +179,8 @@ def delay_ms(ctx: ShardContext, group: AnyEpochGroup) -> int:
 
 
 def target_fits_budget(draft: Draft, group: AnyGroup, more_bytes: int, partitions: int) -> bool:
-    """Whether the node has `more_bytes` of memory for the next target assignment.  A shortage is reported only if the
-    group's history does not show it yet."""
+    """Return whether the node's memory budget for groups has `more_bytes` left for the next target assignment. If not,
+    report a warning event, unless the group's history of events already has one."""
     budget = draft.ctx.ledger.memory_budget
     if more_bytes <= 0 or budget.has(more_bytes):
         return True
@@ -219,8 +221,11 @@ def settle_timers(ctx: ShardContext, group: AnyEpochGroup, member: EpochMember[A
 
 
 def disarm(ctx: ShardContext, group: AnyEpochGroup, member_id: str) -> None:
-    """Cancel the timers of a member, unless its group is not in the table yet: during a conversion the timers still
-    belong to the classic group."""
+    """Cancel the session and rebalance timers of a member.
+
+    Nothing is cancelled while `group` is still being converted from a classic group and has not replaced it in the
+    shard, because the timers then belong to the classic group.
+    """
     if ctx.table.groups.get(group.id) is group:
         ctx.disarm(Timer(SESSION, group.id, member_id))
         ctx.disarm(Timer(REVOKE, group.id, member_id))

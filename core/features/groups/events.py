@@ -31,7 +31,8 @@ REPLACED: Final = "static member replaced"
 """A static member has joined with a new member id, and its `old` one is fenced. Fields: `member`, `old`, `instance`."""
 
 TIMED_OUT: Final = "session expired"
-"""`member`, and its session timeout as `silent_ms`.  A classic member that is still `new` has no `silent_ms`."""
+"""A member was removed because its session expired. Fields: `member`, and its session timeout as `silent_ms`. For a
+classic member, `new` says that it had not received its first generation yet; the event then has no `silent_ms`."""
 
 LATE: Final = "member did not rejoin in time"
 NEVER_SYNCED: Final = "member never synced"
@@ -75,8 +76,9 @@ REMOVALS: Final = (LEFT, TIMED_OUT, LATE, NEVER_SYNCED, NEVER_REVOKED)
 HISTORY_OVERHEAD: Final = 1_500
 EVENT_OVERHEAD: Final = 400
 PARTITION_OVERHEAD: Final = 800
-"""The estimated memory, in bytes, of a partition with ordinary names in a group's history. The constants above estimate
-an empty history, and an event without its strings."""
+"""The estimated memory, in bytes, that a group's history needs to track one partition, if the names in it have an
+ordinary length. Likewise, `HISTORY_OVERHEAD` is for an empty history, and `EVENT_OVERHEAD` for an event without its
+strings."""
 
 
 class GroupEvent(NamedTuple):
@@ -95,8 +97,9 @@ class GroupHistory:
     def __init__(self, most: int) -> None:
         self.events: deque[GroupEvent] = deque(maxlen=most)
         self.standstills = Standstills()
-        """How long each partition had no reader.  MOVES update only this field: kept as events, they would displace the
-        events that caused them."""
+        """How long each partition of the group had no reader. The events that move partitions (`MOVES`) only update
+        this field. They are not kept in the history, because they are so frequent that they would push out the events
+        that caused them."""
         self.dropped = self._events_weight = 0
         self._cause = REBALANCE
 
@@ -133,7 +136,7 @@ class GroupHistory:
             standstills.resume_held(at)
 
     def clear(self) -> None:
-        """Drop all events and standstills, to free their memory."""
+        """Drop all events, and the measurements of how long partitions had no reader, to free their memory."""
         self.dropped += len(self.events)
         self.events.clear()
         self.standstills = Standstills()

@@ -70,8 +70,9 @@ def as_described_group(response: DescribeGroupHistoryResponse) -> DescribedGroup
 
 
 def _visible_part(event: GroupEvent, may_describe: Callable[[str], bool], has_hidden_topics: bool) -> GroupEvent:
-    """The event without the fields that could name a hidden topic.  A `reason` is a member's own text, in which the
-    Java consumer lists its topics."""
+    """Return a group event without the fields that could name a topic which the client may not describe. If the group
+    has any such topic, that includes `reason`: it is free text from a member, in which the Java consumer lists its
+    topics."""
     left_out = ["reason"] if has_hidden_topics else []
     if "topic" in event.fields and not may_describe(event.fields["topic"]):
         left_out += ["topic", "partitions"]

@@ -86,11 +86,13 @@ class GatheredCall:
         """The number of `parts` that have not arrived yet."""
 
     def part(self, index: int) -> "GatheredPart":
-        """Return the ticket for the part at this index."""
+        """Return the ticket (the receiver of a shard's response) whose response fills position `index` among the
+        collected responses."""
         return GatheredPart(self, index)
 
     def put(self, index: int, body: Any, out: Out) -> None:
-        """Store one part, and respond to the client if it was the last."""
+        """Store one shard's response at position `index`. If no other is missing, send the combined response to the
+        client."""
         assert self.parts[index] is None, "a shard answers a ticket once"
         self.parts[index] = body
         self.missing -= 1
@@ -117,10 +119,11 @@ class GatheredPart:
 
 
 class ShardRequests:
-    """This is a job that sends the parts of one request to their shards.
+    """This job passes one request that concerns several groups or shards to those shards, in slices.
 
-    Each part is a function that calls a shard and returns the work that this took.  The work depends on the stored
-    state, so the parts that exceed the budget of one step wait for the node's pacer.
+    Each of `parts` is a function that calls one shard, and returns the units of work that this took. The work depends
+    on the size of the groups, so the calls that exceed the budget of one step wait for the pacer, the node's scheduler
+    for long work.
     """
 
     __slots__ = ("_call", "_left")
@@ -130,12 +133,14 @@ class ShardRequests:
         self._left = deque(parts)
 
     def begin(self, broker: Broker, now: Now, out: Out) -> None:
-        """Spend the first budget at once, so that a small request does not wait behind other work."""
+        """Call the shards at once, as far as one step's work budget allows, and queue the rest in the node's scheduler
+        (the pacer). So a small request does not wait behind other long work."""
         if self.work(Budget(broker.limits.shard_work_per_step), now, out):
             broker.pacer.run(self, now, out)
 
     def work(self, budget: Budget, now: Now, out: Out) -> bool:
-        """Run parts until the budget is spent, and return whether more remain (see `PacedJob`)."""
+        """Make the remaining calls to shards until the work budget is spent, and return whether more remain (see
+        `PacedJob`)."""
         while self._left and budget.left > 0 and not self._call.session.closing:
             budget.spend(self._left.popleft()(now, out))
         return bool(self._left) and not self._call.session.closing
@@ -155,9 +160,12 @@ def run_in_shard(
     now: Now,
     out: Out,
 ) -> int:
-    """Call `operation` with the shard of a group, and perform the shard's output. If this node cannot serve the group,
-    the ticket gets the response that `refusal` builds. Returns an estimate of the work of a request for the whole
-    group."""
+    """Call `operation` with the shard that coordinates `group`, and then append the records and send the responses that
+    it produced.
+
+    If this node cannot serve the group, `ticket` receives the error response that `refusal` builds. Returns the units
+    of work to charge, which are estimated from the size of the group.
+    """
     try:
         host = GROUPS.of(broker).host_of(group)
     except Refused as refused:

@@ -26,8 +26,8 @@ class GroupHistories:
         self._kept: OrderedDict[GroupHistory, tuple[ShardHistories, str, int]] = OrderedDict()
 
     def add(self, histories: ShardHistories, group_id: str, own: GroupHistory, event: GroupEvent) -> GroupHistory:
-        """Add an event to the history of a group id, and return that history. If the shard has none for the id yet,
-        `own` becomes it."""
+        """Add an event to the history that `histories` has for this group id, and return that history. If it has none
+        yet, `own`, the history of the group object, is entered for the id."""
         history = histories.setdefault(group_id, own)
         history.add(event)
         weight = history.weight + len(group_id)

@@ -40,8 +40,8 @@ class AnyGroup(Protocol):
     """The type of the group: one of `GROUP_TYPES`."""
     history: GroupHistory
     weight: int
-    """The bytes that the group has charged to the node's memory budget, apart from those of its records in the
-    ledger."""
+    """The bytes that the group in memory has charged to the node's memory budget. The shard's copy of its stored
+    records (the ledger) is charged separately."""
 
     @property
     def members(self) -> Sized:
@@ -94,8 +94,8 @@ class GroupRules(ABC, Generic[GroupOfType]):
 
     @abstractmethod
     def loaded(self, ctx: ShardContext, group: GroupOfType) -> None:
-        """Begin the sessions of the members of a loaded group. The group is already in the table, and its records are
-        applied."""
+        """Start the session timers of the members of a group that was loaded from the log. The shard already has the
+        group, with all its records applied."""
 
     @abstractmethod
     def wake(self, ctx: ShardContext, group: GroupOfType, due: Timer, budget: Budget) -> None:
@@ -108,8 +108,8 @@ class GroupRules(ABC, Generic[GroupOfType]):
 
     @abstractmethod
     def retire(self, ctx: ShardContext, group: GroupOfType, resigning: bool) -> None:
-        """The group leaves the table: respond to its parked requests.  Cancel its timers, unless the shard is
-        `resigning`."""
+        """Clean up a group that the shard drops from memory: respond to its waiting requests, and cancel its timers.
+        The timers are left alone if the shard is `resigning`, that is, no longer the coordinator."""
 
     @abstractmethod
     def check_commit(

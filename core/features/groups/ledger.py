@@ -48,7 +48,7 @@ NO_GROUP_RECORDS: Final[dict[RecordKey, bytes]] = {}
 
 
 class OffersKey(NamedTuple):
-    """Identifies the `Offers` of one offset."""
+    """This key identifies, for one group and partition, the offsets that open transactions have written (`Offers`)."""
 
     group: str
     name: OffsetKey
@@ -94,10 +94,12 @@ class GroupLedger:
         self.records: dict[str, dict[RecordKey, bytes]] = {}
         """The encoded records of each consumer, share or streams group."""
         self.record_weights: dict[str, int] = {}
-        """The part of each group's entry in `weights` that its entries in `records` take."""
+        """For each consumer, share or streams group, the estimated bytes of its entries in `records`. They are included
+        in the group's total in `weights`."""
         self.foreign: dict[bytes, bytes] = {}
-        """Records of kinds that this code does not know, by key; at most `foreign_max`.  They are kept and restated
-        unchanged, so that the records of a newer broker are not lost."""
+        """The records of kinds that this release does not know, by key; at most `foreign_max`. They are kept, and
+        written again unchanged when the shard rewrites its live records, so that the records of a newer broker are not
+        lost."""
         self.foreign_max = foreign_max
         self.memory_budget = memory_budget
         self.weights: dict[str, int] = {}
@@ -290,7 +292,8 @@ class GroupLedger:
 
 
 def weight_of(name: KnownKey, value: Value) -> int:
-    """Estimate the memory, in bytes, of a record's value. Characters count twice, as in `member.weight_of`."""
+    """Estimate the memory, in bytes, of a record's value. Characters count twice, because a Python string may take two
+    bytes for each byte that was received."""
     if value is None:
         return 0
     if isinstance(name, OffsetKey):

@@ -15,7 +15,8 @@ from odradek.core.features.groups.state_records import RecordKey, encode_record_
 
 
 class LedgerRestatement:
-    """The progress of one restatement of a ledger."""
+    """This is the progress of one restatement: a pass that lists every live record of a group shard, so that the
+    records can be appended to the log again and older ones need not be replayed."""
 
     __slots__ = ("_foreign", "_group", "_groups", "_ledger", "_partitions", "_record_keys", "_unstable")
 
@@ -25,11 +26,13 @@ class LedgerRestatement:
         self._foreign = list(ledger.foreign)
         self._group = ""
         self._partitions: list[TopicAndPartition] = []
-        """The partitions of the current group, `_group`, whose offsets are not restated yet."""
+        """The partitions of the current group, `_group`, whose committed offsets have not been listed for rewriting
+        yet."""
         self._record_keys: list[RecordKey] = []
-        """The keys of the current group's other records that are not restated yet."""
+        """The keys of the current group's records, other than offsets, that have not been listed for rewriting yet."""
         self._unstable: list[OffsetKey] = []
-        """The offsets that wait for a transaction marker."""
+        """The committed offsets that an open transaction may replace. They are listed only after its marker: a copy
+        appended earlier would follow the transaction's offset in the log, and override it."""
 
     @property
     def complete(self) -> bool:

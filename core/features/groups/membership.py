@@ -31,12 +31,14 @@ Group = TypeVar("Group", bound=AnyEpochGroup)
 
 
 class Inheritance(NamedTuple):
-    """The values of the records with which the successor of a static member begins."""
+    """An inheritance is what a restarted static member takes over from its previous instance: the values of its first
+    records for the target assignment and the current assignment."""
 
     target: object
     assignment: object
     keeps_assignment: bool
-    """Whether it owns at once what its predecessor was assigned."""
+    """Whether the restarted static member owns at once the partitions or tasks that its previous instance was
+    assigned."""
 
 
 class Membership(ABC, Generic[Group, Member, Metadata]):
@@ -95,7 +97,8 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
         return old_metadata
 
     def remove(self, draft: Draft, group: Group, member: Member, event: str, **fields: Any) -> None:
-        """Remove a member because of this event, and begin an epoch.  What it was assigned is free at once."""
+        """Remove a member, and raise the group epoch. `event` is the reason, as a text from `events`. The member's
+        partitions or tasks are free for others at once."""
         metadata = member.metadata
         if event == events.TIMED_OUT:
             fields["silent_ms"] = epochs.session_timeout_ms(draft.ctx, group, member)
@@ -122,9 +125,11 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
             epochs.put_target_epoch(draft, group)
 
     def refresh(self, draft: Draft, group: Group) -> str | None:
-        """Begin an epoch if the group's topics or settings have changed, and compute the target if it is out of date.
+        """Raise the group epoch if the group's topics or settings have changed, and compute the target assignment if it
+        is out of date.
 
-        Returns why the target is delayed, for a type of group whose members are told that; otherwise None.
+        If that computation is delayed in a streams group, returns the reason, which its members are told. Otherwise
+        returns None.
         """
         why = self._outside_change(draft, group)
         if why is not None:
@@ -150,14 +155,16 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
             raise
 
     def rolled_back(self, t: ShardContext, group: Group, keys: list[RecordKey]) -> None:
-        """Repair a group after these records have got their earlier values back."""
+        """Update a group's timers and caches after the records with these keys were restored to their earlier
+        values."""
         # A new target does not change the timers of a member.
         kinds = (group.KINDS.member_metadata, group.KINDS.member_assignment)
         if keys:
             self.repair(t, group, [key.name for key in keys if key.kind in kinds])
 
     def repair(self, t: ShardContext, group: Group, member_ids: Iterable[str]) -> None:
-        """Bring what is only in memory in line with the records of these members, which were loaded or rolled back."""
+        """Make the state that is not stored, such as timers and caches, agree with the records of these members. Call
+        this after those records were loaded from the log or rolled back."""
         self._drop_caches(group)
         for member_id in member_ids:
             if member_id not in group.members:
@@ -181,7 +188,8 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
 
     @abstractmethod
     def _assign_if_due(self, draft: Draft, group: Group) -> str | None:
-        """Compute the target assignment if it is out of date, and not delayed.  Returns what `refresh` returns."""
+        """Compute the target assignment if it is out of date and need not be delayed. Returns the reason for a delay if
+        members of this type of group are told it; otherwise None."""
 
     def _check_bounds(self, draft: Draft, group: Group) -> None:
         """Raise `Refused` if the group is too large with the member whose records are in the draft."""
@@ -205,7 +213,8 @@ class Membership(ABC, Generic[Group, Member, Metadata]):
         """Drop what was derived from records that may have changed."""
 
     def _label(self, t: ShardContext, group: Group, action: str, *witnesses: Any) -> None:
-        """Report an action of the type's TLA+ specification, if it has one."""
+        """Report to the simulator's checker which action of the TLA+ specification the group has just taken, with the
+        `witnesses` (arguments) of that action. It does nothing for a type of group without a specification."""
 
 
 class ExclusiveMembership(Membership[Group, Member, Metadata]):
@@ -226,7 +235,9 @@ class ExclusiveMembership(Membership[Group, Member, Metadata]):
     def _put_metadata(
         self, draft: Draft, group: Group, member_id: str, metadata: Metadata, fields: dict[str, Any]
     ) -> Metadata | None:
-        """A new member replaces the member that has its instance id, and inherits from it."""
+        """Put a member's metadata into the draft, and return its earlier metadata. If another member has the same
+        instance id, this member replaces it and inherits from it, and the metadata returned is that of the replaced
+        member."""
         predecessor: Member | None = group.holder_of(self._instance_id(metadata))
         if predecessor is None or predecessor.id == member_id:
             return super()._put_metadata(draft, group, member_id, metadata, fields)
@@ -257,8 +268,10 @@ class ExclusiveMembership(Membership[Group, Member, Metadata]):
 
     @abstractmethod
     def _inheritance(self, predecessor: Member, metadata: Metadata) -> Inheritance:
-        """What a static member leaves to its successor, which has this metadata."""
+        """Return what a restarted static member, which has this `metadata`, takes over from its previous instance
+        `predecessor`."""
 
     @abstractmethod
     def _put_paused(self, draft: Draft, group: Group, member: Member) -> None:
-        """Give a member the epoch PAUSED, with its present assignment and nothing left to revoke."""
+        """Record that a static member has left temporarily: give it the special member epoch `PAUSED`, its present
+        assignment, and nothing to revoke."""

@@ -28,10 +28,12 @@ GENERATION_OVERHEAD: Final = 1_000
 """Bytes of a stored generation, and of each member in it, without the member's subscription and assignment."""
 
 FAMILIES: Final = 251
-"""Names are hashed into this many families, so two applications share a family with a chance of 1 in 251."""
+"""The number of families into which group ids are hashed. A family stands for one application, whose ids differ only in
+digits, and limits the memory that it can take. Two applications share a family with a chance of 1 in 251."""
 
 LARGE_FAMILY_MIN: Final = 10
-"""A family with fewer groups is never treated as the cause of a memory shortage."""
+"""The smallest number of groups at which a family (group ids that differ only in digits) can count as large. A large
+family is denied new groups earlier than others when memory is short."""
 
 _DIGITS: Final = b"0123456789abcdefABCDEF"
 
@@ -67,10 +69,10 @@ class CoordinatorMemory:
         return more <= 0 or self.used + more <= self.bytes_max
 
     def admits(self, group_id: str, more: int) -> bool:
-        """Whether a new group may take `more` bytes.
+        """Return whether the memory budget allows a new group with this id and `more` bytes.
 
-        The last tenth of the budget is reserved for the groups that exist.  The last quarter is denied to a family that
-        has a tenth of all groups.
+        The last tenth of the budget is reserved for the groups that exist. The last quarter is denied to a family (ids
+        that differ only in digits) that has a tenth of all groups, so that one application cannot use up the budget.
         """
         is_large_family = self._families[family_of(group_id)] >= max(LARGE_FAMILY_MIN, self._groups // 10)
         return 100 * (self.used + more) <= (75 if is_large_family else 90) * self.bytes_max

@@ -52,7 +52,7 @@ _committed_partition = maker(OffsetCommitResponsePartition)
 
 
 class PartitionOutcome(Protocol):
-    """The part of a response for one partition."""
+    """This is the entry for one partition, with its error code, in an OffsetCommit or OffsetDelete response."""
 
     partition_index: int
     error_code: int
@@ -136,8 +136,11 @@ def fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 def _pending_producers(broker: Broker, call: Call) -> dict[tuple[Shard, int], None]:
-    """Return the producers that have pending transactional offsets in the requested groups, each with its group shard.
-    Shards under their minimum ISR are left out, because no marker can be written there now."""
+    """Return the producers whose open transactions have offsets in the groups of an OffsetFetch request, as (group
+    shard, producer id) pairs. The request waits for their markers.
+
+    A shard whose partition is under its minimum ISR is left out, because no marker can be written there now.
+    """
     producers: dict[tuple[Shard, int], None] = {}
     body: OffsetFetchRequest = call.body
     for group_id in {group.group_id: None for group in body.groups} or (body.group_id,):

@@ -31,7 +31,8 @@ class GroupAction(NamedTuple):
 def refuse(out: ShardOut, ticket: Ticket, body: Any, code: ErrorCode) -> None:
     """Send the response to a request that was rejected with `code`.
 
-    A FINAL code is sent only after leadership is confirmed.  GROUP_ID_NOT_FOUND also waits for the commit of the
-    tombstones that may have removed the group: otherwise a fail-over could bring the group back.
+    An error in `FINAL` makes the client give up or join anew, so it is sent only after this node has confirmed that it
+    is still the coordinator. GROUP_ID_NOT_FOUND also waits for the commit of the tombstones that may have removed the
+    group: otherwise a fail-over could bring the group back.
     """
     out.reply(ticket, body, code is ErrorCode.GROUP_ID_NOT_FOUND, code in FINAL)

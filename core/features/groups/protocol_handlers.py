@@ -39,8 +39,11 @@ class DescribeApi(NamedTuple):
 
 
 def check_feature(broker: Broker, what: str, feature: str) -> None:
-    """Raise `Refused(UNSUPPORTED_VERSION)`, which clients take as final, unless the cluster has this feature of
-    Kafka.  The level of `odradek.version` is checked before the handler, as the API declares it."""
+    """Raise `Refused(UNSUPPORTED_VERSION)`, which clients do not retry, unless the Kafka feature flag `feature` is
+    enabled in the cluster. `what` says, for the message, what needs the flag.
+
+    Odradek's own feature level, `odradek.version`, is not checked here: the node checks it before it calls a handler.
+    """
     if not broker.metadata.image.features.get(feature):
         raise Refused(ErrorCode.UNSUPPORTED_VERSION, f"{what} needs {feature}=1: run 'odradek cluster upgrade'.")
 
@@ -55,11 +58,12 @@ def check_enabled(protocol: str, feature: str, broker: Broker) -> None:
 
 
 def drops_delayed(broker: Broker, call: Call, out: Out) -> bool:
-    """Close the connection of a heartbeat that may have been delayed, and return whether it was closed.
+    """Close the connection of a group heartbeat that may have been delayed in the network, and return whether it was
+    closed.
 
-    A heartbeat is suspect if its member has used a newer connection since, or may have used another coordinator.  It
-    may omit partitions that the member has received meanwhile, which would then be given to a second member.  A member
-    that still uses the closed connection opens another, and sends the heartbeat again.
+    A heartbeat is suspect if its member has used a newer connection since, or may have used another coordinator. Its
+    list of owned partitions may lack some that the member has received meanwhile, and the coordinator would give those
+    to a second member. A member that still uses the closed connection opens another, and sends the heartbeat again.
     """
     body, conn = call.body, call.session.conn
     sender = (call.api_key, blake2b(f"{body.group_id}\0{body.member_id}".encode(), digest_size=16).digest())
@@ -71,8 +75,12 @@ def drops_delayed(broker: Broker, call: Call, out: Out) -> bool:
 
 
 def _has_returned(broker: Broker, call: Call) -> bool:
-    """Return whether the group's shard may have moved to another node and back since the connection was opened. Such a
-    move takes two leader epochs."""
+    """Return whether the coordination of the request's group may have moved to another node and back since the
+    connection was opened.
+
+    That is possible if this node became the leader of the group's partition after the connection was opened, in leader
+    epoch 2 or later: a move away and back takes two epochs.
+    """
     try:
         leader = GROUPS.of(broker).host_of(call.body.group_id).leader
     except Refused:

@@ -48,8 +48,11 @@ def sync_error(code: ErrorCode) -> SyncGroupResponse:
 def joined(
     group: Group, member: GroupMember, with_members: bool, skip_assignment: bool = False, leader: str | None = None
 ) -> JoinGroupResponse:
-    """The JoinGroup response that gives a member the current generation.  `leader` replaces the id of the real
-    leader."""
+    """Build the JoinGroup response that gives a member the current generation.
+
+    If `leader` is given, the response names it as the leader instead of the real one. That keeps an older client, a
+    restarted static leader, from computing an assignment in vain.
+    """
     members: tuple[JoinGroupResponseMember, ...] = ()
     if with_members:
         members = tuple([_seen_by_leader(group, other) for other in group.members.values()])

@@ -21,7 +21,8 @@ class GroupSetting(NamedTuple):
     """The value for a group that has none of its own."""
     minimum: FromBroker | None = None
     maximum: FromBroker | None = None
-    """A group's own value is kept within these bounds, because the broker's settings can change after it was set."""
+    """Reads the broker's upper bound for this setting; None if there is none. A group's own value is clamped to
+    `minimum` and `maximum` when it is used, because the broker's bounds can change after the value was set."""
 
 
 class EpochSettings(NamedTuple):

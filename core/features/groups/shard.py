@@ -146,8 +146,9 @@ class Shard:
         shard with its specification, and is None without a checker."""
         self.uncommitted = UncommittedChanges()
         self.unconfirmed: dict[str, None] | None = {}
-        """Groups with loaded records that are not known to be committed; None if that may be any group.  An earlier
-        coordinator may have acknowledged these records, so neither the old nor the new offsets can be shown."""
+        """The groups with loaded records that are not known to be committed; None if that may be any group. An earlier
+        coordinator may or may not have acknowledged these records, so reads of the groups' committed offsets get
+        COORDINATOR_LOAD_IN_PROGRESS."""
         self.txn_ids: dict[int, str] = {}
         """The transactional id of each producer with pending offsets. It is missing if the offsets were loaded from the
         log."""
@@ -358,7 +359,7 @@ class Shard:
     def explain(
         self, group_id: str, may_describe: Callable[[str], bool], ticket: Ticket, now: Now, out: ShardOut
     ) -> None:
-        """DescribeGroupHistory, for a group of any type."""
+        """Handle DescribeGroupHistory, Odradek's own API that returns the recent events of a group of any type."""
         if not self.serving:
             out.reply(
                 ticket,
@@ -564,7 +565,8 @@ class Shard:
         return self._restating.take(budget), self._restating.complete
 
     def committed(self, steps: list[Undo | None], now: Now, out: ShardOut) -> None:
-        """These batches are committed, so their undo values can be dropped.  None stands for all loaded records."""
+        """Drop the undo values (the replaced entries, kept for a rollback) of batches that are now committed. None in
+        `steps` means that all records loaded from the log are committed."""
         for undo in steps:
             if undo is None:
                 self.unconfirmed = {}
@@ -658,6 +660,6 @@ class Shard:
         return group
 
     def _new_group(self, ctx: ShardContext, group_id: str) -> Group:
-        """Create a classic group outside of the table, so that a rejected request leaves no group behind."""
+        """Create a classic group without adding it to the shard, so that a rejected request leaves no group behind."""
         self.table.check_capacity(group_id)
         return classic.blank(ctx, group_id)

@@ -20,21 +20,19 @@ NamedPartition = tuple[str, int]
 
 
 class Standstill:
-    """The standstills of one partition.
-
-    `count`, `total_ms`, `longest_ms` and `last_ms` summarize the standstills that have ended.
-    """
+    """This records the standstills of one partition: the periods in which no member of the group was reading it.
+    `count`, `total_ms`, `longest_ms` and `last_ms` summarize those that have ended."""
 
     __slots__ = ("cause", "count", "last_ms", "longest_ms", "owner", "previous", "since", "total_ms")
 
     def __init__(self) -> None:
         self.owner: str | None = None
         self.previous: str | None = None
-        """The member that owned the partition when the latest standstill began."""
+        """The member that owned the partition when its latest period without a reader began."""
         self.since: WallMs | None = None
         """When the current standstill began; None while the partition is being read."""
         self.cause: str | None = None
-        """Why the latest standstill began."""
+        """Why the partition's latest period without a reader began."""
         self.count = self.total_ms = self.longest_ms = self.last_ms = 0
 
     def stop(self, at: WallMs, cause: str) -> None:
@@ -53,7 +51,8 @@ class Standstill:
 
 
 class Standstills:
-    """The standstills of all partitions of one group."""
+    """This tracks, for all partitions of one group, the standstills: the periods in which no member was reading a
+    partition."""
 
     __slots__ = ("held", "partial", "partitions")
 
@@ -85,14 +84,14 @@ class Standstills:
         self.stop(member, list(self.held.get(member, ())), at, cause, release)
 
     def resume_held(self, at: WallMs) -> None:
-        """End the standstills of all partitions that have an owner."""
+        """Record that every partition which has an owner is being read again from the time `at`."""
         for partitions in self.held.values():
             for standstill in partitions.values():
                 standstill.resume(at)
 
     def hand_over(self, old: str, new: str, at: WallMs, cause: str) -> None:
-        """Move the partitions of the member `old` to the member `new`, which may be the same. Standstills with this
-        `cause` end."""
+        """Move the partitions of the member `old` to the member `new`, which may be the same member. Those that have
+        had no reader for the reason `cause` count as being read again from the time `at`."""
         for partition, standstill in list(self.held.get(old, {}).items()):
             if standstill.cause == cause:
                 standstill.resume(at)

@@ -19,13 +19,15 @@ Undo = tuple[tuple[Any, Any], ...]
 
 
 class UncommittedChanges:
-    """The undo values of the uncommitted batches of one shard."""
+    """This keeps, for each uncommitted batch of one group shard, the values that the batch replaced. With them the
+    committed state of a group can be rebuilt."""
 
     __slots__ = ("by_group",)
 
     def __init__(self) -> None:
         self.by_group: dict[str, deque[Undo]] = {}
-        """The undo values of the batches that change each group, oldest first."""
+        """For each group, the values that its uncommitted batches have replaced: one entry for each batch, oldest
+        first."""
 
     def add(self, undo: Undo) -> None:
         """Remember the values that an appended batch replaced."""
@@ -75,8 +77,8 @@ class UncommittedChanges:
         return stored
 
     def records(self, ledger: GroupLedger, group: str) -> dict[RecordKey, bytes] | None:
-        """Return the committed records of a consumer, share or streams group; None if they equal those in the
-        ledger."""
+        """Return the records of a consumer, share or streams group without the changes of uncommitted batches. Returns
+        None if they equal the latest records, which `ledger` has."""
         earlier = {name: value for name, value in self._replaced(group) if isinstance(name, RecordKey)}
         if not earlier:
             return None

@@ -54,8 +54,8 @@ def _resets(change: "MirrorChange") -> bool:
 _TO_ATTACH: Final = When("to attach", lambda _, change: _attaches(change))
 _TO_RESET: Final = When("to reset", lambda _, change: _resets(change))
 _TO_PROMOTE: Final = When("to promote", lambda _, change: not _attaches(change) and not _resets(change))
-"""The condition for the rights of a promotion. It includes unknown operations, so that none is served without a
-right."""
+"""The condition under which an entry of AlterMirrors needs the ACLs for promoting a topic: its operation is neither
+ATTACH nor RESET. So an unknown operation needs those ACLs too, and none is served unchecked."""
 
 
 def _created_by_attach(broker: Broker, change: "MirrorChange", existing: int | None) -> int:

@@ -36,8 +36,8 @@ _BETWEEN_BROKERS: Final = Exempt("brokers send it to one another", only_brokers=
 
 _LEVEL: Final = Level(level.CONSUMER_GROUPS, "A share group")
 _STATE_LEVEL: Final = _LEVEL._replace(code=ErrorCode.COORDINATOR_NOT_AVAILABLE)
-"""The feature level that the APIs of the share coordinator need, with a retriable error: the broker that sends the
-request may have learned of the level first."""
+"""The cluster feature level that the APIs of the share coordinator require. Below it they return the retriable
+COORDINATOR_NOT_AVAILABLE, because the broker that sends the request may have learned of an upgrade before this one."""
 
 
 def _share_fetch() -> Handler:

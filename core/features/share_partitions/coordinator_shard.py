@@ -72,9 +72,11 @@ def read(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None
 
 
 def write(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None:
-    """Merge the ranges that a leader has sent into the state.
+    """Return the share state after a WriteShareGroupState entry: the ranges that the partition's leader sent are merged
+    into `stored`.
 
-    State that no leader has read fences the writer even if the state epochs are equal: its group was created again.
+    If no leader has read `stored` yet, the write gets FENCED_STATE_EPOCH even if the state epochs are equal. A leader
+    reads before it writes, so this one knows only the state of an earlier group with the same id.
     """
     stored_now = read(stored, entry, now)
     assert stored is not None
@@ -100,7 +102,8 @@ def delete(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | No
 
 
 def summarize(stored: StoredShare | None, entry: Any, now: Now) -> StoredShare | None:
-    """Leave the state unchanged: a summary, unlike a read, fences no leader."""
+    """Return the share state unchanged, for ReadShareGroupStateSummary. Unlike ReadShareGroupState, that request
+    records no leader epoch, and so fences no earlier leader."""
     return stored
 
 
@@ -120,7 +123,8 @@ class ShareShard:
         self._is_deleted = is_deleted
         """Returns whether a topic is known to have been deleted."""
         self._restating: list[ShareKey] = []
-        """The keys that the current checkpoint has still to write."""
+        """The keys whose state has yet to be appended again in the current restatement, the rewrite of all live records
+        that shortens the next load."""
         self._sweeping: list[ShareKey] = []
         """The keys that the current search for deleted topics has still to examine."""
 
@@ -170,10 +174,11 @@ class ShareShard:
             self.deadline = now.mono + SWEEP_MS * MS
 
     def wake(self, budget: Budget, now: Now, out: ShardOut) -> None:
-        """Delete the state of deleted topics.
+        """Delete the share state of deleted topics, as far as `budget` allows.
 
-        A node whose metadata lags cannot mistake a new topic for a deleted one: the topic of any state here was created
-        before this node became the leader of the shard, or was known to it.
+        This is safe even if this node's metadata lags, because no topic with state here is too new for the node to
+        know. Each was created before the node became this shard's leader, or was known to the node when its state was
+        written.
         """
         self._sweeping = self._sweeping or list(self.stored)
         while self._sweeping and budget.left > 0:
@@ -216,7 +221,8 @@ class ShareShard:
         return StateResult(coordinator_error(code))
 
     def restate(self, first: bool, budget: Budget) -> tuple[list[Record], bool]:
-        """Return the next snapshots of a checkpoint, and whether they are the last (see `HostedShard`)."""
+        """Return the next snapshot records of the shard's live state, which the host appends again to shorten the next
+        load, and whether they are the last (see `HostedShard`)."""
         if first:
             self._restating = list(self.stored)
         records = []

@@ -130,7 +130,8 @@ class DeadLetters:
         return records
 
     def has_read(self, read: Unchecked | None, data: bytes, now: Now, out: Out) -> None:
-        """Search the batches that were read for the original records, or begin again (see `ReadOwner`)."""
+        """Handle a completed read of the log (see `ReadOwner`): search its batches for the original records whose keys
+        and values the dead letters will copy. If `read` is None, begin the current batch of dead letters again."""
         if not self.is_reading:
             return
         if read is None:
@@ -147,7 +148,8 @@ class DeadLetters:
         broker.scheduler.run(self, Computation(broker.scheduler, search, self._searched), now, out)
 
     def _searched(self, result: tuple[Originals, int], now: Now, out: Out) -> None:
-        """Send the letters of the records that were searched for. The others wait for the next batch."""
+        """Send the dead letters after the search for their original records. `result` has the originals that were
+        found, and how many of the offsets were searched. The remaining offsets get their letters in the next batch."""
         originals, searched = result
         del self.round[searched:]
         self._send(originals, now, out)
@@ -189,7 +191,8 @@ class DeadLetters:
         return None if enabled else f"{name} needs {ENABLE}=true"
 
     def _letters(self, originals: Originals, bytes_left: int, now: Now) -> list[Record]:
-        """Build as many letters as fit into one batch. A letter that is too large by itself loses its copy."""
+        """Build as many dead-letter records as fit into one batch. A letter that is too large by itself is built
+        without the key and value of its original record."""
         key, letters = self.partition.key, list[Record]()
         for dead in self.round:
             fields = {

@@ -49,19 +49,20 @@ STORE_MS: Final = 5_000
 """How long a request may wait for the share coordinator or for a read of the log, regardless of its MaxWaitMs."""
 
 HOLD_MS: Final = 200
-"""How long a partition that waits for the share coordinator or a read holds back the later partitions of a fetch."""
+"""How long a ShareFetch keeps its later partitions from delivering, in milliseconds, while an earlier partition waits
+for the share coordinator or for a read of the log. That keeps the waiting partition from being starved."""
 
 ACKNOWLEDGED_MAX: Final = 100_000
 """The most acknowledgement batches and acknowledge types, counted together, in one request."""
 
 NARROW_MAX: Final = 16
-"""A call with more partitions than this does not resume at once when one of them notifies it.
-
-Resuming examines whole pages, so the call is queued, and handles all notifications together in its next turn.
-"""
+"""The most partitions with which a waiting ShareFetch resumes at once when one of them notifies it. Resuming examines
+many partitions, so a request with more is queued in the scheduler instead, and handles all its notifications
+together."""
 
 PAGE_MAX: Final = 200
-"""The number of partitions in a page. A session with more than one page does not wait for MinBytes."""
+"""The number of partitions in a page: the portion of a share session that a ShareFetch examines at a time. A fetch
+whose session has more than one page does not wait for MinBytes."""
 
 LOOK_WORK, CHANGE_WORK, BATCH_WORK = 8, 40, 5
 """Units of work: to examine a partition; to load it, acquire or acknowledge; for each acknowledge type."""
@@ -136,11 +137,15 @@ class ShareCall:
         self.pages = list(batched(session.wanted, PAGE_MAX)) if fetches else []
         """The partitions of the session, in pages. Empty if the request does not fetch."""
         self.due = dict.fromkeys(range(len(self.pages)))
-        """The indexes of the pages that must be examined."""
+        """The indexes, in `pages`, of the portions of the session's partitions that must still be checked for
+        records."""
         self.busy: dict[int, dict[SharePartition, None]] = {}
-        """By page, the partitions that wait for a state request or a read of the log."""
+        """The share partitions that wait for the share coordinator or for a read of the log, by the index of their page
+        (portion of the session's partitions)."""
         self.holder: int | None = None
-        """A page that has records in a busy partition. Until `hold_until`, only this page may deliver."""
+        """The index of a page (portion of the session's partitions) in which a partition has records, but waits for the
+        share coordinator or for a read of the log. Until `hold_until`, only this page may deliver, so that it is not
+        starved."""
         self.queued = False
         """Whether the call waits in the node's queue of tasks."""
         self.failed = False
@@ -154,20 +159,22 @@ class ShareCall:
         self.limit: Instant = max(self.until, now.mono + STORE_MS * MS)
         """When the call also stops waiting for the share coordinator and for reads."""
         self.hold_until: Instant | None = None
-        """When busy partitions stop holding back the others (see HOLD_MS)."""
+        """Until when partitions that wait for the share coordinator or for a read of the log keep the other partitions
+        from delivering (see `HOLD_MS`)."""
         self.results: dict[TopicPartition, wire.ShareFetchResponsePartitionData] = {}
         """The partitions of the response. They have the form of ShareFetch, also for ShareAcknowledge."""
         self.unsaved: dict[SharePartition, int] = {}
         """The share partitions with acknowledgements to store, each with the number of the write to wait for."""
         self.seen: dict[SharePartition, tuple[int, Offset]] = {}
-        """For each share partition, as of its first use by this call: the number of its next state request, and the
-        offset up to which its log was written."""
+        """Two values for each share partition, noted when this request first used it: the number that its next request
+        to the share coordinator will have, and the offset up to which its log was written."""
         self.used: dict[TopicPartition, SharePartition] = {}
         """The share partitions of this call.  Unlike its session, the call keeps those that have ended."""
         self.registered: dict[SharePartition, int] = {}
         """The share partitions in whose queues the call may be waiting, each with its page."""
         self.unconfirmed: dict[SharePartition, None] = {}
-        """The share partitions that cannot deliver until a state request has succeeded."""
+        """The share partitions that cannot deliver until a request to the share coordinator has succeeded, which proves
+        that this node was still their leader."""
 
     def result(self, topic_partition: TopicPartition) -> wire.ShareFetchResponsePartitionData:
         """Return the entry of a partition in the response, and add it if it is missing."""
@@ -178,9 +185,10 @@ class ShareCall:
         return self.results[topic_partition]
 
     def _use(self, topic_partition: TopicPartition, now: Now, out: Out) -> tuple[SharePartition, int]:
-        """Return a share partition, and the number of the state request that its session must wait for.
+        """Return the share partition for `topic_partition`, and the number of its request to the share coordinator
+        whose success this session must wait for. Raises `Refused`.
 
-        The ACLs are checked each time, because a session keeps its partitions when an ACL is deleted. Raises `Refused`.
+        The ACLs are checked each time, because a session keeps its partitions when an ACL is deleted.
         """
         broker = self.broker
         if not self.session.is_open:
@@ -314,7 +322,8 @@ class ShareCall:
         self.unsaved.clear()
 
     def _collect(self, now: Now, out: Out) -> Instant | None:
-        """Acquire the records of the next page. The result has the same meaning as that of `_step`."""
+        """Acquire records from the next page (portion of the session's partitions). Returns the time to wait until,
+        which is now if there is more to do, or None if the response is to be sent."""
         page = self._next_page(now)
         if page is not None and self._serve(page, now, out):
             return None
@@ -335,10 +344,11 @@ class ShareCall:
         )
 
     def _holds(self, now: Now) -> bool:
-        """Return whether records that wait for a state request or a read still hold back the other pages.
+        """Return whether the fetch is still reserved for the page (portion of its partitions) `holder`, whose records
+        wait for the share coordinator or for a read of the log.
 
-        The error of another partition is held back too. Each fetch needs a new state request, so an error that lasts
-        would otherwise starve these records.
+        Meanwhile the fetch does not even end for an error of another partition. Each new fetch must wait for the share
+        coordinator again, so a lasting error would otherwise keep these records from ever being delivered.
         """
         return self.holder is not None and now.mono < min(self.hold_until or 0, self.limit)
 
@@ -348,7 +358,8 @@ class ShareCall:
         return next(iter(self.due), None)
 
     def _serve(self, page: int, now: Now, out: Out) -> bool:
-        """Acquire records from a page. Returns whether there is something to send; if not, wait for the page."""
+        """Acquire records from the partitions in `pages[page]`, and return whether there is something to send. If not,
+        register with these partitions, to be notified when they can deliver."""
         del self.due[page]
         topic_partitions = [
             topic_partition for topic_partition in self.pages[page] if topic_partition in self.session.wanted
@@ -406,10 +417,11 @@ class ShareCall:
         return offers, busy
 
     def _report_withheld(self, now: Now) -> None:
-        """Set an error for each partition that could not deliver, so that it does not look like an empty queue.
+        """Set an error for each partition that could not deliver because of the share coordinator or a slow read, so
+        that it does not look like an empty queue.
 
-        The error is KAFKA_STORAGE_ERROR, after which every client fetches again. The Java client stops at an error of a
-        coordinator.
+        The error is normally KAFKA_STORAGE_ERROR, after which every client fetches again. A coordinator's error code is
+        not used, because the Java client stops at one.
         """
         withheld = [partition for partition in self.unconfirmed if partition.last_error is not None]
         if now.mono >= self.limit:
@@ -436,10 +448,12 @@ class ShareCall:
     def _acquire(
         self, offers: dict[SharePartition, Offset], busy: dict[SharePartition, None], now: Now, out: Out
     ) -> bool:
-        """Acquire records within the limits of the request. Returns whether there is something to send.
+        """Acquire records from the partitions in `offers`, within the limits of the request. Returns whether there is
+        something to send.
 
-        So that no partition is starved, one that is served or cannot be read moves to the end of the session, and one
-        that is busy holds back the later ones for a while.
+        Two rules keep partitions from being starved. A partition that has delivered, or cannot be read, moves to the
+        end of the session. A partition that waits for the share coordinator or for a read keeps the later ones from
+        delivering for a while.
         """
         broker, body, wanted = self.broker, self.call.body, self.session.wanted
         records, size, served = body.max_records, min(body.max_bytes, broker.limits.fetch_bytes_max), False

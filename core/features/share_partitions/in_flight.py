@@ -35,7 +35,8 @@ REJECTED: Final = "rejected"
 the delivery limit."""
 
 SKIPPED_MAX: Final = 256
-"""A response is one range of the log. It ends before a run of more than this many records that are not acquired."""
+"""The most consecutive records that a ShareFetch response may carry without acquiring them. A partition's records in a
+response are one contiguous range of the log, so the range ends before a longer run of such records."""
 
 _NO_BATCH: Final = range(0)
 
@@ -120,10 +121,11 @@ class Flight:
     # Acquiring ---------------------------------------------------------------------------------------------------
 
     def pick(self, max_records: int, fresh_max: int, end: Offset, limit: int) -> FlightPick | None:
-        """Select the lowest `max_records` available records below `end`, at most `fresh_max` of them beyond the spans.
+        """Select the range with the lowest `max_records` available records below the offset `end`. At most `fresh_max`
+        of them may be records that were never delivered. Returns None if there are none.
 
-        Records that have used half of their `limit` of deliveries come in ever smaller portions, and alone the last
-        time: one record that kills its consumers must not take its neighbours with it.
+        Records that have used half of their `limit` of deliveries are selected in ever smaller portions, and alone for
+        their last delivery. So one record that crashes its consumers does not use up the deliveries of its neighbours.
         """
         first = after = -1
         for span in self.spans if self.sizes[AVAILABLE] else ():
@@ -176,7 +178,8 @@ class Flight:
         return acquired
 
     def skip(self, first: Offset, after: Offset) -> int:
-        """Archive the available records of a range, because there is nothing to deliver.  Returns their number."""
+        """Archive the available offsets from `first` to before `after`, for which the log has no record to deliver.
+        Returns their number."""
         first, before = max(first, self.start), self.sizes[AVAILABLE] + max(0, after - self.end)
         if first >= after:
             return 0
@@ -254,7 +257,9 @@ class Flight:
         self._set(span, AVAILABLE if span.count < settings.delivery_limit else spent, "Release")
 
     def archive_exhausted(self, settings: ShareSettings) -> bool:
-        """Give up the available records that have reached a lowered delivery limit. Returns whether there were any."""
+        """Stop delivering the available records whose delivery count has reached the limit, which happens when the
+        limit is lowered. They are archived, after a dead letter if the group has a topic for those. Returns whether
+        there were any."""
         spent = [span for span in self.spans if span.state == AVAILABLE and span.count >= settings.delivery_limit]
         for span in spent:
             self._set(span, ARCHIVING if settings.dead_letters else ARCHIVED, "Retire")

@@ -74,7 +74,8 @@ class ShareOffsetsView:
         self.shown: dict[TopicPartition, Shown] = {}
         """The response's entry for each partition that exists and that the client may describe."""
         self.ends: dict[tuple[str, int], tuple[Shown, int]] = {}
-        """For each partition, its entry and the offset at which the log would end if there were no lag."""
+        """For each partition, its entry in the response, and its start offset plus the number of finished records
+        beyond that. The lag is the log's end offset minus this sum."""
         self.awaited = 0
         """The number of ListOffsets requests in flight."""
 
@@ -160,7 +161,8 @@ class ShareOffsetsView:
         self._count_completed(now, out)
 
     def _count_completed(self, now: Now, out: Out) -> None:
-        """Count one ListOffsets request, or the sending of all, as completed.  Finish after the last."""
+        """Count down `awaited`, and pass on the group's finished entry when it reaches 0. This is called for each
+        completed ListOffsets request, and once more when all of them have been sent."""
         self.awaited -= 1
         if not self.awaited:
             self.ticket.on_shard_response(self.entry, out)
@@ -181,7 +183,8 @@ def _described(call: Call, parts: list[Any]) -> wire.DescribeShareGroupOffsetsRe
 
 
 def _change(broker: Broker, call: Call, then: Any, out: Out) -> Provision | None:
-    """Prepare a change of the request's group, whose response `then` builds. None if the request is rejected."""
+    """Create the `Provision` that will change the share state of the request's group; when it has ended, `then` builds
+    the response. If the request is rejected, send the error response and return None."""
     try:
         _check(broker, call.body.group_id)
     except Refused as refused:

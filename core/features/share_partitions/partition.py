@@ -145,11 +145,13 @@ class SharePartition:
         self.state = SharePartitionState.LOADING
         self.state_epoch = 0
         self.last_request_sent = 0
-        """The number of the last state request that was sent."""
+        """The number of the last read or write of this partition's state that was sent to the share coordinator. These
+        requests are numbered, so that fetches and acknowledgements can wait for one."""
         self.last_request_confirmed = 0
-        """The number of the last state request that succeeded."""
+        """The number of the last read or write of this partition's state at the share coordinator that succeeded."""
         self.request_required = 0
-        """Waiting fetches need a state request with this number, or a later one, to succeed."""
+        """Waiting fetches may deliver only when a request to the share coordinator with this number, or a later one,
+        has succeeded. That proves that no newer leader had begun when they arrived."""
         self.users = 0
         """The number of share sessions that use this partition."""
         self.weight = 0
@@ -351,13 +353,15 @@ class SharePartition:
         self.poke(self.leader.partition, out)
 
     def require_request(self, number: int, now: Now, out: Out) -> None:
-        """Make sure that a state request with this number, or a later one, is sent."""
+        """Make sure that a read or write with this number, or a later one, is sent to the share coordinator. Its
+        success proves that no newer leader had begun by then."""
         if number > self.request_required:
             self.request_required = number
             self.settle(now, out)
 
     def settle(self, now: Now, out: Out) -> None:
-        """Send the next state request if one is due. End this object if it is unused and nothing depends on it."""
+        """Send the next read or write to the share coordinator if one is due. Stop this share partition instead if no
+        session uses it, its state is stored, and no record is locked or waits for a dead letter."""
         flight, key, epoch = self.flight, self.key, self.leader.epoch
         if self.request_in_flight or self.state is SharePartitionState.ENDED:
             return
@@ -387,7 +391,8 @@ class SharePartition:
             self._send_request(read, self._read, now, out)
 
     def _needs_loading(self) -> bool:
-        """Whether to read the stored state in order to become active.  After a failure, only a waiting fetch does."""
+        """Return whether this share partition is not active yet, and should read its state from the share coordinator.
+        After a failed request it tries again only while a fetch is waiting."""
         return self.state is not SharePartitionState.ACTIVE and (self.last_error is None or bool(self.waiting))
 
     def _send_request(self, entry: Any, then: Any, now: Now, out: Out) -> None:
@@ -402,10 +407,12 @@ class SharePartition:
             self._confirm_request(self.last_write[1], now, out)
 
     def _compare_with_log(self, summary: Any, now: Now, out: Out) -> None:
-        """Detect stored state that describes records which this log has lost.
+        """Detect whether the state at the share coordinator describes records that this log has lost, and set
+        `lost_from` if so.
 
-        A leader finishes only records of its own epoch and earlier ones. If the state goes beyond the end of that epoch
-        in this log, an unclean election or a power cut has lost those records, and new records have their offsets.
+        The leader that wrote the state can have finished only records up to the end of its own leader epoch. If the
+        state goes beyond the end of that epoch in this log, an unclean election or a power cut has lost those records,
+        and new records have their offsets.
         """
         if not self._succeeded(summary, now, out):
             return
@@ -484,7 +491,11 @@ class SharePartition:
             self.settle(now, out)
 
     def _succeeded(self, result: Any, now: Now, out: Out) -> bool:
-        """Return whether to go on after a state request. Fencing ends this object; other errors begin a pause."""
+        """Return whether a request to the share coordinator succeeded and this share partition is still in use.
+
+        An error that fences this leader or its state epoch stops the share partition. Any other error begins a pause
+        before the next request.
+        """
         self.request_in_flight, code = False, ErrorCode(result.error_code)
         if self.state is SharePartitionState.ENDED:
             return False

@@ -40,7 +40,8 @@ class SharePeers:
         """The topics whose creation was requested recently, each with the time of the request."""
 
     def send_request(self, node: NodeId, body: Any, requester: Requester, now: Now, out: Out) -> None:
-        """Send a request to a broker.  Each API has its own lane, so that none waits behind another."""
+        """Send a request to a broker, which may be this one. Each API has its own connection (a lane) to another
+        broker, so that no API waits behind another."""
         broker, key = self.broker, type(body).__wire__.key
         if node == broker.config.node_id:
             session = InternalSession(requester, broker, broker.hand_back)

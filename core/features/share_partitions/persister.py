@@ -34,7 +34,8 @@ RETRY_TIMEOUT_MS: Final = 5_000
 RETRY_MS: Final = 50
 
 ENTRIES_PER_STEP: Final = 100
-"""The most entries that are sent in one step."""
+"""The most queued entries, each about one share partition, that the persister sends to share coordinators while the
+node handles one event."""
 RESULT_WORK: Final = 40
 """The units of work (see `base/work.py`) that handling one result costs."""
 
@@ -96,7 +97,8 @@ class SharePersister:
         """The entries that wait for their retry."""
 
     def submit(self, key: ShareKey, entry: Any, then: Then, now: Now, out: Out) -> None:
-        """Queue an entry. `then` gets the response's entry, or an object with `error_code` and `error_message`."""
+        """Queue `entry`, which is one partition's element of a request to the share coordinator of `key`. The callback
+        `then` gets that partition's element of the response, or an object with `error_code` and `error_message`."""
         if not self._queue:
             out.emit(Soon(self._send_queued))
         self._queue.append(PendingStateEntry(key, entry, then, now.mono + RETRY_TIMEOUT_MS * MS))
@@ -154,7 +156,8 @@ class SharePersister:
     def deliver_results(
         self, batch: list[PendingStateEntry], results: dict[TopicPartition, Any], now: Now, out: Out
     ) -> None:
-        """Deliver the results of one request as a task, because one commit may complete any number of requests."""
+        """Pass the results of one request to the callbacks of its entries. The scheduler does this when it has time,
+        because one commit of a coordinator's log may complete any number of requests."""
 
         def end(now: Now, out: Out) -> None:
             for pending in batch:

@@ -1,4 +1,5 @@
-"""This protocol is the view of the node for the machines of share partitions (see `core/services.py`)."""
+"""This module declares the protocol that lists what the code of share partitions may use of its node (see
+`core/services.py`)."""
 
 from collections.abc import Callable
 from typing import Any, Protocol
@@ -25,8 +26,11 @@ class SharePartitionServices(CoordinatorServices, ClusterServices, FeatureServic
     def serve_own(self, call: Call, now: Now, out: Out) -> None:
         """Serve a request that this node sends to itself."""
 
-    def hand_back(self, asker: Any, body: Any, out: Out) -> None:
-        """Pass a result to a machine that waits for it, in this step or in a later turn."""
+    def hand_back(self, requester: Any, body: Any, out: Out) -> None:
+        """Call `requester.on_response` with the result `body`. That happens while the node handles the current event
+        or, if that event has caused much work already, later.
+        """
 
     def soon(self, action: Callable[[Now, Out], None], out: Out) -> None:
-        """Call `action` later in this step, or in a later turn if the step has many facts already."""
+        """Call `action` after the caller has returned: while the node still handles the current event or, if that event
+        has caused many internal messages (facts) already, later."""

@@ -23,7 +23,8 @@ if TYPE_CHECKING:
     from odradek.core.features.share_partitions.ports import SharePartitionServices
 
 CHECKED_BYTES_MIN: Final = 256 * 1024
-"""A check reads ahead by this many bytes, because the next fetches will need what follows."""
+"""A disk read that verifies the checksums of batches before their delivery is extended to this many bytes, because the
+next fetches will need the batches that follow."""
 
 
 class ReadOwner(Protocol):
@@ -85,7 +86,8 @@ class ShareReading:
             self._owner.has_read(None, b"", now, out)
 
     def is_intact(self, batches: Slice, end: Offset, since: Instant, out: Out) -> bool:
-        """Return whether a slice was written or checked after `since`. If not, begin a read that checks it."""
+        """Return whether these batches were written, or had their checksums verified, after the time `since`. If not,
+        begin a disk read that verifies them, and that may read ahead up to the offset `end`."""
         needed = checked.read(self._log, batches.first, batches.size, batches.next, True, since)
         if isinstance(needed, Slice):
             return True

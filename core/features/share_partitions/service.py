@@ -77,7 +77,8 @@ class Shares:
     def __init__(self, broker: SharePartitionServices) -> None:
         self.broker = broker
         self.newest = NewestConnections(broker.limits.group_senders_max)
-        """The newest connection on which each reset of offsets has arrived, by which a delayed copy is recognised."""
+        """The newest connection on which each request to reset a share group's offsets has arrived. The same request on
+        an older connection is a delayed copy, which would undo later acknowledgements."""
         self.memory_budget = CoordinatorMemory(broker.limits.share_bytes_total)
         """The memory budget for records in flight."""
         kind = ShardKind(SHARE_STATE_TOPIC, txn_shard_of, self._shard, CHECKPOINT_KEY)
@@ -96,10 +97,12 @@ class Shares:
         self.expired = 0
         """A metric: records whose locks expired."""
         self.letters: Counter[str] = Counter()
-        """A metric: dead letters, by outcome."""
+        """A metric: the number of records that were "written" to dead-letter topics, and the number that were "lost"
+        because that write failed."""
         self.labels: list[Any] | None = None
-        """A trace, which is None unless a checker compares the node with its specification. It gets each
-        `StateWritten`, and each share partition with its flight when that is loaded."""
+        """A trace for the checker that compares the node with its formal specification; None if no checker runs. Each
+        `StateWritten` is appended to it. So is each share partition when its state is loaded, paired with the object
+        that tracks its in-flight records."""
         self._settings: dict[Any, ShareSettings] = {}
         self._settings_for = broker.config
 

@@ -42,10 +42,11 @@ class ShareSession:
         self.wanted: dict[TopicPartition, None] = {}
         """The partitions that are fetched, in the order in which they are served."""
         self.used: dict[TopicPartition, tuple[SharePartition, int]] = {}
-        """The share partitions in which the member may hold records.
+        """The share partitions in which the member may hold locks on records.
 
-        Each comes with the number of its first state request after the session began to use it. A fetch waits for that
-        request, because the group's offsets may have been reset just before.
+        Each share partition numbers its requests to the share coordinator, and is stored here with the number of its
+        first request after the session began to use it. A fetch waits for that request, because the group's offsets may
+        have been reset just before.
         """
 
 
@@ -141,9 +142,10 @@ class ShareSessions:
             self._end(sessions, now, out)
 
     def _end(self, sessions: list[ShareSession], now: Now, out: Out) -> Task | None:
-        """End sessions, and release their partitions in a task.
+        """End these sessions, and release their members' record locks in a task of the scheduler, one partition at a
+        time.
 
-        Returns the task if it is not done yet. The caller may advance it too.
+        Returns the task if it is not done yet, so that the caller can advance it too; otherwise None.
         """
         to_release: list[tuple[str, SharePartition]] = []
         for session in sessions:
@@ -155,7 +157,8 @@ class ShareSessions:
         return None if turns.run(sweep, sweep, now, out) else sweep
 
     def _release_partition(self, entry: tuple[str, SharePartition], now: Now, out: Out) -> int:
-        """Release one partition of an ended session. If the member's new session uses it, the locks stay."""
+        """Release the record locks that the member of an ended session holds in one share partition, unless the
+        member's new session uses that partition. Returns the cost in units of the scheduler's work."""
         member, partition = entry
         successor = self.by_member.get((partition.key.group, member))
         self.entries -= 1

@@ -57,7 +57,8 @@ _NOTHING: Final = StoredShare(0, 0)
 
 
 def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
-    """Handle a request of one of the five APIs."""
+    """Handle a request to a share coordinator: InitializeShareGroupState, ReadShareGroupState, WriteShareGroupState,
+    DeleteShareGroupState or ReadShareGroupStateSummary."""
     body, api = call.body, _APIS[call.api_key]
     entries = [(topic.topic_id, entry) for topic in body.topics for entry in topic.partitions]
     if call.api_key == INITIALIZE and _is_delayed_reset(broker, call, [entry for _, entry in entries]):

@@ -55,7 +55,8 @@ class Readings:
         """The series of each client.  A push replaces the inner table and never changes it, so a reader may keep it."""
         self.series = 0
         self.dropped = 0
-        """The number of points that were dropped because they exceeded a bound."""
+        """The number of pushed data points that were dropped because they exceeded a limit, such as
+        `SERIES_CHARS_MAX`."""
         self._timers = timers
 
     def replace(self, client: Hashable, own: dict[str, str], points: Iterable[Point], until: Instant) -> None:

@@ -1,6 +1,8 @@
-"""This module finds the uploads that a recovered quorum has forgotten, so that the leader can propose them again.
+"""This module finds the uploads that the metadata has forgotten, so that the leader can propose them again.
 
-The leader lists the folder of its tier, and checks the manifests that are newer than the metadata, newest first.
+That happens when the metadata quorum is rebuilt from a surviving node, after most voters were lost. Each upload ends
+with a manifest, the object that lists the partition's uploaded segments. The leader lists the partition's folder in the
+bucket, and checks the manifests that are newer than the metadata, newest first.
 
 Invariant: a manifest is adopted only if all objects of its upload are stored, and the leader's log continues it.
 
@@ -33,8 +35,8 @@ STRANDED: Final = "the bucket does not reach the local start: the partition neit
 
 
 class Adoption:
-    """One search for a manifest that is newer than the metadata. Each call of `LedTier.visit` continues it, also after
-    a failure of the store."""
+    """One search of the bucket for a manifest (a list of a partition's uploaded segments) that the metadata lost in a
+    recovery of the quorum. Each call of `LedTier.visit` continues the search, also after a failure of the store."""
 
     def __init__(self, led: LedTier, tier: Tier) -> None:
         self._led = led
@@ -52,7 +54,8 @@ class Adoption:
         self.saw_manifest = False
         """Whether the folder has a manifest."""
         self.found: Tier | None = None
-        """The tier to propose, once a suitable manifest has been found."""
+        """The range of uploaded records that the leader is to propose to the controller; None until the search has
+        found a forgotten manifest that the leader's log continues."""
         self.is_over = False
 
     def proceed(self, now: Now, out: Out) -> None:
@@ -97,8 +100,9 @@ class Adoption:
         self._led.visit(now, out)
 
     def _checked(self, name: ObjectName, size: int) -> Tier | None:
-        """Return the tier that would result from adopting this manifest, or None if the leader's log does not continue
-        it. Raises `Awaited` until all objects of its upload are known to be stored."""
+        """Return the `Tier` (the metadata of the partition's uploaded records) that adopting this manifest would give,
+        or None if the leader's log does not continue those records. Raises `Awaited` until all objects of the
+        manifest's upload are known to be stored."""
         tiering, log, old = self._led.tiering, self._led.log, self.tier
         if not size or name.offset < log.start or self._first is None:
             return None

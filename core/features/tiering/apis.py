@@ -1,4 +1,4 @@
-"""The declarations of the APIs of tiered storage.  Both are Odradek's own."""
+"""This module declares the APIs of tiered storage, AlterTiers and DescribeTiers. Kafka has neither of them."""
 
 # ruff: noqa: PLC0415 - a handler is imported with its first request
 

@@ -139,14 +139,17 @@ class UploadBacklog:
         self.bytes = 0
         """The bytes that were not uploaded at the last measurement."""
         self.due_bytes = 0
-        """The share of `bytes` in partitions that were also due at the measurement before."""
+        """The bytes not yet uploaded in those partitions where the same upload was already due at the previous
+        measurement."""
         self.waited_ms = 0
-        """The longest time for which a partition has been uploading what was due at one moment."""
+        """The age of the oldest entry in `_goals`: how long the slowest partition has been trying to upload the records
+        that were due then."""
         self._measured_at: Instant = 0
         self._usable = -1
         """The free space at the last measurement; -1 if it was not known."""
         self._goals: dict[TopicPartition, tuple[Instant, Offset]] = {}
-        """For each partition with an upload due: since when, and the offset that its tier must reach."""
+        """For each partition that has an upload due: the time at which that was first seen, and the offset up to which
+        it must upload to have caught up with that time."""
         self._seen: list[tuple[TopicPartition, int, tuple[Instant, Offset] | None]] = []
         self._logged_at: Instant | None = None
 
@@ -164,7 +167,8 @@ class UploadBacklog:
         return has_space and waited_ms < broker.config.remote_storage_upload_yield_ms
 
     def measure(self, now: Now, out: Out) -> None:
-        """Begin a measurement of all tiered partitions that this broker leads, which may take several turns."""
+        """Begin to measure how much each tiered partition that this broker leads has not uploaded yet. The scheduler
+        spreads this work, so the result may come later."""
         turns = self._tiering.broker.scheduler
         if self not in turns.lanes:
             turns.run(self, Sweep(turns, self._tiering.led, self._visit, self._measured), now, out)

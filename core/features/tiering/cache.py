@@ -66,7 +66,8 @@ class CachedChunk:
         self.aborted = [txn for txn in location.segment.aborted if txn.first < entry.next and txn.marker >= entry.base]
         self.table = table
         self.ahead = ahead
-        """How many chunks to download ahead of a reader of this chunk; 0 once that has been done."""
+        """How many of the following chunks to download in advance when a consumer reads this one; 0 once they have been
+        requested."""
         self.checked: Instant = 0
         """When the bytes of the file were last found intact."""
         self.memory = 1024 + 32 * len(table.ends) + 200 * len(self.aborted)

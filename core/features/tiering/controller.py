@@ -20,8 +20,9 @@ from odradek.core.wire.tiers import AlterTiersRequest, AlterTiersResponse
 
 
 def alter(offset: Offset, view: View, request: AlterTiersRequest) -> Decision[AlterTiersResponse]:
-    """Decide AlterTiers v0; `offset` is that of the decision in the metadata log.  Proposals that are not current are
-    ignored.  Raises STALE_BROKER_EPOCH, UNSUPPORTED_VERSION."""
+    """Decide an AlterTiers v0 request, in which leaders propose which of their records count as uploaded. `offset` is
+    the offset of this decision in the metadata log. A proposal from a former leader, or one that builds on an outdated
+    manifest, is ignored. Raises STALE_BROKER_EPOCH, UNSUPPORTED_VERSION."""
     image = view.image
     level.require(image, level.TIERED_STORAGE, "Tiered storage")
     registration_of(image, request.broker_id, request.broker_epoch)
@@ -48,8 +49,8 @@ def _may_change(image: Image, partition: TopicPartition, node: int, leader_epoch
 
 
 def decided(old: Tier | None, wanted: Tier, offset: Offset) -> Tier | None:
-    """Return the tier that results from applying the leader's proposal `wanted` to the current tier `old`. An invalid
-    proposal leaves `old` unchanged. `offset` is the offset of the decision in the metadata log."""
+    """Apply a leader's proposal `wanted` to `old`, the metadata of the partition's uploaded records, and return the
+    result. An invalid proposal leaves `old` unchanged. `offset` is the offset of the decision in the metadata log."""
     if max(wanted.start, wanted.end) > OFFSET_MAX + OFFSET_MAX // 2:
         return old  # A log that began there would soon run out of offsets.
     if old is None:

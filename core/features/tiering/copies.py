@@ -1,7 +1,8 @@
-"""This module copies the compacted logs that this broker leads into the description of the cluster in the bucket.
+"""This module backs up to the bucket the compacted logs that this broker leads, so that the cluster can be restored.
 
-Such logs hold group offsets, schemas and users' tables. A copy consists of pieces, which hold batches, and of a list of
-those pieces. `describer` begins the copies in each of its rounds, and deletes the old ones.
+Such logs hold group offsets, schemas and users' tables. A copy consists of pieces, which are objects that hold batches,
+and of a list of those pieces. It belongs to the cluster's backup, which is called its description. `describer` begins
+the copies at regular intervals, and deletes the old ones.
 
 Invariant: a list is stored only after all its pieces, and gives each key the value that it had at some high watermark.
 Only bytes with checked CRCs are copied. At most `COPIES_AT_ONCE` logs are read or uploaded at a time.
@@ -31,10 +32,11 @@ if TYPE_CHECKING:
 
 COPIES_AT_ONCE: Final = 4
 SLICES_MAX: Final = 100
-"""The largest number of file slices in one piece."""
+"""The most byte ranges of log files that go into one object (a piece) of a compacted log's backup."""
 
 Namer = Callable[[str, str], DescriptionName]
-"""A function that returns a new object name for a subject and a kind."""
+"""A function that returns an unused name for an object of the cluster's backup, given the object's folder (its subject)
+and the suffix of its name (its kind)."""
 
 
 class StoredCopy(NamedTuple):
@@ -46,7 +48,7 @@ class StoredCopy(NamedTuple):
 
 
 class Copies:
-    """The scheduler of this broker's copies.
+    """The scheduler of this broker's backups of compacted logs to the bucket.
 
     The logs take turns, one object at a time, so that a large log does not delay the others.
     """
@@ -74,7 +76,8 @@ class Copies:
             self._admit(now)
 
     def stored(self) -> dict[str, StoredCopy]:
-        """The newest copies by subject.  Logs that this broker no longer leads are forgotten."""
+        """Return the newest complete backup of each compacted log, by the name of its folder in the bucket. The logs
+        that this broker no longer leads are forgotten first."""
         self.by_partition = {key: copy for key, copy in self.by_partition.items() if copy.is_led}
         return {copy.subject: copy.stored for copy in self.by_partition.values() if copy.stored is not None}
 
@@ -92,7 +95,8 @@ class Copies:
 
 
 class LogCopy:
-    """Copies one compacted log to the bucket during one leader epoch. After a failure, it resumes in the next round."""
+    """The backup of one compacted log to the bucket during one leader epoch. After a failure, it resumes when
+    `Describer` next updates the cluster's backup."""
 
     __slots__ = (
         "_began",
@@ -143,7 +147,8 @@ class LogCopy:
     @property
     def is_led(self) -> bool:
         """Whether this broker still serves the log as a compacted log, and leads it by the committed metadata too. The
-        order of object names depends on the metadata."""
+        metadata matters because the names of uploaded objects sort by the metadata offset that their writer had
+        applied."""
         broker, leader = self._copies.broker, self.leader
         decided = broker.metadata.image.partition(leader.partition)
         if not broker.ready or decided is None or decided.leader_epoch != self.epoch or leader.failure is not None:
@@ -180,7 +185,8 @@ class LogCopy:
         self._began, self._start, self._end = now.mono, log.start, self.leader.high_watermark
 
     def upload_next(self, now: Now) -> None:
-        """Use a free slot: schedule the upload of the copy's next object."""
+        """Schedule the upload of the next object of this log's backup, now that the log has one of the `COPIES_AT_ONCE`
+        upload slots."""
         self._slices = []
         self._since = now.mono - self._copies.broker.limits.fetch_trust_ms * MS
         self._copies.broker.timers.set(self, now.mono + 1)
@@ -247,7 +253,8 @@ class LogCopy:
         self._copies.broker.timers.set(self, now.mono + 1)
 
     def read_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """Report an unreadable range to the log, and stop until the next round (see `FileReader`)."""
+        """Report an unreadable range to the log, and stop this backup until `Describer` begins the next ones (see
+        `FileReader`)."""
         if self._last_read is not None and self.is_led:
             self.leader.log.unreadable(self._last_read, why, now, out)
         self._stop(now)
@@ -286,10 +293,10 @@ class LogCopy:
 
 
 def kept_pieces(pieces: list[CopiedPiece], bytes_max: int) -> int:
-    """Return how many of the first pieces stay as they are.
+    """Return how many of the first pieces (objects) of a compacted log's backup stay as they are in the next backup.
 
     Small pieces at the end are uploaded again as one, so that sizes halve towards the end. Both the number of pieces
-    and the number of uploads of one byte then grow with the logarithm of the rounds.
+    and the number of uploads of one byte then grow with the logarithm of the number of backups.
     """
     at, tail = len(pieces) - 1, pieces[-1].size if pieces else 0
     while at > 0 and pieces[at - 1].size <= min(2 * tail, bytes_max // 2 - tail):

@@ -36,25 +36,29 @@ if TYPE_CHECKING:
     from odradek.core.features.tiering.ports import TieringServices
 
 FIRST_MS_MAX: Final = 5_000
-"""The longest delay before the first round. It comes early, because it also shows whether the bucket can be used."""
+"""The longest delay before a broker first updates the cluster's backup in the bucket. That update comes early, because
+it also shows whether the bucket can be used."""
 
 PAGE_NAMES: Final = 500
 DELETES_AT_ONCE: Final = 4
 VISIT_WORK: Final = 5
 
 Release = Callable[[Horizon, Now, Out], None]
-"""A callback that receives the tiers of the oldest description that is kept, as the janitor's new horizon."""
+"""A callback that tells the janitor, which deletes unused objects, which uploaded segments the oldest kept backup of
+the metadata names. The janitor must keep those."""
 
 
 class StoredCluster(NamedTuple):
-    """A description of the metadata that is in the bucket."""
+    """A backup of the cluster's metadata that is stored in the bucket: the stamp in its object's name, and its
+    content."""
 
     stamp: WriterStamp
     image: Image
 
 
 class Describer:
-    """The machine that runs the rounds in which one broker writes its share of the description."""
+    """Writes this broker's share of the cluster's description, which is the backup in the bucket from which the cluster
+    can be restored. One periodic update is called a round."""
 
     __slots__ = (
         "_broker",
@@ -82,13 +86,15 @@ class Describer:
         self.copies = Copies(broker, calls, self._name)
         self.rivals = Rivals(broker.config.node_id)
         self.described_at: WallMs = 0
-        """When a round last found the description up to date, apart from the copies; 0 for never."""
+        """When this broker last found its share of the cluster's backup up to date, not counting the copies of
+        compacted logs; 0 for never."""
         self._names = 0
         self._epoch = 0
         self._cluster: StoredCluster | None = None
         self._ends: WriterStamp | None = None
         self._replacing: dict[str, StoredCopy] = {}
-        """The copies that were stored before the last round ended."""
+        """The backups of compacted logs, by folder, that were complete when the last periodic update ended. The older
+        objects that they replace may be deleted."""
         self._to_delete: deque[str] = deque()
         """The names of the replaced objects that wait for their deletion."""
         self._deleting = 0
@@ -96,7 +102,8 @@ class Describer:
         """The object name after which the listing continues; empty after its last page."""
         self._failed = False
         self._encoded_ends: list[bytes] = []
-        """The encoded offsets of the partitions that this round has visited."""
+        """The log start offset and the high watermark, encoded, of each led partition that the current update of the
+        backup has visited."""
         broker.timers.set(self, now.mono + min(FIRST_MS_MAX, self._interval_ms) * MS)
 
     @property

@@ -59,7 +59,7 @@ class WriterStamp(NamedTuple):
 
 
 class DescriptionName(NamedTuple):
-    """The parsed name of an object of the description."""
+    """The parsed name of an object of the cluster's description, which is its backup in the bucket."""
 
     incarnation: bytes
     subject: str
@@ -75,13 +75,14 @@ class DescriptionName(NamedTuple):
 
 
 def folder_of(incarnation: bytes) -> str:
-    """Return the folder that holds all objects of a cluster's description."""
+    """Return the folder that holds all objects of a cluster's description (its backup). `incarnation` is the random id
+    with which all of the cluster's object names begin."""
     return f"{incarnation.hex()}/description"
 
 
 def mark_of(incarnation: bytes) -> str:
-    """Return the name of the object that marks a dispute, and stops all deletions (see `rivals`). It sorts first in its
-    folder."""
+    """Return the name of the object that a broker stores when it finds that a clone of this cluster writes to the same
+    bucket. That object stops all deletions (see `rivals`). It sorts first in its folder."""
     return f"{folder_of(incarnation)}/0-disputed"
 
 
@@ -109,7 +110,7 @@ def parse_name(text: str) -> DescriptionName | None:
 
 
 class DescribedCluster(NamedTuple):
-    """The metadata of the cluster at the time `at`, as the description stores it."""
+    """The metadata of the cluster at the time `at`, as its backup in the bucket stores it."""
 
     at: WallMs
     image: Image
@@ -118,8 +119,8 @@ class DescribedCluster(NamedTuple):
 
 
 def encoding_cluster(cluster: DescribedCluster) -> Sliced[bytes]:
-    """Encode the metadata in slices: a line of JSON, then each metadata record with its length. The image must not
-    change meanwhile."""
+    """Encode the metadata for its backup: a line of JSON, then each metadata record with its length. This generator
+    yields between portions of the work, and the metadata image must not change until it ends."""
     head = {"at": cluster.at, "cluster_id": cluster.image.cluster_id, "defaults": dict(cluster.defaults)}
     body = bytearray(json.dumps(head).encode() + b"\n")
     for record in _without_secrets(cluster.image):
@@ -174,7 +175,8 @@ def encode_end(partition: TopicPartition, start: Offset, high_watermark: Offset)
 
 
 def encode_ends(at: WallMs, applied: Offset, entries: Iterable[bytes]) -> bytes:
-    """The content of an object of the kind `ENDS`."""
+    """Encode the backup object that holds the offsets of the partitions that a broker leads. `entries` come from
+    `encode_end`."""
     return with_crc(_ENDS_MAGIC, _HEAD.pack(at, applied), *entries)
 
 
@@ -214,7 +216,7 @@ class CopiedLog(NamedTuple):
 
 
 def encode_copy(copy: CopiedLog) -> bytes:
-    """The content of an object of the kind `COPY`."""
+    """Encode the backup object that lists the pieces (objects with batches) of a compacted log."""
     entries = ((*piece.stamp, *piece[1:]) for piece in copy.pieces)
     return with_crc(_COPY_MAGIC, _HEAD.pack(copy.at, copy.start), *starmap(_PIECE.pack, entries))
 

@@ -81,7 +81,8 @@ class RejectedWaiters:
         """When the waiters are woken; None until the first wake-up after a rejection, which supplies the time."""
 
     def reject(self, download: ChunkDownload) -> None:
-        """Let the download fail.  All rejected downloads share their waiters, so nothing is kept for each range."""
+        """Fail a download for which the queue has no space. All rejected downloads share one collection of waiters, so
+        that no memory is kept for each byte range."""
         download.failure = "too many downloads wait"
         download.waiters = self._waiters
         if self._retry_at is None:
@@ -103,8 +104,8 @@ class RejectedWaiters:
 class Downloads:
     """A queue of downloads, of which at most `most` are in flight or in memory at a time.
 
-    A lost object is logged and investigated, unless the downloads are `for_inspection`: an inspection reports its
-    results itself.
+    A missing or damaged object is logged, and a check of the bucket is queued for it. That is not done with
+    `for_inspection`, which means that the downloads belong to such a check, and it reports its results itself.
     """
 
     __slots__ = (

@@ -41,16 +41,20 @@ if TYPE_CHECKING:
     from odradek.core.features.tiering.ports import TieringServices
 
 RUNNING_MAX: Final[dict[type[Inspection], int]] = {Investigation: 2, Recheck: 2, Confirmation: 4, Audit: 1}
-"""How many inspections of each kind may run at a time. Each kind has its own queue, so that none starves another."""
+"""How many inspections (checks of uploaded objects) of each kind may run at a time. Each kind has its own queue, so
+that none starves another."""
 
 AUDITS_PER_CHECK: Final = 10
-"""The most audits that begin in one periodic check. Each makes one listing, and clouds charge for listings."""
+"""The most audits that begin in one periodic check of the tiered replicas. An audit compares one listing of the bucket
+with the objects that should be there, and clouds charge for listings."""
 
 AUDIT_PAUSE_CHECKS: Final = 20
-"""The number of periodic checks for which a tier is not audited after a complete audit."""
+"""After all uploaded objects of a partition were compared with listings of the bucket (an audit), the next audit waits
+for this many periodic checks."""
 
 EVIDENCE_MS: Final = 600_000
-"""A confirmation that has not advanced for so long is too old to rely on, and begins again."""
+"""A replica reads uploaded records back from the bucket before it deletes its local copy. If that reading has not
+advanced for this long, its result is too old to rely on, and it begins again."""
 
 LOST: Final = "records of a tiered partition cannot be read from the bucket"
 FOUND: Final = "no records of a tiered partition are missing from the bucket any more"
@@ -68,7 +72,7 @@ class UnreadableRange(NamedTuple):
     why: str
     """The reason: either `LostRange.why`, or the error of the request that should have confirmed these records."""
     name: str
-    """The first object concerned; empty if a request has failed."""
+    """The name of the first object that is lost; empty if the cause is a failed request to the store."""
     is_local: bool
     """Whether the replica still has these records on its disk."""
 
@@ -91,14 +95,16 @@ class ReplicaEvidence:
         """The offset before which the local records were read back from the bucket."""
         self._confirmed_at: Instant = 0
         self._failure = ""
-        """Why the last confirmation has failed; empty if it has not."""
+        """Why the last attempt to read uploaded records back from the bucket has failed; empty if it has not."""
         self._failing_since: Instant = 0
         self._failed_at: Instant = 0
         self._audit_from: Offset = 0
         self._audit_at_check = 0
-        """The number of the periodic check from which the next audit is due."""
+        """The value of `BucketChecks.check_number` from which the partition's objects are due to be compared with a
+        listing of the bucket again."""
         self._must_audit_again = False
-        """A complete audit was requested while one was running."""
+        """Whether an audit (a comparison with listings of the bucket) of all of the partition's objects was requested
+        while another was running. It begins when that one ends."""
         self.suspect: tuple[ObjectName, int] | None = None
         """An object and a byte position at which a reader has failed, until that is investigated."""
         self.running: set[type[Inspection]] = set()
@@ -106,14 +112,15 @@ class ReplicaEvidence:
 
     @property
     def is_current(self) -> bool:
-        """Whether the replica is still here, and its tier has not ended."""
+        """Whether this broker still has the replica with this log, and tiering has not been switched off for it since
+        this object was created."""
         tier, replica = self.log.tier, self.checks.broker.replicas.by_partition.get(self.partition)
         is_here = replica is not None and replica.log is self.log and not self.log.closed
         return is_here and tier is not None and tier.generation == self.generation
 
     @property
     def tier(self) -> Tier:
-        """The tier in the committed metadata. Use it only while `is_current` is true."""
+        """The committed metadata of the partition's uploaded records. Use it only while `is_current` is true."""
         assert self.log.tier is not None
         return self.log.tier
 
@@ -129,15 +136,15 @@ class ReplicaEvidence:
 
     @property
     def _unconfirmed_from(self) -> Offset:
-        """The first local offset that is not confirmed. Offsets before the tier's start need no confirmation, because
-        retention or DeleteRecords has deleted them for all replicas."""
+        """The first local offset that has not been read back from the bucket. Offsets before the partition's log start
+        need no reading, because retention or DeleteRecords has deleted them for all replicas."""
         return max(self.confirmed, local_range(self.log)[0], self.tier.start)
 
     # Deleting local records --------------------------------------------------------------------------------------
 
     def deletable_until(self, wanted: Offset, now: Now) -> Offset:
-        """Return the offset, at most `wanted`, before which the local records may be deleted now, and queue a
-        confirmation for the rest."""
+        """Return the offset, at most `wanted`, before which the local records may be deleted now, because they were
+        read back from the bucket. Queue the reading of the rest."""
         if now.mono - self._confirmed_at > EVIDENCE_MS * MS and Confirmation not in self.running:
             self.confirmed = 0
         self.wanted = max(self.wanted, wanted)
@@ -154,8 +161,8 @@ class ReplicaEvidence:
         self._failure = ""
 
     def expire(self, now: Now, out: Out) -> None:
-        """Retry, when the timer fires, all that has waited for a confirmation: becoming the leader, copying a damaged
-        follower again, and local retention. A follower that waits to restart its log retries by itself."""
+        """Retry all that has waited for uploaded records to be read back from the bucket: becoming the leader, copying
+        a damaged follower again, and local retention. A follower that waits to restart its log retries by itself."""
         broker = self.checks.broker
         if broker.ready and self.partition in broker.replicas.by_partition and not self.log.closed:
             TIERING.of(broker).lead_if_waiting(self.partition, now, out)
@@ -171,8 +178,9 @@ class ReplicaEvidence:
     # Inspections -------------------------------------------------------------------------------------------------
 
     def visit(self, now: Now, out: Out) -> None:
-        """Do this replica's part of the periodic check: queue a recheck of known losses and an audit that is due, and
-        have local retention evaluated again."""
+        """Do this replica's share of the periodic check of tiered replicas. Queue another read of the objects that are
+        known to be lost and, if it is due, a comparison with the bucket's listing. Then have local retention evaluated
+        again."""
         self.forget_deleted(out)
         if self.losses.ranges:
             self.checks.enqueue(Recheck, self)
@@ -192,7 +200,8 @@ class ReplicaEvidence:
             out.note(FOUND, level="warning", **self.log_fields)
 
     def audit_soon(self) -> None:
-        """Audit the whole tier, without the usual pause."""
+        """Queue an audit, which compares the bucket's listing with the manifest, of all of the partition's uploaded
+        objects. The pause of `AUDIT_PAUSE_CHECKS` is skipped."""
         self._audit_from = 0
         self._audit_at_check = 0
         self._must_audit_again = Audit in self.running
@@ -215,8 +224,8 @@ class ReplicaEvidence:
         return None if suspect is None else Investigation(self, tier, *suspect)
 
     def record_loss(self, lost: LostRange, out: Out) -> None:
-        """Record and log a range that an inspection could not read, and queue the audit or the recheck that follows
-        from it."""
+        """Record and log a range of offsets that cannot be read from the bucket. The first loss queues a search for
+        others (`Audit`). A new loss whose records are still on the local disk queues their repair (`Recheck`)."""
         known = self.losses.covering(lost.first)
         if known is not None and known.is_listing and known.name != lost.name:
             self.losses.remove(known.first, known.end)  # That manifest or page was read, or is replaced.
@@ -257,7 +266,8 @@ class ReplicaEvidence:
             self.checks.enqueue(Recheck, self)
 
     def unreadable(self) -> Iterator[UnreadableRange]:
-        """The losses, and the records that stay on the disk because requests for them have kept failing."""
+        """Yield the ranges of offsets that are lost in the bucket. If there are none, yield the range that cannot be
+        deleted locally because the requests to read it back have failed for `FAILING_MS`."""
         topic_partition = (self.topic, self.partition.partition)
         local_start, local_end = local_range(self.log)
         for lost in self.losses.ranges:
@@ -273,7 +283,8 @@ class ReplicaEvidence:
 
 
 class BucketChecks:
-    """The evidence of all tiered replicas of one broker, and the queues in which they wait for their inspections."""
+    """Holds what each tiered replica of one broker has verified about its uploaded records, and the queues in which the
+    replicas wait to check their objects in the bucket."""
 
     def __init__(self, broker: TieringServices, calls: StoreCalls) -> None:
         self.broker = broker
@@ -288,7 +299,8 @@ class BucketChecks:
         self._running = dict.fromkeys(RUNNING_MAX, 0)
 
     def of(self, log: Log) -> ReplicaEvidence:
-        """The evidence for a log that has a tier."""
+        """Return the object that records which uploaded records of this tiered log were read back from the bucket. It
+        is created if it is missing or outdated."""
         partition = partition_of(log.name)
         assert partition is not None
         assert log.tier is not None
@@ -298,7 +310,8 @@ class BucketChecks:
         return evidence
 
     def begin_check(self) -> None:
-        """Count a new periodic check, renew its budget of audits, and schedule the queued inspections."""
+        """Count a new periodic check of the tiered replicas, allow `AUDITS_PER_CHECK` more listings of the bucket, and
+        schedule the queued inspections."""
         self.check_number += 1
         self._audits_left = AUDITS_PER_CHECK
         self.broker.timers.set(self, 0)

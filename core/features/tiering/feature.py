@@ -64,8 +64,9 @@ class TieringFeature(Feature["Tiering"], ReplicaHooks):
         return {"bucket": bucket_report(tiering, visible_name)}
 
     def before_role(self, broker: Broker, change: RoleChange, now: Now, out: Out) -> None:
-        """Align the log with its tier.  An elected replica that must first read its bucket is meanwhile a follower of
-        no leader (see `Tiering.prepare`)."""
+        """Make a replica's log consistent with its uploaded records, before the replica becomes leader or follower. If
+        an elected replica must first read records back from the bucket, it is meanwhile a follower of no leader (see
+        `Tiering.prepare`)."""
         previous, state = change.previous, change.state
         leads = state.leader == broker.config.node_id
         is_new_epoch = previous is None or previous.epoch != state.leader_epoch
@@ -98,7 +99,8 @@ class TieringFeature(Feature["Tiering"], ReplicaHooks):
 
 
 def _is_tiered(change: RoleChange) -> bool:
-    """Whether the replica belongs to a tiered topic, or still had a tier when the change began."""
+    """Whether the replica belongs to a tiered topic, or its log still had remote storage when this change of its role
+    began."""
     return change.log.config.tiered or change.previous_tier is not None
 
 

@@ -47,13 +47,16 @@ class Search(Enum):
     RUNNING = auto()
     FOUND = auto()
     RELEASED = auto()
-    """No forgotten tier reaches the leader's local start, or DeleteRecords has given its records up."""
+    """Nothing needs protection: the bucket has no forgotten uploads that reach the leader's first local offset, or
+    DeleteRecords has given their records up."""
 
 
 class ForgottenTierGuard:
-    """The `StartGuard` of a leader that was elected without a tier, after a recovery of the quorum.
+    """Keeps replicas from deleting the records before a leader's first local offset, if a recovery of the quorum may
+    have forgotten that they were uploaded. It is the leader's `StartGuard`.
 
-    The search begins only when something waits for it, so most leaders never make a request.
+    The guard searches the bucket for such uploads. The search begins only when something waits for it, so most leaders
+    never make a request.
     """
 
     __slots__ = ("_after", "_leader", "_prefix", "_search", "_start", "_tiering", "partition")
@@ -63,7 +66,8 @@ class ForgottenTierGuard:
         self._leader = leader
         self.partition = leader.partition
         self._start = leader.log.start
-        """The log start at the election.  Without a tier, only retention and DeleteRecords can advance it."""
+        """The leader's log start offset at its election. While the metadata knows of no uploaded records, only
+        retention and DeleteRecords can advance the log start."""
         self._prefix = names.tiers_of(tiering.broker.metadata.image.incarnation, leader.partition)
         self._after = self._prefix
         """The name after which the listing goes on."""
@@ -125,8 +129,8 @@ class ForgottenTierGuard:
                 led.visit(now, out)
 
     def _forgotten_folder(self, text: str) -> str | None:
-        """The folder of the object with the name `text`, if it is a manifest of a lost quorum whose records end at or
-        after the leader's local start."""
+        """Return the folder of the object named `text` if it is a manifest (a list of uploaded segments) from before
+        the quorum's recovery, whose records end at or after the leader's first local offset. Otherwise return None."""
         name = names.parse_name(text)
         if name is None or name.kind != names.MANIFEST or name.offset < self._start:
             return None

@@ -35,8 +35,11 @@ class DamagedObject(Exception):
 
 
 class ManifestEntry(NamedTuple):
-    """An entry of a manifest: a segment (level 0), or a page with entries of the next lower level. It covers the
-    offsets from `base` up to `next` (exclusive)."""
+    """An entry of a manifest, which is the root of the tree that lists a partition's uploaded segments.
+
+    The entry stands for a segment (level 0), or for a page, which is an object with entries of the next lower level. It
+    covers the offsets from `base` up to `next` (exclusive).
+    """
 
     level: int
     base: Offset
@@ -52,7 +55,8 @@ class ManifestEntry(NamedTuple):
     epoch: int
     """The leader epoch of its last record."""
     number: int
-    """The number of the decision for which the object was uploaded (see `names`)."""
+    """The `Tier.number` that the upload of this object proposed to the controller. It is in the object's name (see
+    `names`)."""
     salt: int
     """A random number that makes the name of the object unique."""
     stored: int
@@ -67,9 +71,10 @@ class ManifestEntry(NamedTuple):
 
 
 class ChunkEntry(NamedTuple):
-    """A chunk is a run of whole batches with one checksum: `size` bytes from byte `at` of a part.
+    """The location of a chunk, which is a run of whole batches with one checksum. It has `size` bytes from byte `at` of
+    a part, one of the objects that hold an uploaded segment's batches.
 
-    The first batch of a tier may begin before `base`.
+    The first batch that a partition has uploaded may begin before `base`.
     """
 
     base: Offset

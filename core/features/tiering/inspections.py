@@ -32,17 +32,20 @@ if TYPE_CHECKING:
     from odradek.core.features.tiering.evidence import ReplicaEvidence
 
 CHUNKS_AT_ONCE: Final = 3
-"""The most chunks that an inspection has in flight, and so in memory."""
+"""The most chunks (runs of uploaded batches with one checksum) that one check of the bucket downloads at a time, and so
+has in memory."""
 
 CHUNKS_PER_INSPECTION: Final = 64
 """After reading this many chunks an inspection ends, so that those of other partitions can run."""
 
 LISTED_MAX: Final = 250
-"""The most object names in one listing of an audit. They are compared in one step."""
+"""The most object names that an `Audit` requests in one listing of the bucket. It compares them all with the manifest
+without a pause."""
 
 
 class Inspection(ABC):
-    """The base class of one check of a tier's objects. It uses the tier as the metadata had it when the check began."""
+    """The base class of one check that a partition's uploaded objects are in the bucket and intact. It uses the
+    partition's metadata as of the time when the check began."""
 
     def __init__(self, evidence: ReplicaEvidence, tier: Tier, offset: Offset) -> None:
         checks = evidence.checks
@@ -59,7 +62,8 @@ class Inspection(ABC):
         """The chunks that were read with the right checksum, and that `offset` has not passed."""
         self._chunks_read = 0
         self._dependent_offsets = (tier.start, tier.end)
-        """The offsets that depend on the object which the current step needs."""
+        """The range of offsets that is recorded as lost if the object that the inspection needs next is missing or
+        damaged."""
         self._is_paused = False
         """Whether the inspection waits for a listing or for a repair, whose end calls `proceed`."""
 
@@ -99,7 +103,9 @@ class Inspection(ABC):
         return False
 
     def _failed(self, download: ChunkDownload, now: Now, out: Out) -> bool:
-        """Record the loss, unless the store is failing or the janitor has rightly removed the object meanwhile."""
+        """Handle a failed download by recording its offsets as lost, and return whether the inspection continues.
+        Nothing is recorded if the store itself is failing, or if the object was rightly deleted as garbage
+        meanwhile."""
         current, name = self.evidence.log.tier, download.key[0]
         assert current is not None
         if not download.broken:
@@ -167,8 +173,8 @@ class Confirmation(Inspection):
 
 
 class Recheck(Inspection):
-    """Reads the known losses again, each up to its first object that is still bad.  If the replica has the records of
-    that object on its disk, it uploads them again."""
+    """An inspection that reads the ranges that are known to be lost in the bucket again, each up to its first object
+    that is still bad. If the replica has the records of that object on its disk, it uploads them again."""
 
     _repaired = ""
     """The name of the object that was repaired last.  It is not repaired twice in a row."""
@@ -239,7 +245,8 @@ class Audit(Inspection):
         self._sizes: dict[str, int] | None = None
         """The listed objects; None before the listing has arrived."""
         self._segment_bytes: dict[tuple[Offset, int], int] = {}
-        """The bytes of all listed parts of each segment, by its base offset and its salt."""
+        """The total size of the listed objects that hold each segment's batches. The key is the segment's base offset
+        and the random number (salt) in its objects' names."""
         self._listed_until = tier.end
         """The listing has all objects of the segments that begin before this offset."""
 

@@ -38,7 +38,8 @@ UNKNOWN: Final = "a folder of the bucket is kept: it may hold a tier that only t
 
 
 class Horizon(NamedTuple):
-    """A snapshot of all tiers, as the metadata log gave them before the offset `applied`."""
+    """The metadata of all partitions' uploaded records, as the metadata log gave it before the offset `applied`. The
+    janitor deletes no object that this or any later metadata names."""
 
     applied: Offset
     tiers: Mapping[TopicPartition, Tier]
@@ -55,7 +56,8 @@ class NameRange(NamedTuple):
 class Janitor:
     """The garbage collector of the bucket. Each node has a janitor, but a cluster uses only one at a time.
 
-    It lists the names where a tier has changed, and once in `tier_scan_ms` all names.
+    It lists the ranges of object names in which a partition's metadata has changed, and once in `tier_scan_ms` all
+    names.
     """
 
     __slots__ = (
@@ -67,9 +69,11 @@ class Janitor:
         self._tiering = tiering
         self._applied: Offset = 0
         self._tiers: dict[str, Tier] = {}
-        """The tiers of the horizon, by their folders."""
+        """The metadata of each partition's uploaded records as of the oldest snapshot that is still needed (the
+        `Horizon`), by the partition's folder in the bucket."""
         self._next: Horizon | None = None
-        """The horizon to use when the current ranges have been processed."""
+        """The next snapshot of the metadata by which to find garbage. It is used when the queued ranges of object names
+        have been processed."""
         self._ranges: deque[NameRange] = deque()
         self._listed: deque[str] = deque()
         self._removed: dict[str, list[Offset]] = {}
@@ -81,7 +85,8 @@ class Janitor:
         self.errors = 0
 
     def release(self, horizon: Horizon, now: Now, out: Out) -> None:
-        """Give the janitor a new horizon. The caller guarantees that nothing needs older metadata any more."""
+        """Let the janitor delete the objects that neither the metadata in `horizon` nor any later metadata names. The
+        caller guarantees that nothing needs older metadata any more."""
         self._next = horizon
         self.proceed(now, out)
 
@@ -149,7 +154,8 @@ class Janitor:
     arrived = proceed
 
     def is_garbage(self, name: ObjectName) -> bool:
-        """Whether neither the horizon nor any later metadata names this object.  Raises `Awaited`."""
+        """Whether this object may be deleted: neither the janitor's snapshot of the metadata nor any later metadata
+        names it. Raises `Awaited` if a download is needed to tell."""
         if self._tiering.broker.metadata.applied // OFFSET_JUMP > self._applied // OFFSET_JUMP:
             return False  # The horizon is of a lost quorum, whose numbers are used again.
         tier = self._tiers.get(name.folder)
@@ -183,8 +189,9 @@ class Janitor:
         self.proceed(now, out)
 
     def _spare_unknown(self, scanned: NameRange, out: Out) -> None:
-        """Keep the listed objects of unknown tiers from before a recovery of the quorum. Such a tier is removed only if
-        this janitor has seen it end."""
+        """Exempt from deletion the listed objects of folders that the metadata does not know, and that date from before
+        a recovery of the quorum. The recovery may have forgotten them, so such a folder is removed only if this janitor
+        has seen the metadata drop it."""
         unknown = {
             name.folder: None
             for name in map(names.parse_name, self._listed)
@@ -208,7 +215,8 @@ class Janitor:
         self.proceed(now, out)
 
     def _give_up(self, now: Now) -> None:
-        """Abandon this pass because the store fails. The next horizon begins a full scan."""
+        """Abandon this garbage collection because the store fails. The next call of `release` begins a scan of all
+        object names."""
         self.errors += 1
         self._scan_at, self._next = now.mono, None
         self._listed.clear()

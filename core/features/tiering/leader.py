@@ -42,17 +42,19 @@ class LedTier:
         self.partition = leader.partition
         self.traffic = tiering.traffic_of(leader.log)
         self.start: Offset = 0
-        """The log start offset that this leader wants the tier to have."""
+        """The log start offset that this leader wants for the partition, and proposes to the controller."""
         self.upload: TierUpload | None = None
         self.proposed: Tier | None = None
-        """The tier that resulted from an upload. It is kept until the metadata has a tier with the same number."""
+        """The metadata of the uploaded records as the last upload left them, to be proposed to the controller. It is
+        kept until the committed metadata has reached the same `Tier.number`."""
         self._waits_since: Instant | None = None
         """The time since which records have been waiting to be uploaded, or None."""
         self._first: tuple[int, ManifestEntry] | None = None
-        """The tier's generation, and the first segment that retention has kept in it. While that segment stays,
-        retention needs to download no object."""
+        """The oldest uploaded segment that retention has kept, with the `Tier.generation` that it belongs to. While
+        that segment stays, retention needs to download no object."""
         self._sized: Offset = 0
-        """A log start offset for which the size of the tier is known to be correct."""
+        """A log start offset for which the metadata is known to have the right size and number of uploaded segments.
+        They are computed again when the log start passes it."""
         self._adoption: Adoption | None = None
         tier = self.log.tier
         if tier is not None and leader.epoch - tier.epoch >= EPOCH_JUMP:  # The quorum was recovered since that upload.
@@ -83,7 +85,8 @@ class LedTier:
 
     @property
     def proposal(self) -> Tier | None:
-        """The tier that this leader wants and the quorum has not decided yet; None if there is nothing to propose."""
+        """The new metadata of the partition's uploaded records that this leader wants, and that the controller has not
+        committed yet; None if there is nothing to propose."""
         log, tier = self.log, self.log.tier
         if not self.is_current:
             return None
@@ -102,7 +105,8 @@ class LedTier:
         return tier._replace(start=start) if start > tier.start else None
 
     def visit(self, now: Now, out: Out) -> None:
-        """Propose a change of the tier, or queue for an upload, if either is due."""
+        """Do what is due for this partition: propose a finished upload or a new log start offset to the controller, or
+        queue for an upload."""
         tier = self.log.tier
         if not self.is_current:
             return
@@ -130,8 +134,8 @@ class LedTier:
     arrived = expire = visit
 
     def _adopt(self, adoption: Adoption, now: Now, out: Out) -> bool:
-        """Continue the search for forgotten uploads. Returns whether it has ended with nothing to adopt, so that
-        uploads and retention may go on."""
+        """Continue the search of the bucket for uploads that the metadata lost in a recovery of the quorum. Returns
+        whether the search has ended without finding any, so that uploads and retention may go on."""
         tier = self.log.tier
         if tier is None or tier[:2] != adoption.tier[:2]:
             self._adoption = None

@@ -1,4 +1,4 @@
-"""The offsets of one tier that this broker cannot read from its bucket."""
+"""This module keeps track of the uploaded offsets of one partition that this broker cannot read from its bucket."""
 
 from typing import Final, NamedTuple
 
@@ -18,7 +18,8 @@ class LostRange(NamedTuple):
     name: str
     """The object that is needed for the offset `first`."""
     is_listing: bool
-    """Whether the lost object is a manifest or a page. The segments that it lists may then all be intact."""
+    """Whether the lost object only lists segments (a manifest or one of its pages). The segments themselves may then
+    all be intact."""
 
 
 class Losses:

@@ -13,7 +13,8 @@ from odradek.core.features.tiering.formats import ManifestEntry, encode_manifest
 
 Entries = Sequence[ManifestEntry]
 OpenPage = Callable[[ManifestEntry], Entries]
-"""A function that returns the entries of a page. It may raise if the page is not downloaded yet."""
+"""A function that returns the entries of a page, which is an inner node of the tree of uploaded segments. It may raise
+if the page is not downloaded yet."""
 
 
 def grown(

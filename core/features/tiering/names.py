@@ -24,7 +24,7 @@ _NAME: Final = re.compile(r"([0-9]{20})-([0-9]{1,19})-([0-9a-f]{16})\.(manifest|
 
 
 class ObjectName(NamedTuple):
-    """The parsed name of an object of a tier."""
+    """The parsed name of an object in the bucket that holds or lists uploaded records of a partition."""
 
     folder: str
     """The prefix of all objects of the tier. It ends with a slash."""
@@ -40,7 +40,8 @@ class ObjectName(NamedTuple):
 
     @property
     def generation(self) -> int:
-        """The generation of the tier to which the object belongs."""
+        """The `Tier.generation` in the object's name. A partition gets a new generation when tiering is switched off
+        and on again."""
         return int(self.folder[:-1].rpartition("-")[2])
 
     @property
@@ -56,17 +57,20 @@ class ObjectName(NamedTuple):
 
 
 def logs_of(incarnation: bytes) -> str:
-    """The prefix of all tiers of a cluster."""
+    """Return the name prefix of the uploaded records of all partitions of a cluster. `incarnation` is the random id
+    with which all of the cluster's object names begin."""
     return f"{incarnation.hex()}/logs/"
 
 
 def tiers_of(incarnation: bytes, partition: TopicPartition) -> str:
-    """The prefix of all tiers of one partition."""
+    """Return the name prefix of all uploaded objects of one partition, in all its generations. A new generation begins
+    when tiering is switched off and on again."""
     return f"{logs_of(incarnation)}{partition.topic_id.hex()}-{partition.partition}-"
 
 
 def folder_of(incarnation: bytes, partition: TopicPartition, generation: int) -> str:
-    """The prefix of the objects of one tier."""
+    """Return the name prefix of the objects that one partition has uploaded in one generation, which lasts from when
+    tiering is switched on until it is switched off."""
     return f"{tiers_of(incarnation, partition)}{generation}/"
 
 

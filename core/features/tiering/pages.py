@@ -36,7 +36,8 @@ DECODED_FACTOR, DECODED_EXTRA = 6, 512
 
 
 class ChunkLocation(NamedTuple):
-    """The location of a chunk in the store: the name of its part, its entry, and the index of its segment."""
+    """The location in the store of a chunk, which is a run of batches with one checksum: the name of the object that
+    holds it, its entry in its segment's index, and that index."""
 
     part: str
     chunk: ChunkEntry
@@ -44,14 +45,17 @@ class ChunkLocation(NamedTuple):
 
 
 def folder_in(tier: Tier) -> str:
-    """The folder of a tier that has a manifest."""
+    """Return the folder in the bucket that holds a partition's uploaded objects. `tier` must have a manifest, which the
+    first upload gives it."""
     return tier.manifest[: tier.manifest.rfind("/") + 1]
 
 
 class TierPages:
-    """A cache of the decoded manifests, pages and indexes of tiers, which evicts the least recently used object.
+    """A cache of the decoded objects that locate uploaded records: manifests, their pages, and segment indexes. It
+    evicts the least recently used object.
 
-    A node has one cache for its readers. Each inspection has its own, which keeps only `KEPT_MIN` objects.
+    A node has one cache for its readers. Each check of the bucket (`Inspection`) has its own, which keeps only
+    `KEPT_MIN` objects.
     """
 
     __slots__ = ("_downloads", "_kept", "_most", "bytes")
@@ -89,7 +93,8 @@ class TierPages:
         self.bytes -= self._kept.pop(name, (None, 0))[1]
 
     def root(self, tier: Tier) -> Entries:
-        """The entries of the manifest."""
+        """Return the entries of the manifest, which is the root of the tree that lists a partition's uploaded segments.
+        Raises `Awaited` until it is downloaded."""
         if tier.manifest and tier.manifest not in self._kept and names.parse_name(tier.manifest) is None:
             raise self._unusable(tier, "the tier does not name a manifest")
         return self._get(tier.manifest, tier.manifest_size, formats.decode_manifest) if tier.manifest else ()

@@ -26,7 +26,8 @@ PROPOSALS_MAX: Final = 200
 
 
 class Repetition(NamedTuple):
-    """A timer that repeats the proposals that were sent and are not decided yet."""
+    """A timer that sends AlterTiers proposals (finished uploads and new log start offsets) to the controller again, if
+    the metadata does not show a decision yet."""
 
     proposals: TierProposals
 
@@ -36,7 +37,8 @@ class Repetition(NamedTuple):
 
 
 class TierProposals:
-    """The queue of the leaders on this node that have a proposal for the controller."""
+    """The queue of this node's partition leaders that want the controller to commit a finished upload or a new log
+    start offset. It sends their proposals in AlterTiers requests."""
 
     __slots__ = ("_broker", "_in_flight", "_sent", "_waiting", "wants_incarnation")
 
@@ -47,7 +49,8 @@ class TierProposals:
         self._in_flight = False
         """Whether a request is in flight."""
         self.wants_incarnation = False
-        """Whether to send even an empty request while the metadata has no incarnation."""
+        """Whether to send even an empty AlterTiers request while the metadata has no incarnation, the random id with
+        which the cluster's object names begin. Any such request makes the controller choose that id."""
 
     def want(self, led: LedTier, now: Now) -> None:
         """Queue a leader that has a proposal, and schedule a request."""
@@ -61,7 +64,8 @@ class TierProposals:
         self.schedule(now)
 
     def schedule(self, now: Now) -> None:
-        """Schedule a request, so that it also carries the other proposals of this step."""
+        """Schedule an AlterTiers request for the node's next wake-up, so that the proposals made until then share it.
+        Does nothing while a request is in flight."""
         if not self._in_flight:
             self._broker.timers.set(self, now.mono)
 

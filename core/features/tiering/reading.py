@@ -30,8 +30,8 @@ if TYPE_CHECKING:
     from odradek.core.features.tiering.service import Tiering
 
 HOLLOW_CHUNKS_MAX: Final = 8
-"""How many chunks are searched for a batch with records. After that a reader gets an empty batch, which only advances
-its position."""
+"""The most chunks (units of download) that one read searches for a batch that has records. If it finds none, the
+consumer gets an empty batch, which only advances its position."""
 
 
 class WaitingReaders(NamedTuple):
@@ -62,7 +62,8 @@ class RemoteReader:
         return tiering.cache.get(tiering.pages.chunk_at(log.tier, offset), tiering.traffic_of(log), ahead)
 
     def _first_batch(self, log: Log, offset: Offset) -> tuple[CachedChunk, int] | None:
-        """The chunk and the index of the first batch for a reader at `offset`; None while a download is pending."""
+        """Return the downloaded chunk that holds the first batch for a reader at `offset`, and the index of that batch
+        in the chunk. Returns None while a download is pending."""
         try:
             for _ in range(HOLLOW_CHUNKS_MAX):
                 chunk = self.chunk_at(log, offset)
@@ -181,7 +182,8 @@ class RemoteReader:
         return self._tiering.checks.of(log).deletable_until(wanted, now)
 
     def want_producers(self, log: Log) -> None:
-        """Schedule the completion of the log's producers from the store, if they are partial."""
+        """If the log lacks the state of producers whose records are only in the object store, schedule the download of
+        that state."""
         self._tiering.seeder.want(log)
 
 

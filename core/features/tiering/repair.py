@@ -1,4 +1,4 @@
-"""Uploads a lost or damaged part of a segment again, from the local log.
+"""This module uploads a lost or damaged object with batches of a segment again, from the local log.
 
 Any replica may do this without a decision of the quorum: the bytes are put only if they have the checksums of the
 segment's index, so the object gets exactly the content that its name has always stood for.
@@ -76,8 +76,8 @@ class PartRepair:
             self._ended(now, out)
 
     def read_done(self, ticket: int, data: bytes, now: Now, out: Out) -> None:
-        """Add the bytes that were read to the object, or pass those of a probe to the log, and continue (see
-        `FileReader`)."""
+        """Handle a completed read of the local log, and continue (see `FileReader`). Batches are added to the object to
+        upload. Bytes that were read only to find the position of a batch go to `Log.learn`."""
         probe, self._probe = self._probe, None
         if probe is None and not self._take(data):
             self._ended(now, out)

@@ -1,13 +1,14 @@
-"""This module detects that a copy of this cluster writes to the bucket under the same incarnation.
+"""This module detects that a clone of this cluster writes to the bucket under the same name prefix (incarnation).
 
-Each broker regularly stores its offsets under a name with a stamp. The earlier processes of a node ended before the
-current one registered, so they had applied the metadata at most up to its broker epoch. An object of this node with a
-later stamp, which this process did not store, therefore comes from another history.
+Each broker regularly stores its partitions' offsets in an object whose name has a stamp: how far the broker had applied
+the metadata log. The earlier processes of a node ended before the current one registered, so they had applied the
+metadata at most up to its broker epoch. An object of this node with a later stamp, which this process did not store,
+therefore comes from another cluster.
 
-A broker that finds such an object stores a mark. The mark stops the deletions of all brokers of both clusters until an
-operator removes it, because a broker cannot know which cluster is the original.
+A broker that finds such an object stores a mark, which declares the bucket disputed. The mark stops the deletions of
+all brokers of both clusters until an operator removes it, because a broker cannot know which cluster is the original.
 
-Invariant: a cluster without a copy is never disputed, unless two of its processes run with one node id.
+Invariant: a cluster without a clone is never disputed, unless two of its processes run with one node id.
 """
 
 from collections import deque
@@ -28,7 +29,8 @@ UNDISPUTED: Final = "the folder in the bucket shows no other cluster any more: o
 
 
 class Rivals:
-    """A detector that searches the listings of the description for objects from a copy of this cluster."""
+    """Detects a clone of this cluster that writes to the same bucket, by searching the listings of the cluster's backup
+    for objects that the clone has stored."""
 
     __slots__ = ("_logged_at", "_own", "_seen", "_since", "_subject", "evidence", "has_full_listing")
 
@@ -44,8 +46,8 @@ class Rivals:
         """Whether a listing has reached its last page since this process started."""
 
     def begin(self, broker_epoch: int) -> None:
-        """Prepare for a new listing of the description. The first call also records the broker epoch of this
-        process."""
+        """Prepare for a new listing of the cluster's backup in the bucket. The first call also records the broker epoch
+        of this process."""
         self._since = broker_epoch if self._since is None else self._since
         self._seen = ""
 
@@ -55,7 +57,9 @@ class Rivals:
         self._own.append(stamp)
 
     def listed(self, mark: str, texts: Iterable[str], is_last: bool, now: Now, out: Out) -> None:
-        """Check the names in one page of the listing, and log when a dispute begins, lasts or ends."""
+        """Search one page of the listing of the cluster's backup for signs of a clone of this cluster, and log when
+        they appear, persist or disappear. `mark` is the name of the object that a broker stores when it has found a
+        clone."""
         self._seen = self._seen or next((text for text in texts if text == mark or self._is_foreign(text)), "")
         self.has_full_listing |= is_last
         if self._seen or is_last:

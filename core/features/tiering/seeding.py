@@ -26,13 +26,14 @@ PRODUCER_WORK = 8
 
 
 class Unseeded(NamedTuple):
-    """A pending attempt to complete the producers of one log. It serves as a timer and as an `ObjectWaiter`."""
+    """A pending attempt to give one log the state of the producers whose records are only in the object store. It
+    serves as a timer and as an `ObjectWaiter`."""
 
     seeder: Seeder
     log: Log
 
     def expire(self, now: Now, out: Out) -> None:
-        """Try to complete the producers."""
+        """Try to add the uploaded producer snapshot to the log's producer state."""
         self.seeder.seed(self.log, now, out)
 
     def arrived(self, now: Now, out: Out) -> None:
@@ -41,7 +42,8 @@ class Unseeded(NamedTuple):
 
 
 class Seeder:
-    """The part of a node that adds the producers of uploaded records to the logs that lack them."""
+    """Adds the state of producers whose records are only in the object store to the logs that lack it, so that their
+    retries are recognised."""
 
     __slots__ = ("_tiering",)
 
@@ -54,8 +56,8 @@ class Seeder:
             self._tiering.broker.timers.set(Unseeded(self, log), 0)
 
     def seed(self, log: Log, now: Now, out: Out) -> None:
-        """Merge the producer snapshot of the tier into the log's producer state. After a failure, the caller must call
-        it again."""
+        """Merge the producer snapshot that was uploaded with the log's last remote segment into the log's producer
+        state. After a failure, the caller must call this again."""
         broker, tier = self._tiering.broker, log.tier
         replica = broker.replicas.by_log.get(log.name)
         if replica is None or replica.log is not log or log in broker.scheduler.lanes or not self._is_open(log):

@@ -75,9 +75,11 @@ class Tiering:
         self.led: dict[TopicPartition, LedTier] = {}
         """The state of uploads and retention for each tiered partition that this broker leads."""
         self.stranded: dict[LedTier | ForgottenTierGuard, None] = {}
-        """The partitions whose records in the bucket do not join their log (`is_stranded`)."""
+        """The partitions that have undeleted records in the bucket which a gap separates from their local log
+        (`is_stranded`)."""
         self.waiting_to_lead: dict[TopicPartition, Retry] = {}
-        """The partitions for which this broker is elected, and for which `prepare` has returned False."""
+        """The partitions for which this broker is elected, but must first read records back from the bucket (see
+        `prepare`). Each has the callback that tries again to make it the leader."""
         self.traffic: dict[TopicId, TierTraffic] = {}
         self.uploads = 0
         """The number of uploads in progress."""
@@ -102,10 +104,10 @@ class Tiering:
     # The metadata ------------------------------------------------------------------------------------------------
 
     def prepare(self, partition: TopicPartition, log: Log, leads: bool, retry: Retry, now: Now, out: Out) -> bool:
-        """Align a replica's log with its tier before the replica gets a new role.
+        """Make a replica's log consistent with the partition's uploaded records, before the replica gets a new role.
 
-        A new follower begins at the tiered end. So does a leader whose log does not continue the tier: otherwise it
-        would acknowledge new records at offsets that are uploaded.
+        A follower with an empty log begins where the uploaded records end. So does a leader whose log does not reach
+        that offset with the same leader epoch: otherwise it would acknowledge new records at offsets that are uploaded.
 
         Returns False if the replica must not lead yet, because it would discard records that it has not read from its
         bucket. `retry` is then called whenever that may have changed.
@@ -129,14 +131,16 @@ class Tiering:
         return True
 
     def guard_start(self, leader: Leader) -> None:
-        """Give a new leader of a recovered quorum a guard, if its log start may be the local start of a lost tier."""
+        """Give a new leader a `ForgottenTierGuard`, if a recovery of the quorum may have forgotten that the records
+        before its log start were uploaded. The guard keeps followers from deleting their copies."""
         log = leader.log
         may_have_been_tiered = log.config.compaction is None and not log.config.system and log.mirrored is None
         if may_have_been_tiered and log.tier is None and log.start and self.broker.metadata.image.incarnation:
             leader.start_guard = ForgottenTierGuard(self, leader)
 
     def lead_if_waiting(self, partition: TopicPartition, now: Now, out: Out) -> None:
-        """Try again to make a waiting replica the leader, because its evidence or its tier has changed."""
+        """Try again to make an elected replica the leader, if it waits to read its records back from the bucket. That
+        reading, or the metadata of the uploaded records, may have advanced."""
         if partition in self.waiting_to_lead:
             self.waiting_to_lead[partition](now, out)
 
@@ -308,8 +312,8 @@ class Tiering:
         self.broker.timers.set(self, now.mono + self.broker.config.remote_log_manager_task_interval_ms * MS)
 
     def _release(self, now: Now, out: Out) -> None:
-        """Give the janitor the tiers of the previous check as its horizon, if this is the live broker with the lowest
-        id. Readers have newer tiers by now."""
+        """Let the janitor delete the objects that the metadata had stopped naming by the previous periodic check.
+        Readers have newer metadata by now. Only the live broker with the lowest id does this."""
         broker, horizon = self.broker, self._horizon
         image, self._horizon = broker.metadata.image, None
         if broker.config.remote_storage_url and image.live_brokers()[:1] == [broker.config.node_id]:
@@ -319,7 +323,8 @@ class Tiering:
 
 
 def _log_deletion(leader: Leader, before: Tier, out: Out) -> None:
-    """Log the uploaded offsets that a change of the tier has given up."""
+    """Log the range of uploaded offsets that the partition has given up since its metadata was `before`, because its
+    log start moved or tiering ended."""
     tier = leader.log.tier
     kept_from = min(before.end, leader.log.start if tier is None else tier.start)
     if kept_from > before.start:

@@ -24,7 +24,7 @@ Continuation = Callable[[Completion, Now, Out], None]
 
 
 class ObjectTicket(NamedTuple):
-    """The token of an effect on objects."""
+    """Identifies one request to the object store. It comes back with the request's completion."""
 
     ticket: int
 

@@ -37,7 +37,8 @@ if TYPE_CHECKING:
 
 SEGMENTS_MAX: Final = 32
 BYTES_ENOUGH: Final = 256 << 20
-"""An upload ends at this size or at `SEGMENTS_MAX`, since nothing leaves the disk before its manifest is decided."""
+"""An upload takes no further segment after this many bytes, or after `SEGMENTS_MAX` segments. It must end in time
+because local retention can delete nothing of it before the controller has committed its result."""
 RETRY_MS_FIRST: Final = 200
 RETRY_MS_MAX: Final = 10_000
 BATCH_WORK, PRODUCER_WORK, READ_BYTES_PER_WORK = 2, 5, 1000
@@ -140,10 +141,10 @@ class TierUpload:
     def __init__(self, led: LedTier, tier: Tier) -> None:
         self.led = led
         self.tier = tier
-        """The decided tier on which this upload builds."""
+        """The committed metadata of the partition's uploaded records, which this upload extends."""
         self.new = tier._replace(number=tier.number + 1, manifest="")
-        """The tier that will be proposed to the controller. Its `manifest` is set once nothing remains to be
-        uploaded."""
+        """The metadata of the partition's uploaded records after this upload, which will be proposed to the controller.
+        Its `manifest` is set once nothing remains to be uploaded."""
         self.uploaded = 0
         """The number of segments that this upload has added."""
         self.partial: Sliced[Any] | None = None
@@ -162,13 +163,13 @@ class TierUpload:
 
     @property
     def is_current(self) -> bool:
-        """Whether the upload is still useful: it is not over, this node still leads, and the tier on which it builds is
-        still the decided one."""
+        """Whether the upload is still useful: it is not over, this node still leads, and the committed metadata of the
+        uploaded records is still the one that the upload extends."""
         tier = self.led.log.tier
         return not self._over and self.led.is_current and tier is not None and tier[:2] == self.tier[:2]
 
     def schedule(self, now: Now, out: Out) -> None:
-        """Run this task, now or in the next turn."""
+        """Have the scheduler continue this upload: at once, or after other clients were served."""
         turns = self.led.tiering.broker.scheduler
         if self not in turns.lanes:
             turns.run(self, self, now, out)

@@ -53,7 +53,8 @@ FINAL: Final[dict[int, tuple[ErrorCode, str]]] = {
 
 
 class Admission:
-    """The verification of one request that writes in a transaction."""
+    """The check with the transaction coordinator that the partitions of one transactional write request are in its
+    transaction (KIP-890)."""
 
     __slots__ = ("adds", "broker", "call", "codes", "epoch", "pending", "producer_id", "queued", "then", "txn_id")
 
@@ -102,7 +103,8 @@ class Admission:
         self.settle({partition: body.code_of(partition) for partition in self.pending}, out)
 
     def settle(self, codes: dict[TxnPartition, int], out: Out) -> None:
-        """Take the coordinator's results. A partition that is missing from them gets a retriable error."""
+        """Record the error code that the transaction coordinator has returned for each partition. A partition that is
+        missing from `codes` gets a retriable error."""
         for partition, leader in self.pending.items():
             self.codes[leader] = self.codes[leader] or codes.get(partition, ErrorCode.COORDINATOR_NOT_AVAILABLE)
         self.pending.clear()
@@ -111,7 +113,8 @@ class Admission:
 
 
 class Admissions:
-    """The admissions in progress on one node. They are bounded by the limits on requests in flight."""
+    """The transactional writes on one node that wait for their coordinators to verify their partitions (KIP-890). The
+    limits on requests in flight bound their number."""
 
     __slots__ = ("_batcher", "_broker", "_by_conn", "_by_producer", "_settled", "rejected_sequences")
 
@@ -121,11 +124,15 @@ class Admissions:
         self._by_conn: dict[ConnId, deque[Admission]] = {}
         """The waiting admissions of each connection, in the order of their requests."""
         self._by_producer: dict[int, dict[Admission, None]] = {}
-        """The admissions that a marker would invalidate, by producer id."""
+        """The verifications of transactional writes, by producer id, whose results become invalid if a transaction
+        marker of that producer is appended."""
         self._settled: dict[ConnId, None] = {}
-        """The connections on which an admission has got its result, and that are to be served next."""
+        """The connections whose waiting requests are to be served next, because a coordinator has responded to the
+        verification of one of their transactional writes."""
         self.rejected_sequences: OrderedDict[tuple[str, int, int], int] = OrderedDict()
-        """The sequence number of each producer's first batch that was not admitted, by log, producer id and epoch."""
+        """The sequence number with which a producer must begin after the verification of its first batch has failed, by
+        log name, producer id and epoch. Without it, the log would accept a later batch from a producer that it does not
+        know."""
 
     def begin(self, admission: Admission, leaders: list[Leader], now: Now, out: Out) -> None:
         """Verify the partitions in which the transaction is not open yet, and then serve the request."""
@@ -145,7 +152,8 @@ class Admissions:
             self._serve(admission, now, out)
 
     def watch(self, admission: Admission) -> None:
-        """From now on, let a marker of the same producer invalidate the results of this admission."""
+        """From now on, let a transaction marker of the same producer invalidate the coordinator's results for this
+        write, because they may be about the transaction that the marker ends."""
         self._by_producer.setdefault(admission.producer_id, {})[admission] = None
 
     def unwatch(self, admission: Admission) -> None:
@@ -188,7 +196,8 @@ class Admissions:
                 )
 
     def settled(self, conn: ConnId, out: Out) -> None:
-        """Schedule the queue of a connection to be served, because one of its admissions has its result."""
+        """Schedule the waiting requests of a connection to be served, because the coordinator has responded to the
+        verification of one of its transactional writes."""
         if not self._settled:
             out.emit(Soon(self._serve_settled))
         self._settled[conn] = None

@@ -1,4 +1,5 @@
-"""The declarations of the APIs of transactions.  Produce and InitProducerId belong to the kernel."""
+"""This module declares the APIs of transactions. Produce and InitProducerId are declared in `core/requests`, because
+producers without transactions use them too."""
 
 # ruff: noqa: PLC0415 - a handler is imported with its first request
 
@@ -48,9 +49,12 @@ _BY_BROKERS: Final = Exempt(
 _MARKERS: Final = Exempt("brokers send it to one another", only_brokers=True)
 
 _LEVEL: Final = Level(level.TRANSACTIONS, "A transactional producer", ErrorCode.COORDINATOR_NOT_AVAILABLE)
-"""The feature level that the APIs of transactions need, with a retriable error: the sender may have learned of the
-level before this node. A producer of a cluster that lacks the level never gets this far, because FindCoordinator and
-InitProducerId reject it for good."""
+"""The level of the feature `odradek.version` that the APIs of transactions need. Below it they fail with a retriable
+error, because the sender may have learned of an upgrade before this node.
+
+A producer of a cluster that lacks the level never gets this far, because FindCoordinator and InitProducerId reject it
+for good.
+"""
 
 
 def _add_partitions_to_txn() -> Handler:

@@ -39,9 +39,11 @@ class BatchOwner(Protocol[T]):
 
 
 class Batcher(Generic[T]):
-    """A queue of items for each broker, sent over one lane of the links between brokers.
+    """Queues items, such as transaction markers, for each broker, and sends many of them in one request over a
+    connection of its own.
 
-    The queues need no bound of their own: each item belongs to a call or a transaction, and those are bounded.
+    The queues need no bound of their own: each item belongs to a client's request or a transaction, and those are
+    bounded.
     """
 
     __slots__ = ("_broker", "_in_flight", "_lane", "_owner", "_queues")
@@ -68,7 +70,8 @@ class Batcher(Generic[T]):
                 Neighbour(self._broker, node, self._lane).send_request(request, REQUEST_TIMEOUT_MS, sent, now, out)
 
     def ended(self, sent: SentBatch[T], response: Any | None, now: Now, out: Out) -> None:
-        """Complete a request. If it failed, the items queued behind it fail too: their broker may have changed."""
+        """Complete a request; `response` is None if it failed. The items queued for the same broker then fail too,
+        because another broker may be responsible for them by now."""
         self._in_flight[sent.node] -= 1
         behind = self._queues.pop(sent.node, []) if response is None else []
         self._owner.ended(sent.items + behind, response, now, out)

@@ -39,7 +39,8 @@ class TransactionsFeature(Feature["Transactions"]):
     name = "transactions"
     apis = APIS
     delegated = ((ApiKey.PRODUCE, Lazy(_produce)), (ApiKey.INIT_PRODUCER_ID, Lazy(_init_producer_id)))
-    """The requests of these APIs that have a transactional id."""
+    """The handlers for Produce and InitProducerId requests that have a transactional id. The node passes such requests
+    to this feature, and handles the others itself."""
     coordinator_topic = TRANSACTIONS_TOPIC
 
     def load(self, broker: Broker) -> Transactions:

@@ -56,8 +56,8 @@ BUMPS_SINCE: Final = 5
 epoch."""
 
 BROKER_MARKER_WAIT_MS: Final = 100
-"""How long a broker's request waits for the markers of the last transaction. It is less than for a client, because the
-requests of other producers are behind it."""
+"""How long another broker's AddPartitionsToTxn request waits for the markers of the producer's previous transaction. A
+client's request waits longer; here the requests of other producers are queued behind it."""
 
 NO_PAIR: Final = (NO_PRODUCER, NO_EPOCH)
 
@@ -66,8 +66,8 @@ _added_topic, _added_partition = maker(AddPartitionsToTxnTopicResult), maker(Add
 
 
 class TxnCall:
-    """This is the ticket of a request that has a single result. If the shard needs a new producer id, the ticket
-    obtains one and sends the request again."""
+    """A client's request that waits for a single result from the transaction coordinator, and then responds. If the
+    coordinator needs a new producer id, this object obtains one and submits the request again."""
 
     __slots__ = ("broker", "call", "request")
 
@@ -184,7 +184,7 @@ def _add_offsets(broker: Broker, call: Call, now: Now, out: Out) -> None:
 
 
 class AddPartitionsCall:
-    """This is the ticket for one transaction of an AddPartitionsToTxn request."""
+    """One transaction of an AddPartitionsToTxn request, which waits for its result from the transaction coordinator."""
 
     __slots__ = ("call", "invalid", "part", "request")
 

@@ -30,7 +30,8 @@ _updated = Struct(">q").unpack_from
 
 
 class IdFamily:
-    """A family is a set of idle ids with similar names."""
+    """A set of idle transactional ids whose names differ only in counters or UUIDs, and so probably belong to one
+    application. When memory is short, the largest set loses its oldest ids."""
 
     __slots__ = ("bytes", "packed")
 
@@ -46,9 +47,10 @@ class IdFamily:
         return None if packed is None else _updated(packed)[0]
 
     def oldest(self, count: int) -> list[str]:
-        """Return the ids that have been idle longest.
+        """Return up to `count` transactional ids that have been idle longest.
 
-        A replay can disturb the order of `packed`, so its first entries are compared by their timestamps.
+        `packed` is in that order, except that a replay of the log can disturb it. So its first `8 * count` entries are
+        compared by their timestamps.
         """
         first = islice(self.packed.items(), 8 * count)
         return [txn_id for txn_id, _ in nsmallest(count, first, key=lambda item: _updated(item[1]))]
@@ -65,7 +67,8 @@ class TxnIds(Mapping[str, TxnEntry]):
         self.active: dict[str, TxnEntry] = {}
         """The ids that have an open or a prepared transaction."""
         self.families: dict[int, IdFamily] = {}
-        """The idle ids, by the number of their family (see `family_of`)."""
+        """The idle transactional ids, in groups of similar names. The key is the number that `family_of` derives from a
+        name."""
 
     def __getitem__(self, txn_id: str) -> TxnEntry:
         entry = self.active.get(txn_id)

@@ -30,13 +30,14 @@ if TYPE_CHECKING:
     from odradek.core.features.transactions.ports import TransactionServices
 
 LOADING: Final = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-"""The only error after which clients retry at the same broker."""
+"""The error for a ListTransactions request that should be retried. It is the only one after which clients retry at the
+same broker."""
 
 _listed_transaction = maker(ListTransactionsResponseTransactionState)
 
 MATCH_STEPS_MAX: Final = 400_000
-"""The most matching steps for the ids of one step. Only a large pattern together with very long ids needs more, and its
-request is rejected."""
+"""The most steps that the regular expression of a ListTransactions request may take to match one portion of
+transactional ids. Only a large pattern together with very long ids needs more, and its request is rejected."""
 
 
 def _compiled(text: str) -> Pattern:
@@ -75,8 +76,9 @@ class TxnListing:
         self.code = ErrorCode.NONE
 
     def read_next(self, now: Now) -> None:
-        """Read as many ids as one step may: small shards until they add up to SLICE_IDS, or one slice of a large
-        shard."""
+        """Read the next portion of transactional ids, which is small so that other requests are not delayed. It
+        consists of small partitions of `__transaction_state` that add up to SLICE_IDS ids, or of a part of a large
+        one."""
         read, self._matcher.steps = 0, MATCH_STEPS_MAX
         while not self.is_done and read < SLICE_IDS:
             read += self._read_slice(now)

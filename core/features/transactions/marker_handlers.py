@@ -48,7 +48,8 @@ class MarkersCall:
         self.broker = broker
         self.call = call
         self.awaited: dict[int, WritableTxnMarkerPartitionResult] = {}
-        """The results that are not known yet, by their number. Until they are, they hold REQUEST_TIMED_OUT."""
+        """The entries of the response whose markers are not committed yet, by a number that `count` assigns. Each holds
+        REQUEST_TIMED_OUT until its result is known."""
         self.by_broker = OF_BROKER.fullmatch(call.client_id or "") is not None
         """Whether the client id is that of a broker, as opposed to an operator's tool."""
         self.count = 0

@@ -59,7 +59,8 @@ class MarkerDelivery:
         self.lost(index, ErrorCode.NONE, out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
-        """Take the result of a partition of this node, be it an error or not (see `Waiter`)."""
+        """Record the error code, which may be NONE, of writing the marker to the partition at `index`, which this node
+        leads (see `Waiter`). The attempt ends when all its partitions have a result."""
         if code in DONE:
             del self.marking.left[self.partitions[index]]
         self.awaited -= 1
@@ -88,9 +89,10 @@ class MarkerSender:
         self.batcher = Batcher(broker, LANE, self)
 
     def on_response(self, markings: list[Marking], now: Now, out: Out) -> None:
-        """Send the markers of these transactions, and retry or finish the attempts that have ended.
+        """Send the markers of these prepared transactions, and retry or finish the attempts to send markers that have
+        ended.
 
-        This is called through `facts.Returned`.
+        Despite its name, this handles no response: it is the method that the internal message `facts.Returned` calls.
         """
         for marking in markings:
             self.send(marking, list(marking.left), RETRY_MS_FIRST, now, out)

@@ -32,11 +32,13 @@ PAUSE_MS_MAX: Final = 100
 ENDING: Final = tuple([STATE_NAMES[state] for state in PREPARED])
 
 PendingProducer = tuple["Shard", int]
-"""A group shard, and a producer that has pending offsets there."""
+"""The state of one partition of `__consumer_offsets`, and the id of a producer that has committed offsets there in a
+transaction whose marker has not arrived."""
 
 
 class MarkerWait:
-    """This is a parked call that waits until none of its transactions is ending. It polls, with pauses that double."""
+    """A read request that waits until none of its transactions is in PrepareCommit or PrepareAbort, so that their
+    markers are written. It polls their coordinators, with pauses that double."""
 
     __slots__ = ("_in_flight", "_pause_ms", "_until", "broker", "call", "pending_producers", "then", "txn_ids")
 
@@ -93,7 +95,7 @@ class MarkerWait:
         return not self.txn_ids and not self.pending_producers
 
     def _is_ending(self, txn_id: str) -> bool | None:
-        """Whether the transaction is ending, or None if this node does not serve its coordinator shard."""
+        """Whether the transaction is in PrepareCommit or PrepareAbort; None if this node is not its coordinator."""
         hosts = TRANSACTIONS.of(self.broker).shards.hosts
         topic = self.broker.topics.get(TRANSACTIONS_TOPIC)
         host = None if topic is None else hosts.get(txn_shard_of(txn_id, len(topic.leaders)))

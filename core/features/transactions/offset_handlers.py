@@ -82,7 +82,8 @@ def _admitted(broker: Broker, admission: Admission, now: Now, out: Out) -> None:
 
 
 def _as_offset_commit(broker: Broker, call: Call) -> tuple[PartitionOutcomes, OffsetCommitRequest]:
-    """Return the ticket of the call, and an OffsetCommit request with those of its partitions that exist."""
+    """Convert a TxnOffsetCommit request. Returns the object that collects the result of each partition for the
+    response, and an OffsetCommit request with those of the partitions that exist."""
     body: TxnOffsetCommitRequest = call.body
     ticket = PartitionOutcomes(broker, call)
     by_id = call.version >= TOPIC_IDS_SINCE

@@ -1,4 +1,5 @@
-"""This protocol is the view of the node for the machines of transactions (see `core/services.py`)."""
+"""This module declares the protocol that lists what the code of transactions may use of its node (see
+`core/services.py`)."""
 
 from typing import Protocol
 

@@ -55,8 +55,12 @@ def _admitted(broker: Broker, admission: Admission, now: Now, out: Out) -> None:
 
 
 class AdmittedBatches(NamedTuple):
-    """This is the `produce.TxnGuard` of an admitted request. A marker that is written between two turns of the request
-    invalidates the coordinator's response, so the admission is watched while the request is paused."""
+    """Checks each batch of a transactional Produce against the coordinator's verification of its partitions (see
+    `produce.TxnGuard`).
+
+    A long request pauses while other clients are served. A transaction marker that is written meanwhile invalidates the
+    verification, so markers are watched for during the pause.
+    """
 
     admission: Admission
 

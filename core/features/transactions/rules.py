@@ -55,7 +55,7 @@ TxnRequest = TxnInitRequest | TxnAddRequest | TxnEndRequest
 
 
 class TxnResponse(NamedTuple):
-    """The coordinator's response to any of the three requests."""
+    """The transaction coordinator's response to a `TxnInitRequest`, a `TxnAddRequest` or a `TxnEndRequest`."""
 
     code: ErrorCode = ErrorCode.NONE
     producer_id: int = NO_PRODUCER
@@ -140,7 +140,8 @@ def add(entry: TxnEntry, request: TxnAddRequest, wall: WallMs, epoch_max: int) -
 
 
 def end(entry: TxnEntry, request: TxnEndRequest, wall: WallMs, epoch_max: int) -> TxnDecision:
-    """Decide the outcome of the transaction, or repeat the response for an outcome that is decided."""
+    """Decide EndTxn: prepare the commit or the abort of the transaction. A retry of a request that was already decided
+    gets the same response again."""
     state = entry.state
     same_outcome = state is not TxnState.EMPTY and request.commit == (state in COMMITTING)
     if request.bumps and is_retry(entry, request):

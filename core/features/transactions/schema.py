@@ -65,7 +65,7 @@ class TxnEntry(NamedTuple):
 
 @record(versions=(0, 0))
 class TransactionLogKey:
-    """The key of a record, which has the kind 0."""
+    """The key of a record in `__transaction_state`. Its stored form begins with the record type 0."""
 
     transactional_id: str = string()
 

@@ -34,7 +34,8 @@ MARKER_WAIT_MS: Final = 3_000
 20 ms to 1 s, and kafkajs gives up (KAFKA-5477)."""
 
 FORGOTTEN_MAX: Final = 128
-"""The most idle ids that are evicted at once to free memory; never more than an eighth of their family."""
+"""The most idle transactional ids that are evicted at once to free memory. They come from one group of similar names
+(an `IdFamily`), which never loses more than an eighth of its ids at once."""
 
 WARN_EVERY_MS: Final = 600_000
 
@@ -94,7 +95,8 @@ class Transactions:
         out: Out,
         patience_ms: int = MARKER_WAIT_MS,
     ) -> None:
-        """Pass a request to its shard. The ticket gets one `TxnResponse`, at once or later."""
+        """Pass a request to the coordinator of `txn_id` on this node. `ticket.on_shard_response` gets one
+        `TxnResponse`, at once or later. The request waits at most `patience_ms` for the previous transaction to end."""
         try:
             host = self.host_of(txn_id)
         except Refused as refused:
@@ -110,7 +112,8 @@ class Transactions:
             self._evict_idle_ids(now, out)
 
     def _evict_idle_ids(self, now: Now, out: Out) -> None:
-        """Free memory by evicting the oldest idle ids of the largest family of any shard."""
+        """Free memory by evicting the oldest idle transactional ids of the largest group of similar names (`IdFamily`)
+        on this node. An application with few ids thus keeps them."""
         families: list[tuple[IdFamily, ShardHost[TxnShard]]] = [
             (family, host)
             for host in self.shards.hosts.values()

@@ -59,7 +59,8 @@ SLICE_CHARS: Final = 100_000
 """A slice of ids ends earlier when their names have this many characters."""
 
 SWEEP_PAUSE_MS: Final = 10
-"""The minimum pause between two expiry checks of an `IdFamily`, per transactional id in that family."""
+"""The minimum pause between two expiry checks of a group of idle transactional ids with similar names (an `IdFamily`),
+for each id in that group."""
 
 SMALL_PARTITIONS: Final = 32
 """Transactions with at most this many partitions may proceed even when larger ones have used up the memory for
@@ -67,7 +68,8 @@ transactions."""
 
 
 class IdSweep:
-    """A check of one family of idle ids for expiry, which is done in slices."""
+    """One check for expired ids in a group of idle transactional ids with similar names (an `IdFamily`). It is done in
+    portions, between which requests are served."""
 
     __slots__ = ("left", "wait_ms")
 
@@ -168,7 +170,8 @@ class TxnShard:
         self.sweeps: dict[int, IdSweep] = {}
         """The checks for expiry that are in progress, by the number of their family."""
         self.to_restate: list[str] = []
-        """The ids that the current checkpoint has still to write, the next one last."""
+        """The transactional ids whose state is still to be written again at the end of the log, so that older records
+        can be deleted. The next id to write is the last in the list."""
         self.paused_until: Instant = 0
         """No timer is processed before this time."""
 
@@ -245,7 +248,9 @@ class TxnShard:
     # The end of a transaction ------------------------------------------------------------------------------------
 
     def committed(self, steps: list[TxnWritten | None], now: Now, out: ShardOut) -> None:
-        """Handle committed records: send the markers of prepared transactions. None stands for the loaded log."""
+        """Handle records of `__transaction_state` that are now committed: send the markers of the transactions that
+        they prepare. An entry None means that all records replayed at the load are committed, so that requests can be
+        served."""
         prepared: list[str] = []
         for step in steps:
             if step is None:
@@ -259,9 +264,9 @@ class TxnShard:
             out.facts.append(Returned(self.context.sender, list(markings.values())))
 
     def _settle(self, step: TxnWritten) -> bool:
-        """Note that a record is committed, and return whether it is the last record of its id.
+        """Note that the record `step` is committed, and return whether it is the newest record of its transactional id.
 
-        The steps of rejected records come back too, and are ignored.
+        A record that the log has rejected is also passed here, and is ignored.
         """
         states = self.uncommitted.get(step.txn_id)
         if states is None or states[1] is not step:
@@ -445,7 +450,8 @@ class TxnShard:
                 self._write(txn_id, entry._replace(updated=now.wall), now, out)
 
     def restate(self, first: bool, budget: Budget) -> tuple[list[Record], bool]:
-        """Return the next records of a checkpoint, and whether they are the last.
+        """Return the next records that repeat the current states of the transactional ids, so that older records can be
+        deleted, and whether they are the last. `first` begins a new pass over all ids.
 
         An id that changes meanwhile has its record in the log anyway.
         """

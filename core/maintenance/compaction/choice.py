@@ -71,10 +71,10 @@ def lateness(segment: Segment, config: CompactionConfig, now: WallMs) -> int:
 
 
 def purge_end(replica: Leader | Follower) -> Offset:
-    """The offset before which tombstones and markers may expire.
+    """Return the offset before which compaction may remove expired tombstones and transaction markers.
 
     A follower that is copying this log relies on getting every tombstone and marker that the log has now, so the offset
-    does not pass such a follower.
+    does not pass the position of such a follower.
     """
     end = replica.log.cleaned.end
     if isinstance(replica, Leader) and replica.followers is not None:

@@ -66,7 +66,8 @@ class Cleaner:
         self._broker = broker
         self._due: Instant | None = None
         self._queue: list[tuple[int, float, str]] = []
-        """Lateness, dirty ratio and name of the logs that need a pass, the next one last."""
+        """The logs that need compaction, the next one last. Each entry has the milliseconds by which the log exceeds
+        `max.compaction.lag.ms`, its dirty ratio, and its name."""
         self._revision = 0
         self._stopped = False
         """Whether `StopCleaning` was emitted for the pass in flight."""
@@ -78,9 +79,9 @@ class Cleaner:
         self.late_ms = 0
         """The most by which any log exceeded `max.compaction.lag.ms` at the last check."""
         self.last = CleaningResult()
-        """The result of the last pass that was used."""
+        """The result of the last compaction pass whose output replaced the segments of its log."""
         self.last_ms = 0
-        """The duration of the last pass that was used."""
+        """The duration of the last compaction pass whose output replaced the segments of its log."""
         self.passes = self.bytes_in = self.bytes_out = self.removed = 0
 
     @property
@@ -109,7 +110,8 @@ class Cleaner:
     # Beginning a pass --------------------------------------------------------------------------------------------
 
     def _check_logs(self, now: Now, out: Out) -> None:
-        """Look at every compacted log, in turns, and then begin a pass if none is in flight."""
+        """Measure how dirty each compacted log is, with pauses in which requests are served. Then begin a compaction
+        pass if none is running."""
         broker, scheduler = self._broker, self._broker.scheduler
         if not broker.ready or not level.reached(broker.metadata.image, level.COMPACTION):
             self._choose(now, out)
@@ -171,10 +173,12 @@ class Cleaner:
         return choice.dirt_of(replica, config, now.wall)
 
     def _is_ready(self, log: Log, segments: list[Segment], now: Now, out: Out) -> bool:
-        """Whether a pass over these segments can begin now; requests a sync of those that need one.
+        """Return whether a compaction pass over these segments can begin now, and request a sync of those that need
+        one.
 
-        Inputs are synced first, so that no bytes in the journal and no sync in flight belong to them.  The pass covers
-        the segments that are synced already, if one of them is dirty.
+        A pass takes only synced segments, so that neither the commit journal nor a sync in flight refers to a file that
+        it replaces. If only the first segments are synced, the pass can begin with them, provided that one of them is
+        dirty.
         """
         backoff = self.backoffs.get(log.name)
         if backoff is not None and now.mono < backoff.retry_at:

@@ -39,7 +39,8 @@ class CleaningPass:
         self.end = job.inputs[-1][1].next
         self.map = KeyMap(job.map_bytes, job.map_load, max(0, self.end - job.dirty), b"%d" % job.revision)
         self.copied = 0
-        """How many of the records in the key map the second walk has passed."""
+        """How many of the records in the key map have been copied or dropped so far. It is the index of the next record
+        in `KeyMap.fates`."""
         snapshot = producer_table.decode(job.producers)
         assert snapshot is not None
         self.producers = snapshot[1]
@@ -100,9 +101,10 @@ class CleaningPass:
         return self.end
 
     def _unpacked(self, header: Header, batch: memoryview) -> tuple[bytes, tuple[list[bytes | None], list[int]]] | None:
-        """The uncompressed records of a batch, with their keys and the indexes of their tombstones.
+        """Return the uncompressed records of a batch, with their keys and the indexes of their tombstones.
 
-        Returns None if they cannot be read.  A later tombstone may then apply to them, so it must not expire.
+        Returns None if the records cannot be read. Their keys are then unknown, so no later tombstone may expire in
+        this pass: it may apply to one of them.
         """
         try:
             body = self._body(header, batch)

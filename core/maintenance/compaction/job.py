@@ -25,7 +25,8 @@ class CleaningJob(NamedTuple):
     purge_end: Offset
     """Tombstones and markers may expire before this offset, which is at most `dirty`."""
     keeps_last: bool
-    """Whether the last batch is the newest committed one.  Its last record then stays, because readers wait for it."""
+    """Whether the last batch of the inputs is the newest committed batch of the log. Its last record then stays,
+    because readers wait for it in order to reach the end of the log."""
     epochs: tuple[tuple[int, Offset], ...]
     producers: bytes
     """A snapshot of the live producers."""
@@ -35,8 +36,8 @@ class CleaningJob(NamedTuple):
     """The delete horizon for batches that get one in this pass."""
     segment_bytes: int
     merge_ms: int
-    """The length of the periods into which time is divided for merging. A segment is not merged with a segment of a
-    later period."""
+    """The length of the periods into which time is divided when small segments are merged. A segment is not merged with
+    one whose largest timestamp is in a later period, because retention by time would then keep its records longer."""
     index_interval_bytes: int
     map_bytes: int
     map_load: float
@@ -49,8 +50,8 @@ class CleaningResult(NamedTuple):
     """What the worker reports after a pass."""
 
     outputs: tuple[tuple[Summary, Mark], ...] = ()
-    """The new segments, whose files and index files are durable.  They cover the same offsets as the first inputs: as
-    all inputs, unless the key map became full."""
+    """The new segments, whose files and index files are durable. They cover the offsets of all input segments or, if
+    the key map became full, only those of the first few."""
     clean_end: Offset = 0
     """The first dirty offset after this pass, at which the next pass starts to build its key map."""
     horizon: WallMs = -1

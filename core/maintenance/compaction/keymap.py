@@ -18,7 +18,8 @@ TOMBSTONE: Final = 2
 (TOMBSTONE)."""
 
 SLOT_BYTES: Final = 24
-"""Memory for each slot, as in Kafka: 16 bytes for the digest, 4 for the number of a record, and 4 for fates."""
+"""The memory for each slot of the key map, as in Kafka: 16 bytes for the key's digest, 4 for the number of its newest
+record, and 4 for `KeyMap.fates`, which says which records stay."""
 
 _FATES_PER_SLOT: Final = 4
 _SLOTS_MAX: Final = 1 << 29
@@ -35,7 +36,8 @@ class KeyMap:
         self._load = min(max(load, 0.1), 0.95)
         self._hash = blake2b(salt, digest_size=_DIGEST.size)
         self.fates = bytearray()
-        """The fate of every record, in the order in which the records were added."""
+        """One byte for each record, in the order in which they were added: `GONE` if compaction removes the record, and
+        otherwise `VALUE` or `TOMBSTONE`."""
         self.used = 0
         """The number of occupied slots, which is the number of distinct keys."""
         self._allocate(min(size // SLOT_BYTES, int(1.5 * expected / self._load), _SLOTS_MAX) + 1)

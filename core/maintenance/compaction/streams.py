@@ -85,7 +85,8 @@ class Outputs:
         self._buffer: list[bytes] = []
         self._buffered = 0
         self._gap: tuple[Offset, Offset, int, bool] | None = None
-        """The filler that is not written yet, because it may still grow: the arguments of `thin.filler`."""
+        """The arguments of `thin.filler` for the batch without records that will cover the offsets of the latest
+        removed batches. It is not written yet, because the next batch may be removed too."""
         self.finished: list[tuple[Summary, Mark]] = []
         """The summary and the end of each finished segment."""
         self._begin(job.inputs[0][1])
@@ -111,10 +112,12 @@ class Outputs:
         self._write(batch)
 
     def skip(self, header: Header, purged: bool) -> None:
-        """Cover the offsets of a removed batch with a filler.  `purged`: the batch lost an expired tombstone or marker.
+        """Leave a batch out, and cover its offsets with a filler, which is a batch without records. Consecutive removed
+        batches share a filler.
 
-        A purged filler ends with a purged batch, so that a follower which has that batch does not take the filler for a
-        deletion that it missed.
+        `purged` means that the batch lost an expired tombstone or marker, and the filler is flagged accordingly. A
+        flagged filler always ends with such a batch, so that a follower which has that batch does not take the filler
+        for a deletion that it missed.
         """
         first = header.base_offset
         if self._gap is not None:

@@ -17,7 +17,8 @@ from odradek.core.security.sasl.exchange import OTHER_USER, AuthenticatedIdentit
 UNSIGNED_S: Final = 3600
 
 KEY_WANTED: Final = "a token names an unknown key"
-"""The text of the note that makes the driver reload the signing keys of the token issuer."""
+"""The text of the log event for a token that is signed with an unknown key. On this event, the node's I/O layer reloads
+the signing keys of the token issuer."""
 
 _MESSAGE: Final = re.compile(r"n,(?:a=([^,]*+))?,(\x01(?:[A-Za-z]++=[^\x01]*+\x01){1,64})\x01")
 _TOKEN: Final = re.compile(r"\x01auth=(?i:bearer) ++([\w.~+/=-]++)\x01", re.ASCII)

@@ -29,5 +29,6 @@ class Entropy:
         return self.draw()[:24].hex()
 
     def stream(self) -> Random:
-        """Return a `Random` that is seeded with the next bytes. Use it for one draw only."""
+        """Return a `Random` that is seeded with the next unpredictable bytes. Use it to generate one value only,
+        because the outputs of a `Random` reveal its later outputs."""
         return Random(self.draw())

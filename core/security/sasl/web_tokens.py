@@ -65,7 +65,8 @@ class WebTokens:
         self._unsigned: bool = settings[UNSIGNED]
         self._audience: tuple[str, ...] | None = settings["sasl.oauthbearer.expected.audience"] or None
         self._checks_audience = bool(self._audience) or not settings[f"{UNVERIFIED}audience"]
-        """Whether the audience claim is checked. If no audience is expected, a token that names one is then refused."""
+        """Whether a token's audience claim is checked. If it is checked while the settings name no expected audience,
+        every token that has an audience is refused."""
         self._issuer: str | None = settings["sasl.oauthbearer.expected.issuer"]
         self._claim: str = settings["sasl.oauthbearer.sub.claim.name"]
         self._skew_ms: int = settings["sasl.oauthbearer.clock.skew.seconds"] * 1000

@@ -40,8 +40,9 @@ def name_issuers(context: ssl.SSLContext, trusted: list[x509.Certificate]) -> bo
 
 
 def _names(trusted: list[x509.Certificate]) -> list[bytes]:
-    """Return the issuer names to send, in DER. Clients compare them with the issuers in their chains. So a client's own
-    certificate in the trust store adds its issuer: otherwise the client would not send it."""
+    """Return, in DER, the issuer names that a TLS listener sends when it requests a client certificate: the subject of
+    each trusted certificate. For a trusted certificate that is not a CA, its issuer is added too, because a client
+    sends its certificate only if an issuer of its chain is named."""
     try:
         names = [*(cert.subject for cert in trusted), *(cert.issuer for cert in trusted if not _is_authority(cert))]
         return list(dict.fromkeys(name.public_bytes() for name in names))

@@ -46,9 +46,10 @@ def trusted_by_java(store: pkcs12.PKCS12KeyAndCertificates, data: bytes, passwor
 
 
 def _named_outside_of_the_chain(store: pkcs12.PKCS12KeyAndCertificates) -> list[x509.Certificate]:
-    """Guess the trusted certificates of a file in BER or with RC2, whose attributes cannot be read: those that have an
-    alias and are outside the key's chain. Java gives a trusted certificate an entry of its own with an alias, even if
-    it is also in a chain; a certificate of a chain has its subject as name, or no name."""
+    """Guess which certificates Java trusts in a PKCS#12 file whose attributes this module cannot read, because the file
+    is encoded in BER or encrypted with RC2. The guess is the certificates that have an alias and are not in the private
+    key's chain. This works because Java stores each trusted certificate as a separate entry with an alias, even if it
+    is also in a chain, while a chain's certificates are named by their subject or not at all."""
     others, last = list(store.additional_certs), store.cert
     while last is not None:
         issuer = last.certificate.issuer

@@ -21,14 +21,16 @@ SECOND = 1_000_000_000
 
 RATE_WINDOW = 60 * SECOND
 RATE_STEP = 5 * SECOND
-"""Minimum time between two readings that are kept for a rate."""
+"""Rates are computed from earlier readings of counters. This is the minimum time between two readings that are kept for
+that purpose."""
 
 FLAT_LABELS = {
     "clientSoftwareName": "client_software_name",
     "clientSoftwareVersion": "client_software_version",
     "networkProcessor": "network_processor",
 }
-"""The names of labels in the flat spelling. Labels that are not listed are only converted to lower case."""
+"""Maps Kafka's camel-case label names to their names in the flat spelling, the alternative naming of metrics that
+`Exposition.flat` selects. There, labels that are not listed are only converted to lower case."""
 
 ESCAPES = str.maketrans({"\\": "\\\\", '"': '\\"', "\n": "\\n"})
 
@@ -45,7 +47,8 @@ class Exposition:
         self._histories: dict[str, dict[str, History]] = {}
 
     def pieces(self, source: Any, now: Instant) -> Iterator[str | None]:
-        """Yield the text of the page, a few lines at a time, and None after each step that only reads metrics."""
+        """Yield the text of the metrics page, a few lines at a time. After a step that read metrics but produced no
+        text, it yields None, so that the caller can pause there too."""
         families = yield from survey(source, self.tables, self._spell)
         for name in tuple(families):
             family = families.pop(name)  # Freeing all readings at once would be a long step.

@@ -24,7 +24,8 @@ from odradek.io.broker.driver import Hub
 TICK_S = 1.0
 
 PERIOD_TICKS = 30
-"""The length of a period in ticks. Percentiles cover the current period and the one before it."""
+"""The length of one measuring period, in timer ticks of `TICK_S` seconds. Reported percentiles cover the current period
+and the one before it."""
 
 ALWAYS_SHOWN = ("Produce", BY_CLIENTS, BY_REPLICAS)
 """The APIs whose request times are reported even before their first request. Cruise Control drops the sample of a
@@ -32,7 +33,7 @@ broker that lacks one of them."""
 
 
 class RequestTimes:
-    """The durations of the timed requests of one API."""
+    """The measured durations of the requests of one Kafka API."""
 
     def __init__(self) -> None:
         self.queue = Durations()
@@ -41,7 +42,8 @@ class RequestTimes:
 
 
 class Meter:
-    """A `Meter` measures a hub, and is the `Source` from which all metrics are read."""
+    """A `Meter` measures the node's event loop (`Hub`). It is also the `Source`, the object from which the values of
+    all metrics are read."""
 
     def __init__(self, node: Node, hub: Hub, notes: Mapping[str, int]) -> None:
         self.node = node
@@ -49,11 +51,13 @@ class Meter:
         self.notes = notes
         """How often each log message has occurred, by its text."""
         self.rounds = Durations()
-        """The durations of the hub's rounds."""
+        """The durations of the iterations (rounds) of the event loop."""
         self.delays = Durations()
-        """How late the timer of `run` fired."""
+        """The delays with which the periodic timer in `Meter.run` fired. They show how long other work kept the thread
+        busy."""
         self.slices = Durations()
-        """The durations of the slices of scrapes."""
+        """The durations of the time slices in which the metrics page is rendered. The event loop cannot run during such
+        a slice."""
         self.requests: defaultdict[str, RequestTimes] = defaultdict(RequestTimes)
         self.requests.update({name: RequestTimes() for name in ALWAYS_SHOWN})
         self.idle_s = 0.0
@@ -64,8 +68,8 @@ class Meter:
         hub.after_frames = self._after_frames
 
     def _after_frames(self, began: Instant, frames: int) -> None:
-        """Record the queue time and the local time of the timed requests of a step. Requests that one step served
-        together share its time equally."""
+        """Record the queue time and the local time (as Kafka defines them) of the measured requests that the node has
+        just processed. If it processed several `frames` together, each gets an equal share of the time."""
         local = (monotonic_ns() - began) // max(1, frames)
         while self._started_requests:
             timed = self._started_requests.popleft()
@@ -113,8 +117,8 @@ def _histogram(name: str, help: str, field: str) -> Metric:
 
 
 def _idle(name: str, flat: str) -> Metric:
-    """Define one of Kafka's idle ratios as the hub's: the hub does the work of both network threads and request
-    handlers."""
+    """Define one of Kafka's idle-ratio metrics as the idle ratio of the event loop, which does the work of both Kafka's
+    network threads and its request handlers."""
     help = "Share of the time in which the hub is idle, from 0 to 1."
     return Metric(f"{name}_percent", help, attrgetter("idle_s"), Kind.RATE, name + flat)
 

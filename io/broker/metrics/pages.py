@@ -45,7 +45,8 @@ class Pages:
             tasks.start_soon(self.server.run, sock)
 
     async def health(self) -> Page:
-        """Respond with 200. This runs in the thread of the hub, so a response shows that the hub does not hang."""
+        """Respond to /healthz with 200. This runs in the thread of the node's event loop, so any response shows that
+        the loop does not hang."""
         return line(200, "ok")
 
     async def readiness(self) -> Page:

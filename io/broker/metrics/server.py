@@ -28,7 +28,8 @@ RESPONSE_S_MAX = 30.0
 
 
 class Page(NamedTuple):
-    """A `Page` is an HTTP response. The hub can run between two of its chunks."""
+    """A `Page` is an HTTP response. Its body is sent in chunks, so that the node's event loop, which shares the thread,
+    can run between them."""
 
     status: int
     chunks: Sequence[bytes]
@@ -36,7 +37,7 @@ class Page(NamedTuple):
 
 
 def line(status: int, text: str) -> Page:
-    """A response of one line."""
+    """Build an HTTP response with this status, whose body is one line of text."""
     return Page(status, (f"{text}\n".encode(),))
 
 
@@ -47,12 +48,12 @@ class Server:
     def __init__(
         self,
         pages: Mapping[str, Callable[[], Awaitable[Page]]],
-        tell: Callable[..., None],
+        log: Callable[..., None],
         trees: Mapping[str, Callable[[str], Awaitable[Page]]] | None = None,
     ) -> None:
         self.pages = pages
         self.trees = trees or {}
-        self.tell = tell
+        self.tell = log
         self.busy: dict[trio.CancelScope, bool] = {}
         """Maps the cancel scope of each connection, oldest first, to whether a response is in progress on it."""
 

@@ -53,7 +53,8 @@ CAUSES = (
     ("unreachable", "the host is unreachable"),
     ("redirect", "redirected: check the region"),
 )
-"""Patterns in the errors of the library, each with the message that is reported for it."""
+"""Regular expressions for the error messages of the library obstore, each with the text that is reported instead of a
+message that matches it."""
 
 SECRET_FORMS = {"s3": "a secret access key", "gs": "the JSON key of a service account", "az": "an account key"}
 
@@ -175,7 +176,8 @@ def _library_store(
 
 
 def _s3_config(bucket: str, endpoint: str, settings: Mapping[str, str]) -> dict[str, str | None]:
-    """The library's options for S3.  With a role, it fills those without a value from the environment."""
+    """Build the S3 options for the library obstore. If no keys are configured, so that an IAM role is used, obstore
+    takes the options that have no value from the environment."""
     style = settings.get(remote.ADDRESSING_STYLE)
     if style == "virtual" and endpoint:
         scheme, _, host = endpoint.partition("://")
@@ -197,7 +199,9 @@ def _s3_config(bucket: str, endpoint: str, settings: Mapping[str, str]) -> dict[
 
 
 def _encryption_from_variables(configured: Mapping[str, str]) -> dict[str, str]:
-    """The settings for which `ENCRYPTION_VARIABLES` stand in.  With a role, the library reads them itself."""
+    """Return the encryption settings that the environment variables in `ENCRYPTION_VARIABLES` provide. The result is
+    empty if an encryption setting is configured. It is also empty if no keys are configured (an IAM role is used),
+    because obstore then reads the variables itself."""
     if KEY_SECRET not in configured or any(name in configured for name in ENCRYPTION_VARIABLES.values()):
         return {}
     settings = {
@@ -211,7 +215,8 @@ def _encryption_from_variables(configured: Mapping[str, str]) -> dict[str, str]:
 
 
 def _certificates(path: str) -> str:
-    """The certificates of a PEM file.  The library would accept a file without any, and trust nothing more."""
+    """Return the text of a PEM file with CA certificates. Raises `ConfigError` if it is unreadable or has no valid
+    certificate: the library obstore would silently accept a file without one, and trust no additional CA."""
     try:
         with open(path, encoding="ascii", errors="ignore") as file:
             text = file.read(CA_BYTES_MAX)

@@ -19,7 +19,8 @@ from odradek.io.broker.files import is_temporary, parents, temporary
 from odradek.io.broker.objects.store import StoreFailure
 
 DRAFTS = ".drafts"
-"""The folder of files that are being written."""
+"""The folder for drafts: temporary files into which objects are written before they are renamed to their final
+names."""
 
 ABANDONED_S = 3600
 """A temporary file in DRAFTS that has not changed for this long is taken to be left over from a process that died."""

@@ -1,6 +1,6 @@
-"""This module spreads the uploads that may wait (`PutObject.behind`) over time, while the hub is busy.
+"""This module spreads background uploads (`PutObject.behind`) over time while the node's event loop, the hub, is busy.
 
-Invariant: at least `BYTES_PER_S` pass.  The uploads of a hub that is known to be idle do not wait.
+Invariant: uploads are never slowed below `BYTES_PER_S`, and are not delayed while the hub is known to be idle.
 """
 
 import time
@@ -11,7 +11,8 @@ BYTES_PER_S = 32 << 20
 `remote.storage.upload.yield.ms`."""
 
 BUSY = 1 / 3
-"""The hub counts as busy when it uses at least this share of a core. Reading the records for uploads counts too."""
+"""The event loop counts as busy, so that background uploads are slowed, when it uses at least this share of a core. The
+time that it spends reading records for uploads is included."""
 
 WINDOW_S_MIN, WINDOW_S_MAX = 0.1, 2.0
 """The load is measured from one put to a later one.  A longer window says nothing about now: until there is a shorter

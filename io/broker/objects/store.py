@@ -22,7 +22,8 @@ class ObjectStore(Protocol):
     """An `ObjectStore` performs the effects on objects (`core/effects.py`). Several threads may call it at once."""
 
     def put(self, name: str, pieces: Iterator[Buffer], size: int) -> None:
-        """Store an object whose `pieces` have `size` bytes in all. A `StoreFailure` that they raise is passed on."""
+        """Store an object of `size` bytes, whose content the iterator `pieces` yields. If the iterator raises
+        `StoreFailure`, this call raises it too."""
 
     def get(self, name: str, at: int, size: int) -> Buffer:
         """Read up to `size` bytes from position `at`. The result is empty if the object ends before `at`."""

@@ -24,20 +24,22 @@ from odradek.io.broker.objects.store import ObjectStore, StoreFailure
 PUTTERS = 8
 """The number of threads for puts."""
 OTHERS = 16
-"""The number of threads for all other effects. They are separate, so that uploads never delay a read."""
+"""The number of threads for all object store operations other than puts. Puts have their own threads, so that uploads
+never delay a read."""
 
 PIECE_BYTES = 1 << 20
 READ_BACK_BYTES = 16 << 20
-"""A stored object is read back in ranges of this size."""
+"""After an upload, the object is read back to verify it. This is the size of each read."""
 LINGER_S = 30.0
 """An idle thread ends after this time."""
 
 GRACE = 1.25
-"""The factor on the timeout after which a transfer is failed here. The store's own timeout should come first."""
+"""`Transfers` fails a transfer that has made no progress for the configured timeout times this factor. It is above 1 so
+that the object store's own timeout normally fires first."""
 
 
 class Transfer:
-    """A `Transfer` is an effect on an object that is in flight."""
+    """A `Transfer` is one operation on the object store, such as a put or a get, that is queued or running."""
 
     __slots__ = ("effect", "moved_at", "sent_crc", "spoiled")
 
@@ -85,8 +87,9 @@ class Transfers:
     # In the hub --------------------------------------------------------------------------------------------------
 
     def join(self, acts: dict[type, Callable[[Any], None]]) -> None:
-        """Add the effects on objects to a driver's table of handlers, and wrap the handlers that truncate, remove or
-        replace files, so that a put that reads such a file fails."""
+        """Add the handlers for object store effects to `acts`, the driver's table of handlers by effect type. Also wrap
+        its handlers that truncate, remove or replace local files, so that an upload fails if the file that it reads is
+        changed."""
         acts.update(dict.fromkeys((ef.PutObject, ef.GetObject, ef.DeleteObject, ef.ListObjects), self.begin))
         for kind in (ef.Truncate, ef.Remove, ef.Replace):
             acts[kind] = self._watched(acts[kind])

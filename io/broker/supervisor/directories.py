@@ -17,7 +17,8 @@ from odradek.io.broker.supervisor.layout import NodeSettings
 
 
 def further_nodes(root: str) -> dict[int, str]:
-    """The formatted directories of nodes other than the first, by node id."""
+    """Return the formatted data directories of the other nodes on this host, by node id. They are inside `root`, the
+    data directory of the first node."""
     home = os.path.join(root, NODES)
     names = os.listdir(home) if os.path.isdir(home) else []
     paths = {int(name): os.path.join(home, name) for name in names if name.isascii() and name.isdigit()}

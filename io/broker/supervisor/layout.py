@@ -64,8 +64,8 @@ def layout(properties: Mapping[str, str], count: int, port_step: int, free_port:
 def _own_quorum(
     config: BrokerConfig, properties: Mapping[str, str], free_port: FreePort
 ) -> tuple[BrokerConfig, dict[str, str]]:
-    """Set up the quorum of a machine that is the whole cluster. Returns the first node's configuration with a
-    controller listener, and the settings by which the other nodes find that listener."""
+    """Configure the metadata quorum for the case that all nodes of the cluster run on this host. Returns the first
+    node's configuration with a controller listener, and the settings by which the other nodes find that listener."""
     added = {}
     listeners = config.controller_listeners
     if not listeners:

@@ -31,9 +31,11 @@ class Certificates:
     """
 
     server: ssl.SSLContext
-    """The context for accepted connections; set only with `accepts`."""
+    """The TLS context for accepted connections. It is set only if the node accepts connections on this listener
+    (`accepts`)."""
     client: ssl.SSLContext
-    """The context for connections to other nodes; set only with `dials`."""
+    """The TLS context for connections to other nodes. It is set only if the node connects to them on this listener
+    (`dials`)."""
 
     def __init__(self, settings: ListenerSettings, *, accepts: bool, dials: bool, with_sasl: bool, alone: bool) -> None:
         self._settings = settings
@@ -106,7 +108,8 @@ def _names(certificate: x509.Certificate) -> set[x509.GeneralName]:
 
 
 def _check_trust(settings: ListenerSettings, server: ssl.SSLContext, client: ssl.SSLContext) -> None:
-    """Run a handshake of this node with itself: the other nodes would reject the same certificates as this node."""
+    """Check that this node trusts its own certificate, by running a TLS handshake between its `server` and `client`
+    contexts. If this node rejects the certificate, the other nodes would reject it too."""
     checks, client.check_hostname = client.check_hostname, False
     sender, receiver = Engine(client, "localhost"), Engine(server, None)
     client.check_hostname = checks

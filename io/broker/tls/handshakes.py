@@ -28,7 +28,8 @@ if TYPE_CHECKING:
 RECEIVED_BYTES_MAX = 128 * 1024
 HANDSHAKE_RECORD = 0x16
 FAIR_MS = 1000
-"""A handshake has at least this long before it can be ended in favour of a newer one."""
+"""When a listener has its maximum of TLS handshakes in progress, a new client displaces the oldest handshake, but only
+if that one has run for at least this long."""
 
 CLOSED = "the other side closed the connection: it may not speak TLS, or refuse this side's certificate"
 
@@ -42,7 +43,8 @@ class Greeted(NamedTuple):
 
 
 Ended = Callable[[Greeted | None, Instant], None]
-"""The callback that takes the socket back at the end of a handshake. After a failure its first argument is None."""
+"""The callback that is called at the end of a TLS handshake, and takes over the socket again. Its first argument is the
+handshake's result, or None after a failure."""
 
 
 class Handshake:
@@ -78,7 +80,7 @@ class Handshakes:
         poller: Poller,
         limits: Limits,
         ring: Callable[[], None],
-        tell: Callable[..., None],
+        log: Callable[..., None],
         listeners: Mapping[str, Certificates],
     ) -> None:
         self.listeners = listeners
@@ -86,7 +88,7 @@ class Handshakes:
         self.poller = poller
         self.limits = limits
         self.ring = ring
-        self.tell = tell
+        self.tell = log
         self.by_fd: dict[int, Handshake] = {}
         """The handshakes by descriptor, the oldest first."""
         self._accepted: dict[str, dict[Handshake, None]] = {}

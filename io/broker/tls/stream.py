@@ -18,7 +18,7 @@ PIECE_BYTES = 64 * 1024
 shrink."""
 
 OVERHEAD_BYTES = 512
-"""An upper bound on the size of the TLS record headers and tags in one piece."""
+"""An upper bound on the bytes that TLS record headers and authentication tags add to `PIECE_BYTES` of plaintext."""
 
 BLOCK_BYTES = 4096
 ALERT_BYTES_MAX = 1024
@@ -133,7 +133,7 @@ class TlsStream:
         return owed
 
     def sendmsg(self, buffers: list[Buffer]) -> int:
-        """Send the first bytes of several buffers as one piece."""
+        """Encrypt and send up to `PIECE_BYTES` from the start of several buffers, like `socket.sendmsg`."""
         piece = bytearray()
         for buffer in buffers:
             if self._pending_plain_bytes or len(piece) == PIECE_BYTES:

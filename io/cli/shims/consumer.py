@@ -88,7 +88,8 @@ def formatter_of(args: argparse.Namespace, skip_errors: bool) -> Formatter:
 
 
 def order_of(args: argparse.Namespace, formatter: Formatter) -> Order:
-    """Build the `Order` for the options. It has no topics yet: `session` adds them."""
+    """Build the `Order`, which says what to read and how to print it, from the options of a console consumer. It has no
+    topics yet: `session` adds them."""
     max_records = EVERYTHING if args.max_messages < 0 else args.max_messages
     show = formatter.printer(args.formatter)
     return Order((), Moment(END), show, max_records, exit_at_end=False, partitions=(), committed=False)
@@ -98,8 +99,9 @@ def order_of(args: argparse.Namespace, formatter: Formatter) -> Order:
 def session(
     client: Client, args: argparse.Namespace, formatter: Formatter, order: Order, output: Output
 ) -> Iterator[Order]:
-    """Wait for the topics, and yield the `Order` with them, or with none if the timeout passes. At the end, print the
-    closing lines of Kafka's tool."""
+    """A context manager for one run of a console consumer. It waits until the requested topics exist, and yields
+    `order` with these topics, or with none if the timeout passes. At the end, it prints the closing lines of Kafka's
+    tool."""
     try:
         order = order._replace(topics=_topics(client, args, output))
         formatter.learn(client, order.topics)
@@ -118,9 +120,9 @@ def _offset(text: str) -> Moment:
 
 
 class TimedOutput(Output):
-    """This output also counts as full when no record has arrived for `timeout_ms`.
+    """An `Output` that also ends the reading (`is_full`) when no record has arrived for `timeout_ms`.
 
-    Like Java's consumer, it also commits the positions at which it began to read.
+    As with Java's consumer, the positions at which reading began are committed too, even if no record was read.
     """
 
     def __init__(self, order: Order, timeout_ms: int, commits: bool) -> None:

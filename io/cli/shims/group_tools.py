@@ -131,8 +131,9 @@ def delete_group_offsets(client: Client, args: argparse.Namespace, name: str) ->
 def reset(
     client: Client, args: argparse.Namespace, name: str, inputs: Container[str] | None = None, share: bool = False
 ) -> None:
-    """Implement --reset-offsets for the group `name`. The option for all topics means those with a committed offset,
-    limited to `inputs` if that is given."""
+    """Implement --reset-offsets for the group `name`. If the options name neither topics nor a file, all partitions
+    with a committed offset are reset; `inputs`, if given, limits them to those topics. `share` says that the group is a
+    share group."""
     idle = require_empty(client, name, share)
     committed = idle.offsets
     if args.from_file:

@@ -51,11 +51,11 @@ def offsets(argv: list[str]) -> None:
         by_partition = offsets_at(
             client, {topic_partition: args.time for topic_partition, leader in leaders.items() if leader >= 0}
         )
-    for place in sorted(leaders, key=str):
-        if place not in by_partition:
-            print(f"Skip getting offsets for topic-partition {place}: it has no leader", file=sys.stderr)
-        elif by_partition[place] >= 0:
-            print(f"{place.topic}:{place.partition}:{by_partition[place]}")
+    for selected in sorted(leaders, key=str):
+        if selected not in by_partition:
+            print(f"Skip getting offsets for topic-partition {selected}: it has no leader", file=sys.stderr)
+        elif by_partition[selected] >= 0:
+            print(f"{selected.topic}:{selected.partition}:{by_partition[selected]}")
 
 
 def _selection(text: str) -> tuple[str | None, Container[int]]:
@@ -92,10 +92,10 @@ def delete(argv: list[str]) -> None:
             client, {topic_partition: offset for topic_partition, offset in wanted.items() if topic_partition in known}
         )
     print("Records delete operation completed:")
-    for place in wanted:
-        result = results.get(place, ServerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, str(place)))
+    for requested in wanted:
+        result = results.get(requested, ServerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, str(requested)))
         text = f"low_watermark: {result}" if isinstance(result, int) else f"error: {cause(result)}"
-        print(f"partition: {place}\t{text}")
+        print(f"partition: {requested}\t{text}")
 
 
 def directories(argv: list[str]) -> None:

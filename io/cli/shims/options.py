@@ -36,7 +36,8 @@ EXCEPTIONS = {
     "REQUEST_TIMED_OUT": "Timeout",
     "TOPIC_ALREADY_EXISTS": "TopicExists",
 }
-"""Java's exceptions whose names do not follow from their error codes."""
+"""Maps Kafka error names to the names of Java's exceptions, without the suffix "Exception". It lists only the names
+that cannot be derived from the error's name."""
 
 PREFERRED = {
     "kafka-cluster": ("--id",),

@@ -109,12 +109,14 @@ def _change(
 def _verify(client: Client, args: argparse.Namespace, targets: Assignment) -> None:
     moving, current = reassignments(client), _current(client, [partition.topic for partition in targets])
     print("Status of partition reassignment:")
-    for place, nodes in targets.items():
-        if place in moving or current.get(place) == nodes:
-            print(f"Reassignment of partition {place} is {'still in progress' if place in moving else 'completed'}.")
+    for planned, nodes in targets.items():
+        if planned in moving or current.get(planned) == nodes:
+            print(
+                f"Reassignment of partition {planned} is {'still in progress' if planned in moving else 'completed'}."
+            )
         else:
-            replicas = f"{joined(current.get(place, ()))} rather than {joined(nodes)}"
-            print(f"There is no active reassignment of partition {place}, but replica set is {replicas}.")
+            replicas = f"{joined(current.get(planned, ()))} rather than {joined(nodes)}"
+            print(f"There is no active reassignment of partition {planned}, but replica set is {replicas}.")
     print()
     if not moving:
         _clear(client, args, targets)

@@ -22,7 +22,8 @@ class Tool(NamedTuple):
     function: str
     """The function that implements the tool, as MODULE.NAME in this package."""
     failure: str = ""
-    """The prefix of error messages, which then go to stdout. If it is empty, they go to stderr."""
+    """The prefix of the tool's error messages, if Kafka's tool prints them to stdout. If it is empty, errors go to
+    stderr, with the prefix "Error: "."""
 
 
 TOOLS = {

@@ -77,8 +77,8 @@ def _alter(client: Client, args: argparse.Namespace, topics: dict[str, Topic]) -
 
 
 def _delete(client: Client, args: argparse.Namespace, topics: dict[str, Topic]) -> None:
-    """Delete the topic with exactly the given name if there is one, otherwise all that match. Kafka's tool would also
-    delete `a-b` for `a.b`."""
+    """Delete the topic whose name equals `--topic` if there is one, and otherwise all topics that match it as a regular
+    expression. Kafka's tool always matches, so for `a.b` it would also delete `a-b`."""
     for error in delete_topics(client, [args.topic] if args.topic in topics else topics).values():
         if error is not None:
             raise error

@@ -86,8 +86,8 @@ def _producers(client: Client, args: argparse.Namespace) -> None:
 
 
 def _hanging(client: Client, args: argparse.Namespace) -> None:
-    """Print the hanging transactions. The coordinators are queried for that, so --max-transaction-timeout is not
-    needed."""
+    """Print the hanging transactions. They are found by checking with the coordinators rather than by their age, so the
+    option --max-transaction-timeout is not needed."""
     partitions = [
         TopicPartition(name, partition.number)
         for name, topic in (client.topics([args.topic]) if args.topic else all_topics(client)).items()

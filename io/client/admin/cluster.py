@@ -237,7 +237,8 @@ def raise_features(client: Client, levels: Mapping[str, int], *, dry_run: bool =
 
 
 def update_features(client: Client, levels: Mapping[str, int], how: int, *, dry_run: bool = False) -> None:
-    """Change feature levels, all or none. `how` is `UPGRADE` or one of the two downgrades. Raises `ServerError`."""
+    """Change the cluster's feature levels, either all of them or none. `how` is `UPGRADE`, `SAFE_DOWNGRADE` or
+    `UNSAFE_DOWNGRADE`. Raises `ServerError`."""
     updates = tuple(
         FeatureUpdateKey(feature=name, max_version_level=to, upgrade_type=how) for name, to in levels.items()
     )

@@ -118,7 +118,8 @@ def explain_group(client: Client, name: str) -> Explanation:
 
 
 def _from_describe_groups(link: Link, name: str) -> DescribeGroupHistoryResponse:
-    """Request the history as release 0.3 serves it.  It is empty if the broker has only described the group."""
+    """Request a group's history in the way of release 0.3: with a DescribeGroups request that has a special client id.
+    The history is empty if the broker treated this as an ordinary DescribeGroups."""
     with link.named(HISTORY_QUERY):
         groups = link.ask(DescribeGroupsRequest(groups=(name,))).groups
     if len(groups) != 1:

@@ -34,7 +34,8 @@ class Member(NamedTuple):
     client_id: str
     host: str
     assigned: tuple[TopicPartition, ...] | None
-    """The member's partitions; None when the assignment is not in the consumer protocol."""
+    """The partitions that are assigned to the member. It is None for a member of a classic group whose assignment
+    cannot be decoded as a consumer's assignment."""
     epoch: int | None = None
     """The member epoch, in consumer groups (KIP-848) and share groups."""
     target: tuple[TopicPartition, ...] | None = None

@@ -56,8 +56,9 @@ def lag_of(group: Group, committed: Mapping[TopicPartition, int], ends: Mapping[
 def offsets_in(
     positions: Mapping[TopicPartition, Position], ends: Mapping[TopicPartition, int]
 ) -> dict[TopicPartition, int]:
-    """Return the offset from which lag is counted in each partition. A share group finishes records in any order, and
-    its start offset is stored late, so its offset is the log's end minus its unfinished records."""
+    """Return the offset from which a group's lag is counted in each partition: normally its committed offset. A share
+    group finishes records in any order, and its stored start offset trails behind. So for it the result is the log end
+    offset minus the number of unfinished records."""
     return {
         at: position.offset
         if position.unfinished is None or at not in ends
@@ -94,9 +95,12 @@ def log_ends(
         TopicPartition(name, info.number): info.leader for name, topic in topics.items() for info in topic.partitions
     }
     ends = list_offsets(client, {at: LATEST for at in partitions if leaders.get(at, -1) >= 0}, committed=stable)
-    for place in partitions:
-        if leaders.get(place, 0) < 0:
-            ends[place] = ServerError(ErrorCode.LEADER_NOT_AVAILABLE, str(place))
-        elif place.topic in topics and topics[place.topic].error == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
-            ends[place] = ServerError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, f"topic {place.topic}")
+    for topic_partition in partitions:
+        if leaders.get(topic_partition, 0) < 0:
+            ends[topic_partition] = ServerError(ErrorCode.LEADER_NOT_AVAILABLE, str(topic_partition))
+        elif (
+            topic_partition.topic in topics
+            and topics[topic_partition.topic].error == ErrorCode.TOPIC_AUTHORIZATION_FAILED
+        ):
+            ends[topic_partition] = ServerError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, f"topic {topic_partition.topic}")
     return ends

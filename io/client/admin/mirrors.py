@@ -42,14 +42,14 @@ class MirroredTopic(NamedTuple):
     """A `MirroredTopic` describes a topic that is or was mirrored."""
 
     state: int
-    """One of the states in `core.wire.mirrors`."""
+    """The topic's mirroring state: NOT_MIRRORED, MIRRORING, PROMOTING or PROMOTED (see `core.wire.mirrors`)."""
     generation: int
     source_cluster_id: str
     source_topic_id: bytes
     partitions: list[MirrorStatus | None]
     """The status of each partition, if these were requested; None where no leader responded."""
     now_ms: int
-    """The time by the clock of a broker."""
+    """The time at which a broker described the topic, in milliseconds by that broker's clock."""
 
 
 def has_mirrors(client: Client) -> bool:
@@ -63,7 +63,8 @@ def has_mirrors(client: Client) -> bool:
 
 
 def alter_mirrors(client: Client, changes: Iterable[MirrorChange]) -> Results[str, MirrorChangeResult]:
-    """Attach to, reset or promote topics: one change for each."""
+    """Send an AlterMirrors request with one change for each topic, and return the result of each. A change makes the
+    caller the topic's only writer (ATTACH), resets the topic (RESET), or opens it to producers (PROMOTE)."""
     wanted = {change.name: change for change in changes}
 
     def attempt(names: list[str]) -> dict[str, MirrorChangeResult | ClientError]:
@@ -110,9 +111,9 @@ def append_mirrors(
             request = append_request(generations, {partition: appends[partition] for partition in batch})
             for topic in link.ask(request, timeout_s=WAIT_S).topics:
                 for entry in topic.partitions:
-                    place = TopicPartition(topic.name, entry.partition_index)
+                    appended_to = TopicPartition(topic.name, entry.partition_index)
                     code = 0 if entry.error_code in WITH_POSITION else entry.error_code
-                    results[place] = error_of(code, f"partition {place}", entry.error_message) or entry
+                    results[appended_to] = error_of(code, f"partition {appended_to}", entry.error_message) or entry
         return results
 
     return client.each_leader(appends, attempt)
@@ -121,8 +122,9 @@ def append_mirrors(
 def describe_mirrors(
     client: Client, names: Iterable[str] | None = None, *, partitions: bool = True
 ) -> dict[str, MirroredTopic]:
-    """The topics that are or were mirrored, among `names` or among all. With `partitions` every live broker is queried,
-    and one that does not respond is left out. Where brokers differ, the earliest state counts."""
+    """Describe the topics that are or were mirrored, among `names` or among all topics. With `partitions`, every live
+    broker is queried for the status of its partitions, and one that does not respond is left out. If brokers report
+    different states for a topic, the least advanced one is returned."""
     wanted = None if names is None else tuple(names)
     if partitions:
         responses = client.each_broker(lambda node, link: _describe_pages(link, wanted, True))
@@ -165,7 +167,8 @@ def _describe_pages(link: Link, names: tuple[str, ...] | None, partitions: bool)
 def promote_mirrors(client: Client, generations: Mapping[str, int | None]) -> Results[str, None]:
     """Promote mirrored topics, and wait until they accept records from producers.
 
-    `generations` maps each topic to the generation that it must have, or to None if any generation will do.
+    `generations` maps each topic to the generation that it must have, or to None if any will do. A topic's generation
+    rises whenever another mirror process takes it over.
     """
     changes = [
         MirrorChange(name=name, operation=PROMOTE, generation=ANY if generation is None else generation)

@@ -40,7 +40,8 @@ def releases(client: Client, cluster: Described) -> list[NodeRelease]:
 
 
 def _addresses(cluster: Described) -> Iterator[tuple[int, Address]]:
-    """Yield (node id, address). If a node occurs twice, its last address is the best one."""
+    """Yield the id and the address of each quorum member, and then of each broker. A node that is both occurs twice;
+    the later address, that of the broker, is the one to use."""
     for member in () if cluster.quorum is None else (*cluster.quorum.voters, *cluster.quorum.observers):
         if member.endpoints and (address := parse_address(without_protocol(member.endpoints[0]))):
             yield member.id, address
@@ -49,8 +50,9 @@ def _addresses(cluster: Described) -> Iterator[tuple[int, Address]]:
 
 
 def release_at(link: Link) -> str:
-    """The release of one node. Releases before 0.3.0 do not name themselves: 0.2.0 is known by its feature level, and
-    0.1.0 by supporting a single `metadata.version`."""
+    """Return the Odradek release of the node at `link`, or `OTHER` if it is not Odradek. Releases before 0.3.0 do not
+    report their version: 0.2.0 is recognized by Odradek's own feature in its ApiVersions response, and 0.1.0 by
+    supporting only `metadata.version` 25."""
     response = link.ask(ApiVersionsRequest(client_software_name=RELEASE_QUERY, client_software_version=VERSION))
     features = {feature.name: (feature.min_version, feature.max_version) for feature in response.supported_features}
     for name in features:

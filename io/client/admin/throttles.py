@@ -27,13 +27,17 @@ def throttle(client: Client, targets: Mapping[TopicPartition, Sequence[int]], ra
     senders: dict[str, list[str]] = {name: [] for name in topics}
     receivers: dict[str, list[str]] = {name: [] for name in topics}
     nodes: dict[int, None] = {}
-    for place in sorted(targets):
-        adding = moves.get(place, Move((), (), ())).adding
-        replicas = [info.replicas for info in topics[place.topic].partitions if info.number == place.partition]
+    for reassigned in sorted(targets):
+        adding = moves.get(reassigned, Move((), (), ())).adding
+        replicas = [
+            info.replicas for info in topics[reassigned.topic].partitions if info.number == reassigned.partition
+        ]
         present = [node for ids in replicas for node in ids if node not in adding]
-        senders[place.topic] += [f"{place.partition}:{node}" for node in present]
-        receivers[place.topic] += [f"{place.partition}:{node}" for node in targets[place] if node not in present]
-        nodes |= dict.fromkeys((*present, *targets[place]))
+        senders[reassigned.topic] += [f"{reassigned.partition}:{node}" for node in present]
+        receivers[reassigned.topic] += [
+            f"{reassigned.partition}:{node}" for node in targets[reassigned] if node not in present
+        ]
+        nodes |= dict.fromkeys((*present, *targets[reassigned]))
     for name in topics:
         alter_configs(client, name, {SENDERS: ",".join(senders[name]), TAKERS: ",".join(receivers[name])}, ())
     for node in nodes:

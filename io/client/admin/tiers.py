@@ -18,7 +18,8 @@ class RemotePart(NamedTuple):
 
 
 def remote_logs(client: Client) -> dict[TopicPartition, RemotePart]:
-    """The remote part of each tiered partition; empty for a broker without this API. Raises `ClientError`."""
+    """Return, for each partition with tiered storage, the range of offsets that is in the object store. The result is
+    empty if the broker does not support DescribeTiers. Raises `ClientError`."""
 
     def attempt() -> dict[TopicPartition, RemotePart]:
         link = client.any()

@@ -147,8 +147,8 @@ def grow_topic(client: Client, name: str, count: int, assignment: Sequence[Seque
 
 
 def _partition_counts(client: Client, names: Iterable[str]) -> dict[str, int]:
-    """The number of partitions of each topic; 0 if it does not exist. The count before a change shows whether an
-    uncertain attempt made that change."""
+    """Return the number of partitions of each topic; 0 if it does not exist. It is read before a change, so that after
+    a lost response a retry can tell whether the first attempt made the change."""
     return {name: len(topic.partitions) for name, topic in client.metadata(names).topics.items()}
 
 

@@ -30,7 +30,8 @@ that Kafka can store makes a backup unusable."""
 
 
 class SavedPart(NamedTuple):
-    """A file with the batches from offset `start` up to `end`."""
+    """A `SavedPart` describes one file of a partition in a backup. The file holds the record batches from offset
+    `start` up to, but not including, `end`."""
 
     start: int
     end: int
@@ -44,7 +45,8 @@ class SavedLog(NamedTuple):
     start: int
     end: int
     bytes: int = 0
-    """The size of the log's own file; if it is 0, there is no such file."""
+    """The size of the file that this backup itself wrote for the partition, without the files reused from earlier
+    backups (`parts`). If it is 0, there is no such file."""
     largest: int = 0
     """The size of the largest batch."""
     codec: int = 0
@@ -55,11 +57,13 @@ class SavedLog(NamedTuple):
     last_crc: int = 0
     """The checksum of the last batch."""
     parts: tuple[SavedPart, ...] = ()
-    """Files taken over from earlier backups. The log's own file continues them."""
+    """The files that an incremental backup has reused from earlier backups. The file that this backup itself wrote
+    holds the offsets after them."""
 
     @property
     def own_start(self) -> int:
-        """The offset at which the log's own file begins."""
+        """The first offset of the file that this backup itself wrote, which follows the files reused from earlier
+        backups (`parts`)."""
         return self.parts[-1].end if self.parts else self.start
 
 
@@ -89,8 +93,8 @@ class Manifest(NamedTuple):
     omitted: tuple[str, ...] = ()
     """A sentence for each topic, setting or group that could not be saved."""
     shares: Mapping[str, dict[str, str]] = MappingProxyType({})
-    """The share groups among `groups`, each with its settings. In the file they stand apart, so that earlier releases
-    do not take them for consumer groups."""
+    """The names of the share groups among `groups`, each with its settings. The manifest file stores share groups under
+    a separate key, so that earlier releases do not mistake them for consumer groups."""
     rules: SavedRules = SavedRules()
 
 

@@ -22,7 +22,8 @@ from odradek.io.tools.offline.salvage import SegmentBytes, intact_batches
 
 
 class Contents(NamedTuple):
-    """What a restore must know of the records of a log."""
+    """The facts about a saved partition's records that a restore needs in advance: the size of the largest record, the
+    compression codec, and the first timestamp."""
 
     largest_record: int = 0
     """About how many bytes the largest record has uncompressed."""
@@ -33,7 +34,9 @@ class Contents(NamedTuple):
 
 
 class _OpenFile(NamedTuple):
-    """A file for `SegmentBytes`.  An error of the disk or of a network file system proves no damage, so it stops."""
+    """An open backup file with the `read` method that `SegmentBytes` needs to salvage batches. A read error raises
+    `Failed` and stops the restore, because an error of the disk or of a network file system does not prove that the
+    file is damaged."""
 
     opened: BinaryIO
 
@@ -46,8 +49,9 @@ class _OpenFile(NamedTuple):
 
 
 class BackupLog:
-    """The files of one partition of a backup. The constructor checks all of them, and adds what is wrong to `damage`;
-    `path` is the log's own file. Raises `Failed` or OSError."""
+    """A `BackupLog` reads the files of one partition in a backup. `path` is the file that this backup wrote; files
+    reused from earlier backups are beside it. The constructor checks all files, and reports missing or damaged ones to
+    `damage`. Raises `Failed` or OSError."""
 
     def __init__(self, path: Path, log: SavedLog, damage: PartitionDamage) -> None:
         self.saved = log
@@ -108,7 +112,8 @@ class BackupLog:
                 yield header, batch
 
     def _salvaged(self, file: Path, part: SavedPart) -> Iterator[tuple[Header, bytearray]]:
-        """The intact batches of a damaged file.  Reports the offsets between them where bytes are not accounted for."""
+        """Yield the intact batches of a damaged file. Where damaged bytes lie between or after them, the offsets in
+        that gap are reported as lost."""
         with file.open("rb") as opened:
             source = SegmentBytes(_OpenFile(opened), str(file), os.fstat(opened.fileno()).st_size)
             head = source.intact(0)

@@ -27,13 +27,15 @@ AT_ONCE = 4
 PAUSE_S_MAX = 2.0
 
 READS_MAX = 5
-"""An object is read at most so often to get the same wrong bytes twice."""
+"""The maximum number of reads of an object that fails to decode. It counts as damaged only when two reads in a row
+return the same bytes, since bytes can also be corrupted in transit. If that does not happen, the restore fails."""
 
 T = TypeVar("T")
 
 
 class Gone(Exception):
-    """An object is proven to be missing or damaged.  `problem` is that of `BadObject`; `data` is what was read."""
+    """Raised when an object in the bucket is proven to be missing or damaged. `problem` completes a sentence that
+    begins with the object's name, such as "is missing". `data` has the bytes that were read, if any."""
 
     def __init__(self, problem: str, data: bytes = b"") -> None:
         super().__init__(problem)
@@ -42,7 +44,8 @@ class Gone(Exception):
 
 
 class Missing(Gone):
-    """The store has no such object, and does not list it either."""
+    """Raised when an object is proven to be absent: reading it gave "not found", and the listing of its folder lacks it
+    too."""
 
 
 class Bucket:
@@ -53,7 +56,8 @@ class Bucket:
         self._patience_s = patience_s
 
     def incarnations(self) -> list[bytes]:
-        """The incarnation ids of all clusters that have used this bucket."""
+        """Return the ids of all clusters that have used this bucket. Each cluster keeps its objects in a top-level
+        folder that is named after this id, its incarnation id."""
         folders = self._patiently("list the bucket", self._store.folders)
         return [
             bytes.fromhex(folder) for folder in folders if len(folder) == 32 and not folder.strip("0123456789abcdef")
@@ -66,9 +70,12 @@ class Bucket:
             after = page[-1][0]
 
     def read(self, name: str, size: int, decode: Callable[[bytes], T], at: int = 0) -> T:
-        """The result of `decode`, which raises `DamagedObject` or `Damage`.  Raises `Gone` or `Failed`.
+        """Read `size` bytes of an object from position `at`, and return the result of `decode` for them. `decode`
+        raises `DamagedObject` or `Damage` for invalid bytes. Raises `Gone` if the object is proven to be missing or
+        damaged, and `Failed` for other failures.
 
-        Bytes can be changed on their way, so an object counts as damaged only when two reads give the same bytes.
+        Bytes can be corrupted in transit, so an object counts as damaged only when two reads give the same invalid
+        bytes.
         """
         previous = None
         for _ in range(READS_MAX):
@@ -123,19 +130,22 @@ def in_order(tasks: Iterable[Callable[[], T]]) -> Iterator[T]:
 
 
 class Remains:
-    """The description that one incarnation left.  `damage` collects all that a restore finds wrong with its objects."""
+    """`Remains` reads the objects in which one cluster, identified by its `incarnation` id, described itself in the
+    bucket: its metadata, its reports of log end offsets, and its copies of compacted partitions. `damage` collects all
+    that a restore finds wrong with that cluster's objects."""
 
     def __init__(self, bucket: Bucket, incarnation: bytes) -> None:
         self.bucket = bucket
         self.incarnation = incarnation
         self.damage = DamageReport()
         self.sizes: dict[str, dict[DescriptionName, int]] = {}
-        """The objects of each subject with their sizes, as they were listed last."""
+        """The size of each object that describes the cluster, as of the last listing, grouped by subject. A subject is
+        the folder for one described thing, such as the metadata or one compacted partition."""
         for name, size in self._listed(description.folder_of(incarnation)):
             self.sizes.setdefault(name.subject, {})[name] = size
 
     def refresh(self, subject: str) -> None:
-        """List one subject again."""
+        """List the objects in the folder `subject` again, and update `sizes` with the result."""
         self.sizes[subject] = dict(self._listed(f"{description.folder_of(self.incarnation)}/{subject}"))
 
     def _listed(self, folder: str) -> Iterator[tuple[DescriptionName, int]]:
@@ -144,7 +154,7 @@ class Remains:
                 yield name, size
 
     def newest_first(self, subject: str, kind: str) -> list[DescriptionName]:
-        """The names of the objects of one kind in one subject."""
+        """Return the names of the objects of this kind in the folder `subject`, the newest first."""
         return sorted((name for name in self.sizes.get(subject, ()) if name.kind == kind), reverse=True)
 
     def read(self, name: DescriptionName, decode: Callable[[bytes], T]) -> T:
@@ -158,7 +168,8 @@ class Remains:
             raise
 
     def cluster(self) -> tuple[DescriptionName, DescribedCluster] | None:
-        """The newest intact description of the metadata."""
+        """Return the name and the content of the newest intact copy of the cluster's metadata in the bucket, or None if
+        there is none. Newer copies that are missing or damaged are reported in `damage`."""
         for name in self.newest_first(description.CLUSTER, description.CLUSTER):
             try:
                 return name, self.read(name, description.decode_cluster)

@@ -20,8 +20,9 @@ from odradek.io.tools.backup.holes import BatchRun, JoinedLog, salvaged, whole_r
 
 
 class CopyReader:
-    """A reader of the copy of one compacted partition. `reported` are the offsets that its leaders have reported; they
-    stand in for the offsets of a list that is lost."""
+    """A `CopyReader` reads the copy of one compacted partition from a bucket. The copy consists of objects with batches
+    (pieces), and a list of these pieces. `reported` is the range of offsets that the partition's leaders have reported;
+    it gives the log's bounds if the list is lost."""
 
     def __init__(self, remains: Remains, partition: TopicPartition, reported: range, damage: PartitionDamage) -> None:
         self._remains = remains
@@ -29,15 +30,18 @@ class CopyReader:
         self._reported = reported
         self._damage = damage
         self.copy = self._newest_list()
-        """The list of the pieces; None if the bucket has no copy of this partition."""
+        """The list of the objects (pieces) that hold the partition's batches, with their offsets; None if the bucket
+        has no copy of this partition."""
 
     def batches(self, offset: int) -> Iterator[Buffer]:
-        """Whole batches, several at a time, at least from the one that holds `offset`."""
+        """Yield buffers of whole batches in offset order, up to the end of the copy. They begin with the batch that
+        holds `offset`, or earlier."""
         if self.copy is not None:
             yield from JoinedLog(self._runs, self.copy.start, self.copy.end, self._damage).batches(offset)
 
     def check_sizes(self) -> None:
-        """Report what a listing of the folder can show: pieces that are missing, or have a wrong size."""
+        """Check, by the folder's listing, whether an object of the partition's copy is missing or has the wrong size.
+        If so, read the whole copy, which reports the damage."""
         sizes = self._remains.sizes.get(self._subject, {})
         if self.copy is not None and any(sizes.get(self._name(piece)) != piece.size for piece in self.copy.pieces):
             for _ in self.batches(0):
@@ -66,7 +70,9 @@ class CopyReader:
             return copy
 
     def _list_from_pieces(self) -> CopiedLog:
-        """Of pieces that begin at the same offset, the newest comes first.  One that adds no offset is left out."""
+        """Rebuild the lost list of a copy's pieces (its objects with batches) by reading all pieces in the folder.
+        Among pieces that begin at the same offset, the newest comes first. A piece that does not reach beyond those
+        before it is left out."""
         measured = in_order(partial(self._measured, name) for name in self._remains.newest_first(self._subject, PIECE))
         pieces: list[CopiedPiece] = []
         for piece in sorted((piece for piece in measured if piece is not None), key=lambda piece: piece.base):
@@ -75,7 +81,8 @@ class CopyReader:
         return CopiedLog(0, self._reported.start, tuple(pieces))
 
     def _measured(self, name: DescriptionName) -> CopiedPiece | None:
-        """The entry that a list would have for the intact batches of a piece; None if it has none."""
+        """Read one object with batches (a piece), and return its entry for a rebuilt list of pieces: its size, and the
+        offsets that its intact batches span. Returns None if no batch is intact."""
         try:
             runs = [self._remains.read(name, whole_run)]
         except Gone as gone:
@@ -90,7 +97,8 @@ class CopyReader:
         return (run for runs in in_order(readers) for run in runs if run.end > offset)
 
     def _piece(self, piece: CopiedPiece) -> list[BatchRun]:
-        """The intact batches of a piece."""
+        """Read one object of the partition's copy, and return its intact batches. If the object is missing or damaged,
+        that is reported."""
 
         def decode(data: bytes) -> BatchRun:
             run = whole_run(data)
@@ -108,7 +116,8 @@ class CopyReader:
             return list(salvaged(gone.data, piece.base, piece.next))
 
     def _was_replaced(self, piece: CopiedPiece) -> bool:
-        """Whether the bucket has a newer list by now, which does without this piece."""
+        """Whether the bucket now has a newer list of the copy's objects that no longer includes `piece`. The piece is
+        then missing because its cluster still runs and has replaced it, not because of damage."""
         folder = f"{description.folder_of(self._remains.incarnation)}/{self._subject}"
         lists = [(name, size) for name, size in self._remains.bucket.listing(folder) if name.endswith(f".{COPY}")]
         try:

@@ -18,7 +18,8 @@ class BadObject(NamedTuple):
 
     name: str
     problem: str
-    """Completes a sentence that begins with the name: "is missing", "is damaged: ..."."""
+    """What is wrong with the object, as the end of a sentence that begins with its name: "is missing" or "is damaged:
+    ..."."""
     topic: str | None = None
     partition: int | None = None
     first_offset: int | None = None
@@ -43,9 +44,11 @@ class DamageReport:
         self.lost: dict[OffsetRange, None] = {}
         """Offsets whose records cannot be read."""
         self.skipped_earlier: dict[OffsetRange, None] = {}
-        """Offsets that an interrupted run left empty, and whose records can be read now."""
+        """The offsets that an earlier, interrupted restore skipped as unreadable. Their records can be read now, but
+        the restored partition lacks them."""
         self.in_doubt: dict[OffsetRange, None] = {}
-        """Transactions whose markers may be lost, each from its first to its last intact record.  They are aborted."""
+        """The transactions whose commit or abort marker may be lost, each as the offsets from its first to its last
+        intact record. The restore aborts them."""
 
     def __bool__(self) -> bool:
         return bool(self.bad_objects or self.lost or self.skipped_earlier or self.in_doubt)
@@ -55,7 +58,7 @@ class DamageReport:
         return _merged(self.lost | self.skipped_earlier)
 
     def fields(self) -> dict[str, list[dict[str, object]]]:
-        """The report for scripts; empty if there is no damage."""
+        """Return the damage report as fields for JSON output; empty if there is no damage."""
         if not self:
             return {}
         return {
@@ -65,7 +68,8 @@ class DamageReport:
         }
 
     def lines(self) -> Iterator[str]:
-        """The report for people: the causes first, then what they cost."""
+        """Yield the damage report as lines of text: first the missing or damaged objects, then the records that are
+        lost because of them."""
         for _, bad in sorted(self.bad_objects.items()):
             owner = "" if bad.topic is None else f" (topic {shown(bad.topic)}, partition {bad.partition}"
             owner += "" if bad.first_offset is None else f", offsets {bad.first_offset} to {bad.last_offset}"
@@ -80,14 +84,16 @@ class DamageReport:
 
 
 class PartitionDamage(NamedTuple):
-    """Adds to a report for one partition.  Its methods take the offsets from `first` to before `end`."""
+    """A `PartitionDamage` adds the damage of one partition to a `DamageReport`. Its methods take ranges of offsets from
+    `first` up to, but not including, `end`."""
 
     report: DamageReport
     topic: str
     partition: int
 
     def add_bad_object(self, name: str, problem: str, first: int = 0, end: int = 0) -> None:
-        """Without a range, nothing says which offsets the object had."""
+        """Report a missing or damaged object that held the offsets from `first` to before `end`. An empty range, the
+        default, means that its offsets are not known."""
         offsets = (first, end - 1) if first < end else (None, None)
         self.report.bad_objects[name] = BadObject(name, problem, self.topic, self.partition, *offsets)
 

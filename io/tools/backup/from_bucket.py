@@ -67,8 +67,9 @@ class Restoration(NamedTuple):
 
 
 def clusters_in(bucket: Bucket, beginning: str, connected: Client | None) -> Iterator[LostCluster]:
-    """The clusters that have a description, and whose incarnation in hex has this beginning, except the `connected`
-    cluster. Its incarnation is requested after the bucket is listed, because it may get one meanwhile."""
+    """Yield the clusters that have described themselves in the bucket, and whose incarnation id (the name of their
+    folder, in hex) starts with `beginning`. The cluster of the client `connected` is left out. Its id is requested
+    after the bucket is listed, because it may get its id during the listing."""
     incarnations = bucket.incarnations()
     own = "" if connected is None else _incarnation_of(connected)
     for incarnation in incarnations:
@@ -79,7 +80,9 @@ def clusters_in(bucket: Bucket, beginning: str, connected: Client | None) -> Ite
 
 
 def _described(remains: Remains) -> LostCluster | None:
-    """None for a cluster that has stored no description."""
+    """Build the `LostCluster` from the metadata that a cluster stored in the bucket. If the newest metadata is missing
+    or damaged, it is completed from the names of the objects. Returns None if the cluster has stored nothing to restore
+    yet."""
     newest = remains.cluster()
     if newest is not None and not remains.damage:
         return LostCluster(remains, newest[0].stamp.applied, newest[1])
@@ -123,7 +126,8 @@ def verify(plan: Restoration, progress: Tally) -> None:
 
 
 def check_sizes(plan: Restoration) -> None:
-    """Find the damage that a listing of the bucket shows.  Only the records near it are read.  Raises `Failed`."""
+    """Find the objects that a listing of the bucket shows to be missing or of the wrong size, and add them to the
+    plan's damage report. Records are read only where the listing shows such damage. Raises `Failed`."""
     for logs in plan.logs.values():
         for log in logs:
             log.check_sizes()

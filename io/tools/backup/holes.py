@@ -31,22 +31,25 @@ class BatchRun(NamedTuple):
     first: int
     end: int
     data: Buffer
-    """Empty for damaged batches whose headers show that none of them is a marker."""
+    """The bytes of the batches. It is empty if the run stands for damaged batches whose headers prove that none of them
+    is a transaction marker: their offsets are lost, but no transaction ended there."""
     aborted: tuple[Aborted, ...] | None = None
-    """The aborted transactions of their segment; None if no index says which these are."""
+    """The aborted transactions that the index of these batches' segment lists; None if there is no usable index."""
 
 
 class _OpenTransaction(NamedTuple):
     first_offset: int
     last_batch: Header
     aborted: tuple[Aborted, ...] | None
-    """The aborted transactions of the last segment that has both a batch of this transaction and an index ..."""
+    """The aborted transactions that a segment's index lists, for the latest segment that has both a usable index and a
+    batch of this transaction. None if there is no such segment, so that the outcome is unknown."""
     indexed_offset: int
-    """... and the offset of that batch."""
+    """The base offset of this transaction's latest batch in a segment with a usable index. It is used to look up the
+    transaction in `aborted`."""
 
     @property
     def abort_offset(self) -> int | None:
-        """The offset of its marker, if it is known to be aborted."""
+        """The offset of this transaction's ABORT marker if a segment's index lists it as aborted; otherwise None."""
         own = (aborted for aborted in self.aborted or () if aborted.producer_id == self.last_batch.producer_id)
         return next((aborted.marker for aborted in own if aborted.first <= self.indexed_offset < aborted.marker), None)
 
@@ -59,7 +62,8 @@ class _BytesInMemory(NamedTuple):
 
 
 def whole_run(data: bytes) -> BatchRun:
-    """The run of an object that holds only batches.  Raises `Damage` unless all are intact."""
+    """Check an object that consists only of record batches, and return them as one `BatchRun`. Raises `Damage` if it is
+    empty or any batch is damaged."""
     epochs = check_all(data)
     if not epochs:
         raise Damage(0, "it is empty")
@@ -67,8 +71,8 @@ def whole_run(data: bytes) -> BatchRun:
 
 
 def salvaged(data: Buffer, first: int, end: int, aborted: tuple[Aborted, ...] | None = None) -> Iterator[BatchRun]:
-    """The intact batches in bytes that should hold offsets between `first` and `end`.  They may begin at a later offset
-    than `first`, or inside a batch that holds it."""
+    """Yield the intact batches in damaged `data`, which should hold offsets from `first` to before `end`. The data may
+    begin at a later offset than `first`, or with a batch that begins earlier and contains `first`."""
     source = SegmentBytes(_BytesInMemory(data), "", len(data))
     head = source.intact(0)
     if head is not None and first < head.next_offset <= end:
@@ -87,8 +91,10 @@ def salvaged(data: Buffer, first: int, end: int, aborted: tuple[Aborted, ...] | 
 
 
 class JoinedLog:
-    """The offsets from `start` to before `end`.  `read_runs(offset)` yields the runs that reach beyond an offset,
-    ordered by their first offsets; they may overlap."""
+    """A `JoinedLog` joins the intact batches of a stored log, from offset `start` to before `end`. It reports the gaps
+    between them as lost, and puts markers into these gaps for the transactions that may have ended there.
+    `read_runs(offset)` yields the runs of batches that reach beyond an offset, ordered by their first offsets; they may
+    overlap."""
 
     def __init__(
         self, read_runs: Callable[[int], Iterable[BatchRun]], start: int, end: int, damage: PartitionDamage
@@ -99,8 +105,9 @@ class JoinedLog:
         self._damage = damage
 
     def batches(self, offset: int) -> Iterator[Buffer]:
-        """Whole batches, several at a time, at least from the one that holds `offset`.  If a hole follows `offset`, the
-        log is read from its start, because only that shows which transactions are open."""
+        """Yield buffers of whole batches, beginning with the batch that holds `offset` or earlier. If lost offsets
+        follow `offset`, the log is read from its start, because only that shows which transactions are open there and
+        need a marker."""
         if offset > self._start:
             for run in self._read_runs(offset) if offset < self._end else ():
                 if run.first > offset or not run.data:
@@ -121,7 +128,8 @@ class JoinedLog:
         ]
 
     def _from_start(self, transactions: dict[int, _OpenTransaction]) -> Iterator[Buffer]:
-        """Keeps the open `transactions` up to date, by producer id."""
+        """Yield the batches of the whole log, with transaction markers in place of lost offsets where needed. Meanwhile
+        `transactions` tracks the open transactions by producer id."""
         offset = self._start
         for run in self._read_runs(offset):
             if run.first >= self._end:
@@ -140,7 +148,8 @@ class JoinedLog:
             yield from self._pass_hole(offset, self._end, transactions)
 
     def _pass_hole(self, first: int, end: int, transactions: dict[int, _OpenTransaction]) -> Iterator[Buffer]:
-        """Report the offsets from `first` to before `end` as lost, and yield the markers that take their place."""
+        """Report the offsets from `first` to before `end` as lost. Yield markers at some of these offsets for the open
+        `transactions`, whose original markers may have been there."""
         self._damage.add_lost(first, end)
         ending: dict[int, int] = {}  # Producer ids by the offsets of their markers.
         unplaced = []
@@ -161,8 +170,10 @@ class JoinedLog:
             yield self._marker(transactions.pop(producer_id), offset)
 
     def _most_in_need(self, producer_ids: list[int], count: int, hole_end: int) -> list[int]:
-        """The hole has fewer offsets than there are transactions to end, so some of these go on after it.  Leave out
-        producers whose next marker is a COMMIT, until `count` are left.  Those with an ABORT next come first."""
+        """Choose which producers get a transaction marker in a range of lost offsets that has room for only `count`.
+        With more open transactions than lost offsets, some of them must continue after the range. Producers whose next
+        marker after `hole_end` is a COMMIT are left out, until `count` remain. Those whose next marker is an ABORT come
+        first in the result."""
         waiting = dict.fromkeys(producer_ids)
         aborting: list[int] = []
         for run in self._read_runs(hole_end):
@@ -190,7 +201,8 @@ class JoinedLog:
 
 
 def _replayed(run: BatchRun, offset: int, transactions: dict[int, _OpenTransaction]) -> Buffer:
-    """The batches of a run from the one that holds `offset`, after they were applied to the open transactions."""
+    """Update the open `transactions` with the batches of `run`, beginning with the batch that holds `offset`, and
+    return the bytes of these batches."""
     skipped_bytes = 0
     for at, header in scan(run.data):
         if header.next_offset <= offset:

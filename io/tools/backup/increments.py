@@ -28,7 +28,7 @@ def take_over(
     connected: Client,
     earlier: EarlierBackup,
     planned: SavedTopic,
-    place: TopicPartition,
+    partition: TopicPartition,
     path: Path,
     reporter: Reporter,
 ) -> SavedLog:
@@ -36,10 +36,10 @@ def take_over(
 
     Those files are hard-linked into the directory of `path`, which is the log's main file.
     """
-    log, topic = planned.logs[place.partition], earlier.manifest.topics.get(place.topic)
-    if topic is None or place.partition >= len(topic.logs) or not planned.id or topic.id != planned.id:
+    log, topic = planned.logs[partition.partition], earlier.manifest.topics.get(partition.topic)
+    if topic is None or partition.partition >= len(topic.logs) or not planned.id or topic.id != planned.id:
         return log
-    old, old_path = topic.logs[place.partition], log_path(earlier.home, topic.folder, place.partition)
+    old, old_path = topic.logs[partition.partition], log_path(earlier.home, topic.folder, partition.partition)
     if topic.is_compacted or planned.is_compacted or old.start > log.start or old.last_offset < log.start:
         return log
     try:
@@ -47,10 +47,10 @@ def take_over(
     except OSError:
         is_intact = False
     if not is_intact:
-        reporter.warn(f"odradek: {place} is damaged in {earlier.home}: it is saved anew")
+        reporter.warn(f"odradek: {partition} is damaged in {earlier.home}: it is saved anew")
         return log
-    if old.end > log.end or not _has_last_batch(connected, place, old):
-        reporter.warn(f"odradek: {place} has lost records since {earlier.home} was made: it is saved anew")
+    if old.end > log.end or not _has_last_batch(connected, partition, old):
+        reporter.warn(f"odradek: {partition} has lost records since {earlier.home} was made: it is saved anew")
         return log
 
     kept = [(file, part) for file, part in files_of(old_path, old) if part.end > log.start]

@@ -23,9 +23,13 @@ from odradek.io.tools.backup.resumed import report_earlier_losses
 from odradek.io.tools.reporting import Reporter, Tally
 
 
-def keepable(connected: Client, manifest: Manifest, missing: list[str], wish: bool, reporter: Reporter) -> list[str]:
-    """The topics that keep their offsets; `wish` is whether the `missing` topics should. A topic that exists continues
-    in the way that it was begun."""
+def keepable(
+    connected: Client, manifest: Manifest, missing: list[str], keep_offsets: bool, reporter: Reporter
+) -> list[str]:
+    """Return the topics that will be restored with their original offsets. These are the topics that an earlier attempt
+    began to restore in that way and, if `keep_offsets` is true, the `missing` topics for which this client has the
+    permission. The result is empty if the cluster cannot keep offsets.
+    """
     if not has_mirrors(connected):
         return []
     begun = []
@@ -37,7 +41,7 @@ def keepable(connected: Client, manifest: Manifest, missing: list[str], wish: bo
         elif known.state == MIRRORING:
             raise Failed(f"topic {name} is a copy of {known.source_cluster_id}, not of this backup: delete it")
     # A reset of a missing topic changes nothing, and needs the same rights.
-    tried = alter_mirrors(connected, [MirrorChange(name=name, operation=RESET) for name in missing if wish])
+    tried = alter_mirrors(connected, [MirrorChange(name=name, operation=RESET) for name in missing if keep_offsets])
     denied = [name for name, error in tried.errors.items() if is_denied(error)]
     if denied:
         reporter.warn(f"Warning: {len(denied)} topics cannot keep their offsets: {tried[denied[0]]}")
@@ -55,9 +59,9 @@ def _require_unwritten(connected: Client, name: str, logs: list[SavedLog]) -> No
             raise foreign(partition)
 
 
-def foreign(place: TopicPartition) -> Failed:
+def foreign(partition: TopicPartition) -> Failed:
     """Return the error for a partition that has records which did not come from this backup."""
-    return Failed(f"{place} has records that are not from this backup: stop its producers, and delete it")
+    return Failed(f"{partition} has records that are not from this backup: stop its producers, and delete it")
 
 
 def _origin(manifest: Manifest, name: str) -> str:

@@ -53,16 +53,19 @@ class LostLog(NamedTuple):
     `end`."""
 
     source: str
-    """Where the records come from: `TIERED`, `COPIED` or `NOTHING`."""
+    """Where the partition's records are restored from: the segments of tiered storage (`TIERED`), the bucket's copy of
+    a compacted partition (`COPIED`), or nowhere (`NOTHING`)."""
     start: int
     saved: int
     end: int
     bytes: int = 0
     at: WallMs | None = None
-    """A time at which the log had only records that are in the bucket; None if no such time is known."""
+    """A time up to which the bucket has all records of this partition, so that only later records can be lost. None if
+    no such time is known."""
     batches: Batches = lambda offset: ()
     check_sizes: Callable[[], None] = lambda: None
-    """Adds to the report of damage what a listing of the bucket can show."""
+    """A function that adds to the damage report those objects of this partition that a listing of the bucket shows to
+    be missing or of the wrong size."""
 
     @property
     def new_start(self) -> int:
@@ -111,7 +114,8 @@ class LostCluster:
         return list(in_order(partial(self._log, topic, number, new_name or name) for number in numbers))
 
     def _reported_span(self, partition: ById) -> range:
-        """From the highest log start offset to the highest high watermark that a leader has reported."""
+        """Return a partition's range of offsets according to the reports that its leaders left in the bucket: from the
+        highest reported log start offset to the highest reported high watermark."""
         spans = [report.spans[partition] for report in self._ends if partition in report.spans]
         return range(max((start for start, _ in spans), default=0), max((end for _, end in spans), default=0))
 

@@ -57,12 +57,12 @@ def place_topic(client: Client, topic: NewTopic, origin: str, progress: Tally) -
         return [log.end for log in topic.logs]
     generations = {topic.name: alter_mirrors(client, [_attaching(topic, origin)]).checked()[topic.name].generation}
     partitions = [TopicPartition(topic.name, number) for number in range(len(topic.logs))]
-    probes = {place: w.MirrorAppend(partition_index=place.partition) for place in partitions}
+    probes = {probed: w.MirrorAppend(partition_index=probed.partition) for probed in partitions}
     positions = append_mirrors(client, generations, probes).checked()
-    for place, position in positions.items():
-        _fill(client, generations, place, topic.logs[place.partition], position, progress)
+    for partition, position in positions.items():
+        _fill(client, generations, partition, topic.logs[partition.partition], position, progress)
     promote_mirrors(client, generations).checked()
-    return [positions[place].end_offset for place in partitions]
+    return [positions[filled].end_offset for filled in partitions]
 
 
 def id_of(origin: str) -> bytes:
@@ -71,8 +71,9 @@ def id_of(origin: str) -> bytes:
 
 
 def _attaching(topic: NewTopic, origin: str) -> w.MirrorChange:
-    """The change that creates the topic as a mirror. A log begins with its first batch, although the first records of
-    that batch may be deleted."""
+    """Build the ATTACH change that creates the topic as a mirrored topic, so that batches can be written at their
+    original offsets. Each partition starts at the base offset of its first batch, even if the saved log start offset
+    lies inside that batch."""
     starts = []
     for number, log in enumerate(topic.logs):
         first = next((header.base_offset for header, _ in batches_from(log, log.start)), log.start)

@@ -28,11 +28,13 @@ PartReader = Callable[[], list[BatchRun]]
 
 class _Segment(NamedTuple):
     index_name: ObjectName
-    """The name of its index, which begins with its first offset.  Its other objects differ only in their kind."""
+    """The object name of the segment's index, which contains the segment's first offset. The names of the segment's
+    other objects differ from it only in the field `kind`."""
     end: int
-    """The offset after its last record.  For a segment that no manifest describes, it ends here at the latest."""
+    """The offset after the segment's last record. For a segment that no manifest describes, this is only an upper
+    bound."""
     entry: ManifestEntry | None
-    """None if it was found by listing the folder."""
+    """The segment's entry in the partition's manifest; None if the segment was found only by listing the folder."""
 
 
 class RemoteLog:
@@ -50,15 +52,18 @@ class RemoteLog:
         self._root = self._read(tier.manifest, tier.manifest_size, formats.decode_manifest, start, tier.end)
         markers = self._stored_markers()
         self.markers = self._joined.final_markers() if markers is None else markers
-        """Markers that end the transactions that reach beyond the uploaded records, as their producers did."""
+        """The transaction markers to append after the uploaded records. They end the transactions that are still open
+        there, with the outcome that these had in the lost cluster."""
 
     def batches(self, offset: int) -> Iterator[Buffer]:
-        """Whole batches, several at a time, at least from the one that holds `offset`."""
+        """Yield buffers of whole batches, beginning with the batch that holds `offset` or earlier. They are followed by
+        `markers`, which end the transactions that are still open."""
         yield from self._joined.batches(offset)
         yield from self.markers[max(0, offset - self._tier.end) :]
 
     def check_sizes(self) -> None:
-        """Report what a listing of the folder can show: objects that are missing, or have a wrong size."""
+        """Compare the listing of the partition's folder with its manifest. Segments whose objects are missing or have
+        the wrong size are read, and their lost offsets are reported."""
         offset = self._start
         for segment in self._segments(offset):
             if self._is_complete(segment):
@@ -72,7 +77,8 @@ class RemoteLog:
         self._damage.add_lost(offset, self._tier.end)
 
     def _read(self, name: str, size: int, decode: Callable[[bytes], T], first: int, end: int) -> T | None:
-        """Read an object that describes the offsets from `first` to before `end`.  None if it is bad."""
+        """Read and decode an object that describes the offsets from `first` to before `end`. If it is missing or
+        damaged, report that and return None."""
         try:
             return self._bucket.read(name, size, decode)
         except Gone as gone:
@@ -83,7 +89,8 @@ class RemoteLog:
 
     @cached_property
     def _listing(self) -> dict[ObjectName, dict[str, int]]:
-        """For the name of each index, stored or not: the sizes of its segment's objects by their kinds."""
+        """The objects in the partition's folder, grouped by segment. The key is the name of the segment's index, even
+        if that object is missing. The value maps the kind of each of the segment's objects to its size."""
         sizes: dict[ObjectName, dict[str, int]] = {}
         for text, size in self._bucket.listing(self._folder.rstrip("/")):
             name = names.parse_name(text)
@@ -111,13 +118,16 @@ class RemoteLog:
             )
 
     def _listed_segments(self, first: int, end: int) -> Iterator[_Segment]:
-        """The folder may also have uploads that were never decided.  They hold committed records of the same log, so
-        they do no harm; of two that begin at the same offset, the later one is read first."""
+        """Return the segments that begin between `first` and `end`, found by listing the folder because their manifest
+        cannot be read. The folder may also have uploads that no manifest ever included. They hold committed records of
+        the same log, so they do no harm. Of two segments that begin at the same offset, the later upload comes
+        first."""
         indexes = sorted(self._listing, key=lambda name: (name.offset, -name.number))
         return (_Segment(index, end, None) for index in indexes if first <= index.offset < end)
 
     def _index(self, segment: _Segment) -> SegmentIndex | None:
-        """None if it is bad, or if an upload that no manifest names has none."""
+        """Read the index of a segment. Returns None if the index is missing or damaged. A missing index is not reported
+        as damage for a segment that was found only by listing the folder."""
 
         def decode(data: bytes) -> SegmentIndex:
             index = formats.decode_index(data)
@@ -131,7 +141,8 @@ class RemoteLog:
         return self._read(segment.index_name.text, max(1, size), decode, segment.index_name.offset, segment.end)
 
     def _listed_parts(self, segment: _Segment) -> dict[str, int]:
-        """The names and sizes of the parts that the folder has of a segment, in order."""
+        """Return the name and size of each object in the folder that holds batches of this segment (its parts), in
+        order."""
         sizes = self._listing.get(segment.index_name, {})
         kinds = sorted(sizes.keys() - {names.INDEX, names.PRODUCERS}, key=lambda kind: (len(kind), kind))
         return {segment.index_name._replace(kind=kind).text: sizes[kind] for kind in kinds}
@@ -158,7 +169,8 @@ class RemoteLog:
         return [partial(self._part, name, chunks, index) for name, chunks in parts.items()]
 
     def _part(self, name: str, chunks: Sequence[ChunkEntry], index: SegmentIndex) -> list[BatchRun]:
-        """The intact batches of some consecutive chunks of one part."""
+        """Read consecutive chunks, the byte ranges that a segment's index describes, from the object `name`, and return
+        their intact batches. Damage is reported."""
         position = chunks[0].at
 
         def bytes_of(chunk: ChunkEntry, data: bytes) -> memoryview:
@@ -179,7 +191,8 @@ class RemoteLog:
         ]
 
     def _unindexed_part(self, segment: _Segment, name: str, size: int) -> list[BatchRun]:
-        """The intact batches of a part whose segment has no usable index."""
+        """Read a whole object with batches of a segment that has no usable index, and return its intact batches. Damage
+        is reported."""
         try:
             return [self._bucket.read(name, max(1, size), whole_run)]
         except Gone as gone:
@@ -189,8 +202,9 @@ class RemoteLog:
     # The end -----------------------------------------------------------------------------------------------------
 
     def _stored_markers(self) -> list[bytearray] | None:
-        """The final markers by the last segment's index and snapshot of producers; None if one of these is bad.  Only
-        records with a known outcome are uploaded, and the index names every abort."""
+        """Build markers for the transactions that are open at the end of the uploaded records, from the last segment's
+        producer snapshot and index. Returns None if either cannot be read. A transaction counts as committed unless the
+        index lists it as aborted, because records are uploaded only once their outcome is known."""
         end = self._tier.end
         last = next(self._segments(end - 1), None)
         index = None if last is None or last.entry is None else self._index(last)

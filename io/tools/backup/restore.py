@@ -41,7 +41,8 @@ WHILE_LOADING = {
     "message.timestamp.before.max.ms": FOREVER,
     "message.timestamp.after.max.ms": FOREVER,
 }
-"""With these settings a topic takes every old record as it is, and removes none."""
+"""The settings that a topic has while it is being restored. With them it accepts every old record unchanged, and
+deletes none."""
 
 DEAD_LETTERS = "errors.deadletterqueue.topic.name"
 RETENTION_MS_DEFAULT = 7 * 86_400_000
@@ -177,8 +178,8 @@ def load(
     loading = {name: _loading(name, topic, checked) for name, topic in manifest.topics.items() if name not in kept}
     marks: dict[TopicPartition, set[int]] = {}
     for offsets in manifest.groups.values():
-        for place, committed in offsets.items():
-            marks.setdefault(place, set()).add(committed.offset)
+        for topic_partition, committed in offsets.items():
+            marks.setdefault(topic_partition, set()).add(committed.offset)
     for name in (topic_name for topic_name in missing if topic_name in loading):
         _create(connected, name, manifest.topics[name], manifest.topics[name].configs | loading[name], dry=False)
     loaded: dict[TopicPartition, _Load] = {}
@@ -191,26 +192,37 @@ def load(
             loaded[partition] = _Load(connected, partition, progress, None if name in missing else loading[name])
             loaded[partition].run(checked[partition], marks.get(partition, ()))
 
-    def new_offset(place: TopicPartition, old: int) -> int:
-        log = manifest.topics[place.topic].logs[place.partition]
-        return loaded[place].translated[old] if place in loaded else min(max(old, log.start), log.end)
+    def new_offset(topic_partition: TopicPartition, old: int) -> int:
+        log = manifest.topics[topic_partition.topic].logs[topic_partition.partition]
+        return (
+            loaded[topic_partition].translated[old] if topic_partition in loaded else min(max(old, log.start), log.end)
+        )
 
     for group, offsets in manifest.groups.items():
-        translated = {place: new_offset(place, commit_entry.offset) for place, commit_entry in offsets.items()}
+        translated = {
+            topic_partition: new_offset(topic_partition, commit_entry.offset)
+            for topic_partition, commit_entry in offsets.items()
+        }
         if group in manifest.shares:
             restore_share_group(connected, group, manifest.shares[group], translated, reporter)
         else:
             commit(
-                connected, group, translated, metadata={place: position.metadata for place, position in offsets.items()}
+                connected,
+                group,
+                translated,
+                metadata={topic_partition: position.metadata for topic_partition, position in offsets.items()},
             )
     progress.end()
     for name, topic in manifest.topics.items():
         topic_partitions = [TopicPartition(name, number) for number in range(len(topic.logs))]
         if name in loading:
             change_configs(connected, TOPIC, name, {key: topic.configs.get(key) for key in loading[name]})
-            if any(loaded[place].count != log.end for place, log in zip(topic_partitions, topic.logs, strict=True)):
+            if any(
+                loaded[topic_partition].count != log.end
+                for topic_partition, log in zip(topic_partitions, topic.logs, strict=True)
+            ):
                 reporter.say(f"Topic {name} has new offsets: they begin at 0 and have no gaps.")
-        _warn_of_age(name, topic, [checked[place].contents for place in topic_partitions], reporter)
+        _warn_of_age(name, topic, [checked[topic_partition].contents for topic_partition in topic_partitions], reporter)
 
 
 def restore_share_group(
@@ -229,20 +241,21 @@ def restore_share_group(
 
 
 class _Load:
-    """The writer of one partition that gets new offsets. In a topic of an earlier attempt, `settings` are applied
-    before the first record is written."""
+    """A `_Load` writes the saved records of one partition with an ordinary producer, so that they get new offsets.
+    `settings` is given for a topic that an earlier, interrupted restore created; they are applied to it before the
+    first record is written."""
 
     def __init__(
-        self, connected: Client, place: TopicPartition, progress: Tally, settings: Mapping[str, str] | None
+        self, connected: Client, partition: TopicPartition, progress: Tally, settings: Mapping[str, str] | None
     ) -> None:
         self._settings = settings
         self.translated: dict[int, int] = {}
         """After `run`, the new offset for each old offset that a group had."""
         self.count = 0
         self._client = connected
-        self._place = place
+        self._place = partition
         self._progress = progress
-        self._end = offsets_at(connected, {place: LATEST})[place]
+        self._end = offsets_at(connected, {partition: LATEST})[partition]
 
     def run(self, log: BackupLog, marks: Iterable[int]) -> None:
         producer = Producer(self._client, compression=log.contents.codec, told=self._delivered)

@@ -16,8 +16,9 @@ from odradek.io.tools.backup.placing import LogToPlace, batches_from
 
 
 def report_earlier_losses(client: Client, log: LogToPlace, end: int, compacted: bool, damage: PartitionDamage) -> None:
-    """Add to `damage` what an earlier run lost before the offset `end`.  The gaps of a `compacted` partition prove
-    nothing, so only its source is read."""
+    """Add to `damage` the records before the offset `end` that an earlier, interrupted restore skipped. They are found
+    as gaps in the restored partition, and by reading the source `log` again. In a `compacted` partition gaps are
+    normal, so there only the source is read."""
     if end <= log.start:
         return
     partition = TopicPartition(damage.topic, damage.partition)

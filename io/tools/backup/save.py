@@ -47,7 +47,8 @@ class Saved(NamedTuple):
 
     manifest: Manifest
     errors: list[str]
-    """The omissions of the manifest that concern topics, or groups without a coordinator."""
+    """The messages about topics that could not be saved, and about groups whose coordinator was unavailable. They are a
+    subset of `manifest.omitted`."""
 
 
 def selected(names: Iterable[str], patterns: Sequence[str]) -> list[str]:
@@ -235,30 +236,34 @@ class _Copy:
         self._digest = hashlib.sha256()
         self._last = (log.last_offset, log.last_crc)
 
-    def run(self, connected: Client, place: TopicPartition, compacted: bool) -> SavedLog:
+    def run(self, connected: Client, partition: TopicPartition, compacted: bool) -> SavedLog:
         """Copy the partition into the file, and return the description of the saved log.
 
         Compaction may remove a record because a newer one with the same key lies beyond the planned end. So a compacted
         log is read until the copy has caught up with it; otherwise that key would be missing.
         """
-        fetcher = Fetcher(connected, {place: self._log.own_start}, committed=True, raw=partial(self._write, compacted))
+        fetcher = Fetcher(
+            connected, {partition: self._log.own_start}, committed=True, raw=partial(self._write, compacted)
+        )
         end = self._log.end
         for _ in range(CATCH_UPS_MAX):
             try:
-                _fetch_until(fetcher, place, end, connected.patience_s, self._reporter)
+                _fetch_until(fetcher, partition, end, connected.patience_s, self._reporter)
             except ClientError as error:
                 if is_denied(error) or isinstance(error, TimedOut):
                     raise
-                reached = fetcher.positions[place]
-                self._errors.append(f"offsets {reached} to {end - 1} of partition {place} were not saved: {error}")
+                reached = fetcher.positions[partition]
+                self._errors.append(f"offsets {reached} to {end - 1} of partition {partition} were not saved: {error}")
                 end = reached if compacted else min(end, reached)
                 break
             if compacted:
-                end = max(fetcher.positions[place], fetcher.ends.get(place, 0))
-            if fetcher.positions[place] >= end:
+                end = max(fetcher.positions[partition], fetcher.ends.get(partition, 0))
+            if fetcher.positions[partition] >= end:
                 break
         else:
-            raise Failed(f"the compacted partition {place} grows faster than it can be saved: try at a quieter time")
+            raise Failed(
+                f"the compacted partition {partition} grows faster than it can be saved: try at a quieter time"
+            )
         self._file.flush()
         os.fsync(self._file.fileno())
         log = self._log._replace(last_offset=self._last[0], last_crc=self._last[1])

@@ -20,7 +20,9 @@ COMPACTED_SETTINGS = {"cleanup.policy": "compact"}
 
 
 def completed(remains: Remains, older: DescribedCluster | None) -> DescribedCluster:
-    """An older description, or an empty one, with all topics, partitions and uploads that the bucket shows."""
+    """Reconstruct a lost cluster's metadata when its newest copy in the bucket cannot be read. This starts from the
+    `older` copy, or from empty metadata, and adds all topics, partitions and uploaded ranges that the names of the
+    bucket's objects show."""
     described = older or DescribedCluster(0, Image("unknown"), {})
     image = described.image
     tiers = _listed_tiers(remains)
@@ -67,7 +69,9 @@ def _partition_in(folder: str) -> TopicPartition:
 
 
 def _listed_tiers(remains: Remains) -> dict[TopicPartition, Tier]:
-    """For each partition, its newest tier with the newest manifest.  It begins with its first stored segment."""
+    """Reconstruct each partition's `Tier`, the description of its uploaded records, from the names of the objects in
+    the bucket. The newest manifest of the newest generation is used, and the start offset is that of the first stored
+    segment."""
     tiers: dict[TopicPartition, Tier] = {}
     starts: dict[str, int] = {}
     sizes: dict[str, int] = {}

@@ -33,18 +33,20 @@ class Board:
     """An assignment of replicas that the planner changes step by step. A partition is identified by its index in
     `partitions`, and a goal by its index in `LOADS`."""
 
-    def __init__(self, sites: Iterable[Site], partitions: Iterable[Load], wishes: Wishes) -> None:
-        self.sites = {site.id: site for site in sorted(sites) if site.id not in wishes.remove}
+    def __init__(self, sites: Iterable[Site], partitions: Iterable[Load], options: Wishes) -> None:
+        self.sites = {site.id: site for site in sorted(sites) if site.id not in options.remove}
         """The brokers that stay in the cluster, by id."""
         self.partitions = sorted(partitions, key=lambda load: (load.partition, load.topic))
         self.replicas = [list(load.replicas) for load in self.partitions]
         self.copy: list[Weights] = [(load.size, 0, load.bytes_in, 0, load.size, 1) for load in self.partitions]
-        """The load that one replica of each partition puts on its broker."""
+        """For each partition, the load that one of its replicas puts on its broker, as an amount for each goal in
+        `LOADS`."""
         self.lead: list[Weights] = [
             (0, 1, 0, load.bytes_out + load.bytes_in * (len(load.replicas) - 1), 0, 0) for load in self.partitions
         ]
-        """The load that the leader of each partition has in addition to `copy`."""
-        nodes = sorted({*self.sites, *wishes.remove})
+        """For each partition, the extra load that its leader carries on top of the load of a replica (`copy`), as an
+        amount for each goal in `LOADS`."""
+        nodes = sorted({*self.sites, *options.remove})
         self.rack: dict[int, str | int] = {node: self.sites.get(node, Site(node)).rack or node for node in nodes}
         self.held: dict[int, set[int]] = {node: set() for node in nodes}
         """The partitions of which each broker has a replica."""
@@ -55,23 +57,24 @@ class Board:
                 self.held[node].add(index)
                 self.topics[node][load.topic] += 1
                 self.loads[node] = tuple(map(add, self.loads[node], self.weight(index, node)))
-        self.shares = self._shares(wishes)
+        self.shares = self._shares(options)
         self.bounds = {
-            node: [_bounds(goal, share, wishes.tolerance) for goal, share in enumerate(shares)]
+            node: [_bounds(goal, share, options.tolerance) for goal, share in enumerate(shares)]
             for node, shares in self.shares.items()
         }
         sizes = Counter(self.rack[node] for node in self.sites)
         self._pair_costs = sorted(cost for size in sizes.values() for cost in range(size))
 
-    def _shares(self, wishes: Wishes) -> dict[int, list[float]]:
-        """Each broker's fair share of each load. Shares are equal, except that bytes on disk are shared in proportion
-        to the disks. The share of capacity is the broker's limit."""
+    def _shares(self, options: Wishes) -> dict[int, list[float]]:
+        """Return each broker's fair share of the total load, for each goal in `LOADS`. Shares are equal, except that
+        bytes on disk are shared in proportion to the disk sizes. For the capacity goal, the value is instead the most
+        bytes that the broker may hold."""
         totals = [sum(column) for column in zip(*self.loads.values(), strict=True)]
         disks = [site.disk for site in self.sites.values()]
         by_broker = {}
         for node, site in self.sites.items():
             by_broker[node] = shares = [total / len(self.sites) for total in totals]
-            spare = site.disk * (100 - wishes.disk_percent) // 100
+            spare = site.disk * (100 - options.disk_percent) // 100
             shares[CAPACITY] = UNBOUNDED if site.room is None else max(0, site.room - spare)
             if all(disks):
                 shares[DISK] = totals[DISK] * site.disk / sum(disks)

@@ -24,7 +24,8 @@ LOOK_S_FIRST, LOOK_S_MAX = 0.05, 2.0
 
 
 def waves(changes: Sequence[Change], per_broker: int) -> Iterator[list[Change]]:
-    """Groups of changes in which no broker sends or receives more than `per_broker` partitions."""
+    """Split the changes into groups (waves) that are carried out one after the other. Within a wave, no broker sends or
+    receives more than `per_broker` partitions."""
     while changes:
         busy: Counter[int] = Counter()
         wave: list[Change] = []
@@ -106,14 +107,14 @@ class Execution:
         self._status.show("")
 
     def _obstacle(self, moving: Mapping[TopicPartition, Move]) -> str:
-        cluster = self._client.metadata(sorted({place.topic for place in moving}))
+        cluster = self._client.metadata(sorted({moved.topic for moved in moving}))
         for name, topic in cluster.topics.items():
             for state in topic.partitions:
-                if (place := TopicPartition(name, state.number)) in moving:
-                    down = [node for node in moving[place].adding if node not in cluster.nodes]
+                if (partition := TopicPartition(name, state.number)) in moving:
+                    down = [node for node in moving[partition].adding if node not in cluster.nodes]
                     if down or state.leader < 0:
                         why = f"broker {down[0]} is down" if down else "it has no leader"
-                        return f"{place} cannot be copied because {why}"
+                        return f"{partition} cannot be copied because {why}"
         return ""
 
     def _arrived(self, moves: Mapping[TopicPartition, Move]) -> int:

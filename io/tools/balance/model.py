@@ -17,7 +17,7 @@ class Impossible(Exception):
 
 
 class Site(NamedTuple):
-    """A live broker."""
+    """A `Site` describes a live broker for the rebalance planner: where it is, and how much disk space it has."""
 
     id: int
     rack: str | None = None
@@ -26,7 +26,8 @@ class Site(NamedTuple):
     room: int | None = None
     """The bytes that its logs could take on its disks, including what they take now; None if unknown."""
     machine: str | None = None
-    """Brokers on the same machine never share a partition."""
+    """The host on which the broker runs, from its setting `broker.machine`, or None. The planner never puts two
+    replicas of a partition on brokers of the same host."""
 
 
 class Load(NamedTuple):
@@ -45,13 +46,14 @@ class Wishes(NamedTuple):
     """The user's options for a plan."""
 
     add: tuple[int, ...] = ()
-    """If there are any, replicas are copied only to these brokers."""
+    """The ids of the brokers that are to be filled. If this is not empty, the plan copies replicas only to these
+    brokers."""
     remove: tuple[int, ...] = ()
     """The brokers to be emptied. Without `add`, replicas are copied only from these brokers."""
     tolerance: int = 10
-    """By how many percent a broker may differ from its share."""
+    """By how many percent a broker's load may differ from its fair share before the planner tries to correct it."""
     disk_percent: int = 80
-    """How full a disk may be."""
+    """The percentage of a broker's disk that may be in use."""
 
 
 class Change(NamedTuple):
@@ -75,7 +77,8 @@ class Standing(NamedTuple):
     """How well an assignment of replicas meets the goals."""
 
     misses: dict[str, int]
-    """For each goal in order, by how much it is missed, in the goal's own unit."""
+    """For each of the planner's goals, by name, how far the assignment is from meeting it. The unit depends on the
+    goal, such as bytes or replicas."""
     loads: dict[int, Weights]
     """The loads of each broker."""
 

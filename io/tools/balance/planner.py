@@ -30,7 +30,8 @@ from odradek.io.tools.balance.model import (
 )
 
 PARTNERS = 4
-"""With how many brokers of its rack, and of other racks, a broker tries to exchange replicas."""
+"""The number of other brokers with which the planner tries to balance an unevenly loaded broker: this many of the best
+candidates overall, and this many in its own rack."""
 
 FAILURES_MAX = 40
 """The search gives up on a pair of brokers after this many candidate replicas brought no improvement."""
@@ -42,12 +43,12 @@ Tactic = Callable[[int, int, int], None]
 them."""
 
 
-def plan(sites: Sequence[Site], partitions: Sequence[Load], wishes: Wishes) -> Plan:
+def plan(sites: Sequence[Site], partitions: Sequence[Load], options: Wishes) -> Plan:
     """Plan the changes that balance the cluster. Raises `Impossible`."""
-    _check(sites, partitions, wishes)
-    board = Board(sites, partitions, wishes)
+    _check(sites, partitions, options)
+    board = Board(sites, partitions, options)
     before = board.standing()
-    search = _Search(board, wishes)
+    search = _Search(board, options)
     search.run()
     changes = [Change(board.partitions[at], tuple(board.replicas[at]), tuple(why)) for at, why in search.whys.items()]
     return Plan(
@@ -55,14 +56,14 @@ def plan(sites: Sequence[Site], partitions: Sequence[Load], wishes: Wishes) -> P
     )
 
 
-def _check(sites: Sequence[Site], partitions: Sequence[Load], wishes: Wishes) -> None:
+def _check(sites: Sequence[Site], partitions: Sequence[Load], options: Wishes) -> None:
     live = {site.id for site in sites}
     used = {node for load in partitions for node in load.replicas}
-    staying = live - set(wishes.remove)
-    for node in wishes.add:
+    staying = live - set(options.remove)
+    for node in options.add:
         if node not in staying:
             raise Impossible(f"broker {node} cannot be filled: it must be running, and not be removed")
-    for node in sorted(used - live - set(wishes.remove)):
+    for node in sorted(used - live - set(options.remove)):
         raise Impossible(f"broker {node} has replicas but is down: start it, or use --remove-broker {node}")
     for load in partitions:
         if len(load.replicas) > len(staying):
@@ -75,10 +76,10 @@ def _check(sites: Sequence[Site], partitions: Sequence[Load], wishes: Wishes) ->
 class _Search:
     """The local search, which changes a `Board` until no step improves a goal."""
 
-    def __init__(self, board: Board, wishes: Wishes) -> None:
+    def __init__(self, board: Board, options: Wishes) -> None:
         self.board = board
-        self.wishes = wishes
-        self.takers = sorted(set(wishes.add) or board.sites)
+        self.wishes = options
+        self.takers = sorted(set(options.add) or board.sites)
         """The brokers that may receive replicas."""
         self.whys: dict[int, dict[str, None]] = {}
         """The reasons for the changes of each partition, by its index."""
@@ -128,7 +129,8 @@ class _Search:
                 self._note(index, f"{REMOVAL}: broker {source} is emptied")
 
     def _spread(self) -> bool:
-        """Move replicas out of shared racks; returns whether one moved."""
+        """Move replicas that share a rack with another replica of their partition to a rack that has fewer of them.
+        Returns whether any replica moved."""
         board, first = self.board, self.steps
         for index in filter(board.rack_misses, range(len(board.partitions))):
             for source in board.replicas[index][:0:-1]:
@@ -154,8 +156,8 @@ class _Search:
     # Loads
 
     def _level(self, goal: int, tactic: Tactic) -> None:
-        """Apply a tactic to each broker that is out of bounds for the goal, paired with the brokers that deviate most
-        in the opposite direction."""
+        """Improve one goal: for each broker whose load is outside the goal's bounds, call `tactic`, a function that
+        shifts load between two brokers. Its partners are the brokers that deviate most in the opposite direction."""
         board = self.board
         for node in board.sites:
             if not board.miss(goal, node):
@@ -207,8 +209,9 @@ class _Search:
                 board.promote(index, target)
 
     def _fill(self, goal: int, source: int, target: int) -> None:
-        """Move a cross-section of the topics to a broker that has too few replicas and too few bytes. Choosing the best
-        replicas for one goal would use up the headroom that the other goals need."""
+        """Move replicas from `source` to a broker `target` that has too few replicas and too few bytes, taking them
+        evenly from all topics. Choosing the replicas that are best for one goal would leave the target no room to meet
+        the other goals."""
         board, why = self.board, self._why(goal, source, target)
         for index in sorted(board.held[source] - board.held[target]):
             if not (board.miss(DISK, target) and board.surplus(DISK, target) < 0 < board.surplus(goal, source)):
@@ -272,7 +275,8 @@ class _Search:
         return below if goal == CAPACITY else above + below
 
     def _swap(self, goal: int, source: int, target: int) -> None:
-        """Exchange a heavy replica for a light one, which leaves the counts as they are."""
+        """Exchange replicas that put much load on `source` for replicas that put little load on `target`. This improves
+        the goal without changing either broker's number of replicas."""
         board = self.board
         most = self._amount_max(goal, source, target, choosy=False)
         weights = board.lead if goal == BYTES_OUT else board.copy

@@ -10,15 +10,17 @@ from odradek.io.tools.health.evidence import BucketState, NodeEvidence, Unreadab
 from odradek.io.tools.health.findings import Finding
 
 PARTITIONS_MAX = 20
-"""So many partitions with lost records have a finding of their own.  The others share one."""
+"""At most this many partitions with records lost from the bucket get a health finding of their own. One more finding
+covers all the others."""
 
 RANGES_MAX = 5
-"""So many ranges of offsets are spelled out in one finding."""
+"""The maximum number of offset ranges that the text of one health finding lists."""
 
 
 def unreadable_records(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
-    """`bucket-lost` for each partition whose lost records are not on a broker's disk, and `bucket-unconfirmed` for
-    each broker that keeps records because it cannot read them from its bucket."""
+    """Yield the health findings about uploaded records that cannot be read from the bucket. There is a `bucket-lost`
+    finding for each partition whose unreadable records are on no broker's disk either, and a `bucket-unconfirmed`
+    finding for each broker that keeps such records on its disk."""
     buckets = {node.id: node.state.bucket for node in nodes if node.state and node.state.bucket}
     urls = {node: bucket.url for node, bucket in buckets.items() if bucket.url is not None}
     mismatch = ""
@@ -73,8 +75,9 @@ def _lost(by_node: dict[int, list[UnreadableOffsets]], mismatch: str) -> Finding
 
 
 def _unconfirmed(node: int, bucket: BucketState, mismatch: str) -> Iterator[Finding]:
-    """The finding for a broker that keeps records which it cannot read from its bucket. A failed request names no
-    object; it is left to `bucket-failing` if the broker reports that too."""
+    """Yield the health finding for a broker that keeps records on its disk because it cannot read them back from its
+    bucket. Records that are unreadable only because requests fail are left out if the broker also reports failing
+    requests, since the finding `bucket-failing` covers those."""
     spans = [span for span in bucket.unreadable if span.is_local and (span.name or not bucket.failing)]
     if not spans:
         return

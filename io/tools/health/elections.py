@@ -11,7 +11,8 @@ NAMED_MAX = 3
 
 
 def election_findings(nodes: Sequence[NodeEvidence]) -> Iterator[Finding]:
-    """One finding for each node with losses, and one for all partitions that wait."""
+    """Yield a health finding for each node that reports records lost in an unclean election. One more finding covers
+    all partitions that stay without a leader, waiting for a replica so as not to lose records."""
     states = [node.state for node in nodes if node.state is not None]
     for state in states:
         if count := len(state.losses) + state.unlisted_losses:

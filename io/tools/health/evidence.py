@@ -54,9 +54,11 @@ class UnreadableOffsets(NamedTuple):
     first: int
     end: int
     why: str
-    """A reason of `core.events.ObjectFailed`."""
+    """Why the offsets cannot be read: one of the values of `why` in `core.events.ObjectFailed`, such as that the object
+    is missing."""
     name: str
-    """The first object that is missing, damaged or archived; empty if the requests for it fail."""
+    """The name of the first object in the bucket that is missing, damaged or archived. It is empty if the cause is that
+    requests to the object store fail."""
     is_local: bool
     """Whether the broker still has these records on its disk."""
 
@@ -70,14 +72,15 @@ class BucketState(NamedTuple):
     pending: int = 0
     """The bytes that are not uploaded yet."""
     behind_ms: int | None = None
-    """None while uploads keep up."""
+    """By how many milliseconds the broker's uploads are behind; None while they keep up."""
     disputed: bool = False
     """Whether a copy of the cluster has written to the bucket."""
     stranded: Sequence[TopicPartition] = ()
-    """The partitions whose objects do not join their logs."""
+    """The partitions that the broker does not upload, because their records in the bucket do not reach the start of its
+    local log."""
     unreadable: Sequence[UnreadableOffsets] = ()
     url: str | None = None
-    """Its `remote.storage.url`; None from a release that does not report it."""
+    """The broker's setting `remote.storage.url`; None if the broker runs a release that does not report it."""
 
 
 class NodeState(NamedTuple):
@@ -170,7 +173,7 @@ class Evidence(NamedTuple):
     """Whether no controller leads, as far as the nodes that responded know."""
     topics: Mapping[str, Topic] | None = None
     isr_min: Mapping[str, int] = MappingProxyType({})
-    """`min.insync.replicas`, only of the topics with a replica out of sync."""
+    """The setting `min.insync.replicas` by topic name. It is read only for topics that have a replica out of sync."""
     adding: Mapping[TopicPartition, Sequence[int]] = MappingProxyType({})
     """The new replicas of running reassignments."""
     shortfalls: Sequence[ReplicaShortfall] = ()

@@ -93,7 +93,7 @@ class Finding(NamedTuple):
 
 
 class TroubledPartition(NamedTuple):
-    """A partition that a finding counts."""
+    """A partition that is offline or under-replicated, and so is counted in a health finding."""
 
     kind: Kind
     state: Partition
@@ -101,7 +101,8 @@ class TroubledPartition(NamedTuple):
 
 
 class Health(NamedTuple):
-    """The result of a judgement."""
+    """The result of a health check of a cluster: the problems that were found, and the checks that could not be
+    made."""
 
     at: float
     """When the examination began, in seconds since 1970."""

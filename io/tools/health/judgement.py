@@ -29,7 +29,8 @@ second."""
 NEARLY_FULL = 0.95
 FULL_BYTES = 1 << 20
 FULL_SHARE = 0.01
-"""A disk with less free space than both of these has no room for a batch, even if no write has failed on it yet."""
+"""A disk counts as full, even if no write has failed on it yet, if its free space is below both this fraction of its
+size and `FULL_BYTES`."""
 
 CERTIFICATE_SHARE = 0.1
 """A certificate is reported as about to expire during this last fraction of its validity period. A node uses the same
@@ -58,14 +59,14 @@ def judge(evidence: Evidence) -> Health:
     )
 
 
-def partition_trouble(one: Partition, adding: Collection[int], isr_min: int) -> Kind | None:
+def partition_trouble(partition: Partition, adding: Collection[int], isr_min: int) -> Kind | None:
     """Return the kind of finding that applies to a partition, or None if it is healthy. `adding` are the replicas that
     a reassignment is adding."""
-    if one.leader < 0:
+    if partition.leader < 0:
         return kinds.OFFLINE
-    if not one.is_under_replicated(adding):
+    if not partition.is_under_replicated(adding):
         return None
-    return kinds.BELOW_MIN_ISR if len(one.isr) < isr_min else kinds.UNDER_REPLICATED
+    return kinds.BELOW_MIN_ISR if len(partition.isr) < isr_min else kinds.UNDER_REPLICATED
 
 
 # The quorum -----------------------------------------------------------------------------------------------------------
@@ -96,7 +97,9 @@ def _quorum(evidence: Evidence) -> Iterator[Finding]:
 
 
 def _add_controller(evidence: Evidence) -> str:
-    """The command runs on another machine, so it names a node even if the reader's shell knows the cluster."""
+    """Return the advice to run `odradek cluster add-controller`, with `-b` and the address of a node that responds. The
+    address is always included, because the user runs the command on another host, whose shell may not know the
+    cluster."""
     responsive = [node for node in evidence.nodes.values() if node.address and not node.failure and not node.fenced]
     brokers = "".join(f" -b {shlex.quote(str(node.address))}" for node in responsive[:1])
     return f"run `odradek cluster add-controller --config FILE{brokers}`, where FILE has the settings of that node"
@@ -131,8 +134,9 @@ def _fetches(quorum: Quorum, member: Replica) -> bool:
 
 
 def _votes(evidence: Evidence, quorum: Quorum, voter: Replica) -> bool:
-    """Whether a voter counts as alive. A broker that does not respond has failed since its last fetch. A controller
-    that does not respond may only have its port closed to this client."""
+    """Whether a voter counts as alive: it leads or has fetched recently, and is not a follower that is also a broker
+    and did not respond to this client. Such a broker must have failed since its last fetch, whereas a pure controller's
+    port may merely be closed to clients."""
     node = evidence.nodes.get(voter.id)
     silent = node is not None and node.broker and bool(node.failure) and voter.id != quorum.leader
     return _fetches(quorum, voter) and not silent
@@ -301,7 +305,8 @@ _TROUBLES = {
 
 
 def _all_partitions(evidence: Evidence) -> Iterator[tuple[TopicPartition, Partition]]:
-    """The partitions of users' topics come first, so that a finding names them."""
+    """Yield all partitions with their metadata, those of internal topics last. A finding names only the first few
+    partitions, and these should be the user's own."""
     for name, topic in sorted((evidence.topics or {}).items(), key=lambda item: (is_internal(item[0]), item[0])):
         yield from ((TopicPartition(name, partition.number), partition) for partition in topic.partitions)
 
@@ -333,7 +338,9 @@ def _damaged_replicas(evidence: Evidence) -> set[tuple[int, TopicPartition]]:
 
 
 def _partitions(evidence: Evidence, troubled: Mapping[TopicPartition, TroubledPartition]) -> Iterator[Finding]:
-    """`partition list` prints the metadata, so it is recommended only where the metadata shows the trouble."""
+    """Yield one finding for each kind of trouble among the `troubled` partitions. The usual advice, `odradek partition
+    list`, only prints the metadata. So other advice is given if the metadata does not show the trouble: when the quorum
+    has no leader, or the logs are damaged."""
     damaged = {topic_partition for _, topic_partition in _damaged_replicas(evidence)}
     for kind, (what, advice) in _TROUBLES.items():
         affected = [topic_partition for topic_partition, partition in troubled.items() if partition.kind is kind]

@@ -20,7 +20,8 @@ TIMEOUT_S = 4.0
 
 KEEP_S_MIN = 1.0
 REST = 3
-"""A result is kept this many times as long as its examination took: large clusters are examined less often."""
+"""The result of a health check is cached for this many times the duration of that check, so that large clusters are
+checked less often."""
 
 
 class HealthWatch:
@@ -38,8 +39,8 @@ class HealthWatch:
         self._interval_s = 0.0
 
     def examined(self) -> Health:
-        """The result of a new examination. It also succeeds if the only brokers that respond are those that an earlier
-        examination has found."""
+        """Run a new health check of the cluster, and return its result. The brokers that earlier checks found serve as
+        further bootstrap servers, so it works even if the configured ones are down."""
         health = judge(examine(self._client, self._timeout_s, also=self._brokers))
         self._brokers = [node.address for node in health.nodes if node.broker and node.address] or self._brokers
         findings = [

@@ -50,7 +50,8 @@ from odradek.io.tools.sql.shapes import (
 )
 
 PROPERTY = "odradek.columns"
-"""The table property that has `Columns.field_names` and `Columns.json_ids`."""
+"""The name of the Iceberg table property in which the export stores which record field each column belongs to
+(`Columns.field_names`), and which columns hold JSON (`Columns.json_ids`)."""
 PRIMITIVES: dict[str, IcebergType] = {
     "BOOLEAN": BooleanType(),
     "INTEGER": IntegerType(),
@@ -79,9 +80,11 @@ class Columns:
         self.schema = metadata.schema()
         self.last_column_id = metadata.last_column_id
         self.field_names: dict[int, str] = {int(key): name for key, name in saved.get("fields", {}).items()}
-        """By the id of each column that the export has added, the name of its field in the values."""
+        """Maps the id of each Iceberg column that the export has added to the name of the field in the records' values
+        that fills it."""
         self.json_ids: set[int] = set(saved.get("json", ()))
-        """The ids of the string columns that hold JSON, in which a text has its quotes."""
+        """The ids of the string columns that hold JSON rather than plain text, so that a string value is stored with
+        its quotes."""
         self._next_schema_id = max(schema.schema_id for schema in metadata.schemas) + 1
 
     def property_text(self) -> str:
@@ -89,7 +92,8 @@ class Columns:
         return json.dumps({"fields": self.field_names, "json": sorted(self.json_ids)}, separators=(",", ":"))
 
     def by_field(self, columns: Sequence[NestedField]) -> dict[str, NestedField]:
-        """The columns of one struct, by the names of their fields."""
+        """Index the Iceberg columns of one struct by the name of the record field that fills each. That can differ from
+        the column's name, for example after a user has renamed the column."""
         return {self.field_names.get(column.field_id, column.name): column for column in columns}
 
     def value_columns(self) -> dict[str, NestedField]:
@@ -139,7 +143,8 @@ class Columns:
     def _evolved_members(
         self, columns: Sequence[NestedField], fields: dict[str, Shape], promote: bool, is_top: bool = False
     ) -> list[NestedField]:
-        """The columns of a struct after the change. A field that has only been null gets none yet: its type is open."""
+        """Return the `columns` of a struct, extended by columns for new `fields` and, with `promote`, with widened
+        types. A field that has only been null gets no column yet, because its type is not known."""
         existing = self.by_field(columns)
         evolved = [self._evolved(column, fields.get(field, UNKNOWN), promote) for field, column in existing.items()]
         taken = {column.name.lower() for column in columns} | set(META if is_top else ())
@@ -196,7 +201,9 @@ class Columns:
 
 
 def _free_name(field: str, taken: set[str]) -> str:
-    """The name for a new column. Engines ignore case, and Iceberg takes a dot for the path into a struct."""
+    """Return a name for the new column of `field` that is not in `taken`. Dots become underscores, because Iceberg
+    reads a dot as a path into a struct. If the name is taken, ignoring case as query engines do, a number is
+    appended."""
     stem = field.replace(".", "_")
     name = stem
     number = 0

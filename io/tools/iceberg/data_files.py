@@ -45,7 +45,8 @@ from odradek.io.tools.sql.table import TopicTable
 from odradek.io.tools.values.decoders import Decoders
 
 BOUND_BYTES_MAX = 64
-"""A longer smallest or largest text of a column is left out of the table's metadata."""
+"""The size limit for the minimum and the maximum of a text column in a data file's statistics. A longer value is left
+out of the table's metadata."""
 COPY_BYTES = 1024 * 1024
 
 
@@ -98,7 +99,8 @@ def upload(path: Path, target: OutputFile, columns: Columns) -> DataFile:
 
 
 def _add_metrics(metrics: dict[str, dict[int, Any]], column: NestedField, chunks: list[Any]) -> None:
-    """Add the counts and bounds with which engines skip files. Each is given only if all row groups have it."""
+    """Add one column's counts and its lower and upper bounds to `metrics`, the statistics by which query engines skip
+    data files. A statistic is added only if every row group of the Parquet file has it."""
     kind = column.field_type
     assert isinstance(kind, PrimitiveType)
     metrics["value_counts"][column.field_id] = sum(chunk.num_values for chunk in chunks)
@@ -141,7 +143,8 @@ def _field_ids(column: NestedField, columns: Columns) -> str:
 
 
 def _without_json(shape: Shape) -> Shape:
-    """The shape with text in place of JSON, a type that Iceberg's readers do not expect in a file."""
+    """Return the column type `shape` with every JSON type replaced by text, because Iceberg's readers do not expect
+    Parquet's JSON type in a data file."""
     if isinstance(shape, dict):
         return {name: _without_json(member) for name, member in shape.items()}
     if isinstance(shape, ListOf | MapOf):

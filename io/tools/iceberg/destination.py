@@ -30,17 +30,21 @@ from odradek.io.tools.iceberg.data_files import upload
 from odradek.io.tools.values.decoders import Decoders
 
 SOURCE = "odradek.source"
-"""The table property that has the `Source`."""
+"""The name of the Iceberg table property that records where the table's rows come from: the topic, its id and the
+decoders (see `Source`)."""
 OFFSETS = "odradek.offsets"
-"""The next offset of each partition. It is in the summary of each snapshot, so that it follows a rollback, and in the
-table's properties, which remain when other writers have let these snapshots expire."""
+"""The key under which the export stores the next offset of each partition. It is stored in the summary of each Iceberg
+snapshot, so that a rollback of the table resets the offsets too. It is also stored in the table's properties, which
+remain when other writers have expired these snapshots."""
 LAST_ADDED_SCHEMA = -1
 """In a commit, this id stands for the schema that the commit adds."""
 CONFIGURATION_HINT = "pyiceberg reads it from .pyiceberg.yaml, or from variables such as PYICEBERG_CATALOG__{}__URI"
 
 
 class Source(NamedTuple):
-    """What a table's rows come from. Its offsets mean nothing for another topic, or for one that was created again."""
+    """A `Source` identifies where an Iceberg table's rows come from: the topic, its id, and the decoders. It is stored
+    in the table, because the exported offsets are not valid for another topic, or for one that was deleted and created
+    again."""
 
     topic: str
     topic_id: str
@@ -124,7 +128,8 @@ class Destination:
         return append.snapshot_id
 
     def _after_failure(self, append: snapshots.Append, error: Exception, is_sent: bool) -> int | None:
-        """Find out from the table what became of a commit. An error does not prove that it did not happen."""
+        """Find out whether a commit that raised `error` took effect anyway, by reloading the table. Returns the new
+        snapshot's id if it did, and None if the commit may be retried; otherwise raises the error."""
         table = self._table
         if not is_sent:
             with self._deleting():
@@ -145,7 +150,8 @@ class Destination:
 
     @contextmanager
     def _deleting(self) -> Iterator[None]:
-        """A file that cannot be deleted only takes space, so the export goes on."""
+        """A context manager for deleting files that the table no longer needs. It turns an error into a warning,
+        because a leftover file only takes space."""
         try:
             with _explained(f"files that the table {self.name} no longer needs were not deleted"):
                 yield

@@ -36,7 +36,8 @@ from odradek.io.tools.values.decoders import Decoders
 ATTEMPTS_MAX = 10
 """The export gives up when this many commits in a row have failed while no other export made progress."""
 BACKOFF_S = 0.2
-"""The longest wait after the first of those failures. It grows by this much with each further one."""
+"""After a failed commit, the export waits a random time of up to this many seconds times the number of consecutive
+failures."""
 
 
 class Committed(NamedTuple):
@@ -74,17 +75,22 @@ class IcebergExport:
         self._source = Source(topic, self._topic_id(), decoders.key, decoders.value)
         self._destination = Destination(catalog, table_name, self._source, warn)
         self._reader: TopicTable | None = None
-        """It learns the shapes of the records. It is replaced after a value that did not fit the table, so that one
-        such value does not make all later commits check each of their records."""
+        """The `TopicTable` that decodes the records and infers the types of their fields. It is replaced once it has
+        inferred a type that may not fit the Iceberg table. Otherwise one odd value would make all later commits check
+        each of their records."""
         self._reader_schema_id = -1
-        """The schema of the table from which `_reader` has started."""
+        """The id that the Iceberg table's schema had when `_reader` was created. The reader is replaced when the schema
+        changes."""
         self._gaps: dict[str, None] = {}
-        """The warnings about deleted records that the next commit skips, each once."""
+        """The warnings, without duplicates, about records that were deleted from the topic before they were exported.
+        They are reported once the commit that skips these offsets has succeeded."""
         self._text_fields: set[str] = set()
-        """The fields for which the user was told that their column has other values as text."""
+        """The fields about which the user was already warned that their non-text values are stored as text in a string
+        column."""
 
     def run(self, interval_s: float | None = None) -> Iterator[Committed]:
-        """Export what is there; with `interval_s`, again and again. Raises `Failed`, `ClientError` and `OSError`."""
+        """Export the topic's available records, and yield each commit that adds records. With `interval_s`, repeat this
+        at that interval. Raises `Failed`, `ClientError` and `OSError`."""
         with interruptible(), closing(connect()) as database, TemporaryDirectory(prefix="odradek-export-") as scratch:
             hidden_before: Spans = {}
             while True:
@@ -114,7 +120,8 @@ class IcebergExport:
             raise Failed(f"the topic {self._topic} was deleted and created again: export it into a new table")
 
     def _spans(self) -> tuple[Spans, Spans]:
-        """The offsets that the topic has, and those that are behind open transactions."""
+        """Return two ranges of offsets for each partition: those that can be exported now, and those that an open
+        transaction holds back."""
         self._client.forget()
         spans, hidden = spans_of(self._client, self._topic)
         self._check_topic()
@@ -128,7 +135,8 @@ class IcebergExport:
         return spans, hidden
 
     def _round(self, database: duckdb.DuckDBPyConnection, spans: Spans, parquet: Path) -> Iterator[Committed]:
-        """Commit until the table has all offsets of the spans, be it by this export or by another."""
+        """Commit records until the Iceberg table has all offsets in `spans`, the range for each partition, and yield
+        the commits that add records. Records that a concurrent export commits count too."""
         failures = 0
         while True:
             offsets = self._destination.offsets()
@@ -149,7 +157,8 @@ class IcebergExport:
                 yield committed
 
     def _remaining(self, spans: Spans, offsets: dict[int, int]) -> Spans:
-        """The parts of the spans that the table lacks. A new table begins at the oldest record of each partition."""
+        """Reduce `spans`, the range of offsets in each partition, to the offsets that the Iceberg table does not have
+        yet. A new table begins at the oldest record of each partition."""
         self._gaps.clear()
         remaining = {}
         for partition, span in spans.items():
@@ -224,7 +233,8 @@ class IcebergExport:
 
 
 def _outline(shape: Shape) -> Shape:
-    """The structure of a column without its scalar types, which a reader is to learn from the records alone."""
+    """Return the nested structure of a column's type with its scalar types set to unknown, so that the reader of the
+    topic infers these from the records alone."""
     if isinstance(shape, dict):
         return {name: _outline(member) for name, member in shape.items()}
     if isinstance(shape, ListOf | MapOf):

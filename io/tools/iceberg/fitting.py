@@ -49,15 +49,18 @@ NARROWER = {
     "DOUBLE": ("INTEGER", SHORT_INTEGER, "FLOAT"),
     TEXT: (*INTEGERS, "BOOLEAN"),
 }
-"""For a type of the table, the shapes of other types whose values it always holds."""
+"""Maps a column type of the Iceberg table to the other inferred field types whose values such a column can always
+hold."""
 DIGITS = INTEGER_DIGITS | {"INTEGER": 10, SHORT_INTEGER: 15}
-"""The most digits that the integers of each shape have."""
+"""The maximum number of decimal digits for each inferred integer type. It decides whether a decimal column can hold
+such integers."""
 INTEGER_BITS = {"INTEGER": 32, "BIGINT": 64}
 BELOW_MICROSECONDS = re.compile(r"\.[0-9]{6}0*[1-9]")
 
 
 def always_fits(learned: Shape, column: "Shape | None") -> bool:
-    """Whether a column holds every value of the shape `learned`. `column` is None if the table has no such column."""
+    """Whether a column of the type `column` can hold every value of `learned`, the type that was inferred for a field
+    from the records. `column` is None if the table has no such column."""
     if learned == UNKNOWN or column == JSON:
         return True
     if isinstance(learned, dict) and isinstance(column, dict):
@@ -83,10 +86,12 @@ def fields_kept_as_text(learned: Shape, column: "Shape | None", path: Path = ())
 
 
 class Fitting:
-    """The check of records with the fields `learned` against a table whose fields have the types `columns`.
+    """A `Fitting` checks the values of records against the column types of an Iceberg table, and replaces those that do
+    not fit by NULL. `learned` has the type that was found for each field of the records, and `columns` the table's type
+    for it.
 
-    `has_schemas` says that the topic has schemas. The documents of their values have decimals and long integers as
-    text, so only then may text stand for a number.
+    `has_schemas` says that the topic's values have registry schemas. Such values are decoded to JSON with decimals and
+    long integers as strings, so only then may a string stand for a number.
     """
 
     def __init__(self, learned: dict[str, Shape], columns: dict[str, Shape], has_schemas: bool) -> None:
@@ -95,18 +100,21 @@ class Fitting:
             for field, shape in learned.items()
             if "\0" not in field and not always_fits(shape, columns.get(field))
         ]
-        """The fields that may have a value that does not fit."""
+        """The record fields whose inferred type is not sure to fit their column in the Iceberg table, so that their
+        values must be checked one by one."""
         self._learned = learned
         self._columns = columns
         self._has_schemas = has_schemas
         self._fitting_documents: KnownDocuments | None = None
-        """A quick test for documents that need no check."""
+        """A fast regular-expression test for JSON documents whose values all fit the table, so that they need no check
+        in Python. None if all fields are sure to fit."""
         if self.doubtful:
             narrowed = {field: _accepted(columns.get(field, UNKNOWN)) for field in self.doubtful}
             self._fitting_documents = KnownDocuments(learned | narrowed)
 
     def fitted(self, partition: TopicPartition, batch: RecordBatch, problems: Problems) -> RecordBatch:
-        """A batch of `TopicTable` in which the documents of the columns have only values that fit."""
+        """Return the Arrow batch of records with each value that its Iceberg column cannot hold replaced by NULL. Such
+        values are counted in `problems`; the column `_value` keeps them."""
         if self._fitting_documents is None:
             return batch
         raw = pa.record_batch(batch)
@@ -140,7 +148,9 @@ class Fitting:
     def _value(
         self, value: Any, learned: "Shape | None", column: "Shape | None", path: Path, losses: list[Loss]
     ) -> Any:
-        """What the column gets for a value. `learned` is None inside of a field that has values of several kinds."""
+        """Return what a column of the type `column` stores for a JSON value, with None for whatever does not fit; each
+        such loss is added to `losses`. `learned` is the type inferred for the value's field, or None inside a field
+        whose values have mixed types."""
         if value is None or column == JSON or (learned is not None and always_fits(learned, column)):
             return value
         if column is None:
@@ -199,7 +209,8 @@ def _number(value: float | Decimal | str, column: str) -> Any:
 
 
 def _time(text: str, column: str) -> str | None:
-    """Raises ValueError if the text is not in the form of ISO 8601."""
+    """Return an ISO 8601 date or time in its normal form, for a column of the SQL type `column`. Returns None if it has
+    a time zone and the type has none, or the reverse. Raises ValueError if the text is not ISO 8601."""
     if column == "DATE":
         return date.fromisoformat(text).isoformat()
     moment = time.fromisoformat(text) if column == "TIME" else datetime.fromisoformat(text)
@@ -216,7 +227,8 @@ def _decimal_digits(shape: str) -> tuple[int, int] | None:
 
 
 def _accepted(column: Shape) -> Shape:
-    """The shape with which `KnownDocuments` accepts only values that fit the column."""
+    """Convert a column's type to the field type to give to `KnownDocuments`, the regular-expression test of JSON
+    documents, so that it accepts only values that fit the column."""
     if isinstance(column, dict):
         return {name: _accepted(member) for name, member in column.items()}
     if isinstance(column, ListOf):

@@ -41,9 +41,11 @@ DEFAULT_PROPERTIES = {
     TableProperties.METADATA_DELETE_AFTER_COMMIT_ENABLED: "true",
     TableProperties.METADATA_PREVIOUS_VERSIONS_MAX: "10",
 }
-"""Iceberg's own settings for its history. A table gets those that it does not have."""
+"""Default values for Iceberg's standard table properties on how many old snapshots and metadata files are kept. A
+commit sets those that the table does not have yet."""
 MERGE_COUNT = 10
-"""This many manifests are merged when their numbers of files have the same number of digits."""
+"""Manifests are merged as soon as there are this many of similar size, which means that their counts of data files have
+the same number of digits."""
 FULL_MANIFEST_FILES = 1000
 """A manifest with this many files is not merged again, which bounds the work of one commit."""
 
@@ -55,7 +57,8 @@ class Append:
         self.snapshot_id = table.metadata.new_snapshot_id()
         self.sequence_number = table.metadata.next_sequence_number()
         self.locations: list[str] = []
-        """The files that were begun. They are garbage if the commit is rejected."""
+        """The locations of all files that this append has begun to write. They can be deleted if the commit is
+        rejected."""
         self._table = table
         self._schema = schema
 

@@ -26,7 +26,7 @@ class Age(NamedTuple):
     """The age of the first record that a group has not read in a partition."""
 
     seconds: float | None = None
-    """None if the age is unknown."""
+    """The age of the first unread record in seconds; None if it is unknown."""
     drained: bool = False
     """Whether only transaction markers, aborted records and gaps are left to read."""
     open_transaction: int | None = None
@@ -46,7 +46,8 @@ class _Next(NamedTuple):
     offset: int
     timestamp: int | None = None
     open_transaction: int | None = None
-    """As in `Age`.  The transaction may be aborted, so such a record is looked up again at each reading."""
+    """The first offset of an open transaction that keeps `read_committed` consumers from this record, if there is one.
+    That transaction may yet be aborted, so the record is looked up again at each poll of the cluster."""
 
 
 class Ages:

@@ -36,7 +36,8 @@ class PartitionLag(NamedTuple):
 
     @property
     def meaning(self) -> str:
-        """The verdict in words.  A member that waits behind an open transaction is not at fault, and is not named."""
+        """Return the status of this partition's lag as a sentence for the user. If an open transaction blocks
+        `read_committed` consumers, the sentence names that transaction instead of blaming the group's member."""
         usual = MEANING[self.status] if self.committed or self.status is Status.OK else NO_COMMIT
         if self.age.open_transaction is None or self.status in (Status.OK, Status.REWIND):
             return usual
@@ -53,7 +54,8 @@ class GroupLag(NamedTuple):
 
     group: Group
     partitions: dict[TopicPartition, PartitionLag]
-    """In order, the partitions that have a committed offset, or a member and records."""
+    """The group's lag in each partition, sorted by partition. A partition is included if it has a committed offset, or
+    if it has records and is assigned to a member."""
     share: bool = False
 
     @property
@@ -113,7 +115,8 @@ class Monitor:
 
 
 def judged(before: Report | None, reading: Reading, ages: Mapping[Key, Age]) -> Report:
-    """Return the report that follows from the previous report, `before`, and one more reading."""
+    """Build the next lag report, with a status for each group and partition, from the previous report `before` and a
+    new `reading` of the cluster's offsets."""
     old = {} if before is None else before.groups
     topics = reading.cluster.topics
     known = () if before is None else before.reading.cluster.topics.values()

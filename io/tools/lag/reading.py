@@ -38,7 +38,8 @@ class Reading(NamedTuple):
     ends: dict[TopicPartition, int]
     problems: tuple[str, ...] = ()
     all_groups: bool = True
-    """If True, a group that is missing does not exist, or this client may not see it."""
+    """Whether the list of groups is complete. If so, a group that is missing from it does not exist, or this client may
+    not see it."""
     undescribed: frozenset[str] = frozenset()
     """The groups whose members are not known."""
     shares: Mapping[str, dict[TopicPartition, int]] = MappingProxyType({})
@@ -69,7 +70,11 @@ def read(client: Client, only: Collection[str] | None = None, stable: bool = Fal
         *(state.positions for state in states.values()),
         *(m.assigned or () for g in groups.values() for m in g.members),
     ]
-    names = None if only is None else sorted({topic_partition.topic for places in used for topic_partition in places})
+    names = (
+        None
+        if only is None
+        else sorted({topic_partition.topic for group_partitions in used for topic_partition in group_partitions})
+    )
     cluster = client.metadata(names)
     topics = {name: topic for name, topic in cluster.topics.items() if topic.partitions}
     led: dict[int, list[TopicPartition]] = {}
@@ -83,10 +88,10 @@ def read(client: Client, only: Collection[str] | None = None, stable: bool = Fal
         problems.append(f"partitions without a leader: {len(leaderless)}, such as {example}")
     starts: dict[TopicPartition, int] = {}
     ends: dict[TopicPartition, int] = {}
-    for node, places in led.items():
+    for node, led_partitions in led.items():
         with _noting(problems):
-            ends |= _offsets(client, node, places, LATEST, problems, stable)
-            starts |= _offsets(client, node, places, EARLIEST, problems)
+            ends |= _offsets(client, node, led_partitions, LATEST, problems, stable)
+            starts |= _offsets(client, node, led_partitions, EARLIEST, problems)
     commits = {name: offsets_in(state.positions, ends) for name, state in states.items()}
     cluster = cluster._replace(topics=topics)
     return Reading(

@@ -11,7 +11,8 @@ from itertools import pairwise
 from typing import NamedTuple
 
 WINDOW = 10
-"""How many commits are kept, and how many readings a verdict other than OK or REWIND needs."""
+"""The number of recent commits that are kept for each group and partition. It is also the number of polls of the
+cluster that are needed before any status other than OK or REWIND is given."""
 
 TREND_COMMITS_MIN = 3
 
@@ -48,7 +49,8 @@ class Commit(NamedTuple):
     at_ms: int
     lag: int
     waited: int = 0
-    """For how many readings the previous offset had stood still with a lag."""
+    """For how many polls before this commit the previous committed offset stayed the same although the partition had a
+    lag."""
 
 
 class Window(NamedTuple):
@@ -57,10 +59,12 @@ class Window(NamedTuple):
     commits: tuple[Commit, ...] = ()
     readings: int = 0
     waiting: int = 0
-    """The number of the latest consecutive readings that had the same offset and a lag."""
+    """For how many polls in a row, up to the latest, the committed offset has stayed the same although the partition
+    had a lag."""
 
     def seen(self, offset: int, lag: int, at_ms: int) -> "Window":
-        """The window after one more reading."""
+        """Return this history extended by one more poll, which found the committed `offset` and the `lag` at the time
+        `at_ms`."""
         commits, waiting = self.commits, self.waiting
         if not commits or commits[-1].offset != offset:
             commits, waiting = (*commits[1 - WINDOW :], Commit(offset, at_ms, lag, waiting)), 0

@@ -63,7 +63,8 @@ class AccessCopier:
         return refused
 
     def differences(self) -> list[str]:
-        """Compares ACLs and quotas, and changes nothing.  What the user may not list on both sides is left out."""
+        """Compare the ACLs and quotas of the source and the target cluster, and return messages about the differences.
+        Nothing is changed. ACLs or quotas that the user may not list in both clusters are not compared."""
         warnings = []
         with suppress(ClientError):
             if acls := set(self._source.list_acls()) ^ set(self._target.list_acls()):

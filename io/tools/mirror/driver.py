@@ -1,9 +1,10 @@
-"""This module runs a machine of `core/features/mirroring/client` against two real clusters, with threads, connections
-and the clock.
+"""This module runs a state machine of `core/features/mirroring/client` against two real clusters: it provides the
+threads, the connections and the clock.
 
-Each lane has its own connection and thread, so a broker that hangs delays only its own requests.
+The state machine assigns each request to a lane, such as "fetch" or "append". Each lane has its own connection and
+thread, so a broker that hangs delays only its own requests.
 
-Invariant: only the caller's thread touches the machine.
+Invariant: only the caller's thread touches the state machine.
 """
 
 from collections import deque
@@ -35,8 +36,9 @@ def clock() -> Now:
 def drive(
     machine: ScriptMachine, source: Client | None, target: Client, tick: Callable[[], None] = lambda: None
 ) -> None:
-    """Run the machine until it has ended.  The clients give addresses and credentials; their connections are not used.
-    `tick` is called about four times a second, and at the end."""
+    """Run a mirroring state machine until it has ended: send its requests to the `source` and `target` clusters, and
+    pass it the responses. The clients only provide addresses and credentials; their connections are not used. `tick` is
+    called about four times a second, and at the end."""
     clients = {Side.SOURCE: source, Side.TARGET: target}
     lanes: dict[tuple[Side, int, str], _Lane] = {}
     ended: SimpleQueue[Ended] = SimpleQueue()
@@ -58,20 +60,20 @@ def drive(
 
 
 def _send(
-    asks: list[ScriptRequest],
+    requests: list[ScriptRequest],
     lanes: dict[tuple[Side, int, str], "_Lane"],
     clients: dict[Side, Client | None],
     ended: SimpleQueue[Ended],
 ) -> None:
-    for ask in asks:
-        key = ask.side, ask.node, ask.lane
+    for request in requests:
+        key = request.side, request.node, request.lane
         if key not in lanes:
-            client = clients[ask.side]
+            client = clients[request.side]
             assert client is not None, "the machine asks a source that was not named"
             own = client.twin(inf, 0)
             own.deadline.wait_s_max = client.deadline.wait_s_max
             lanes[key] = _Lane(own, ended)
-        lanes[key].asks.put(ask)
+        lanes[key].asks.put(request)
 
 
 def _receive(machine: ScriptMachine, ended: SimpleQueue[Ended], wait_ns: int) -> None:
@@ -111,42 +113,43 @@ class _Lane:
                 else:
                     self._send(self.asks.get())
 
-    def _send(self, ask: ScriptRequest | None) -> None:
-        if ask is None:
+    def _send(self, request: ScriptRequest | None) -> None:
+        if request is None:
             self._open = False
             return
-        self._limit_silence(ask)
+        self._limit_silence(request)
         try:
-            link = self._client.any() if ask.address is None else self._client.at(ask.address)
-            if link.version(type(ask.body), ask.highest) < ask.lowest:
-                raise Unsupported(f"the broker at {link.address} is too old for {type(ask.body).__name__}")
-            body: object = ask.body
-            self._sent.append((ask, link, link.send(body, highest=ask.highest, timeout_s=TRANSFER_S_MAX)))
+            link = self._client.any() if request.address is None else self._client.at(request.address)
+            if link.version(type(request.body), request.highest) < request.lowest:
+                raise Unsupported(f"the broker at {link.address} is too old for {type(request.body).__name__}")
+            body: object = request.body
+            self._sent.append((request, link, link.send(body, highest=request.highest, timeout_s=TRANSFER_S_MAX)))
         except Exception as error:  # A bug is raised in the caller's thread.
-            self._ended.put((ask, error))
+            self._ended.put((request, error))
             if isinstance(error, Unreachable):
                 self._fail_waiting(error)
 
-    def _limit_silence(self, ask: ScriptRequest) -> None:
-        """The timeout of a request bounds for how long its broker is silent, not how long the transfer takes.  The
-        user's timeout can extend that for batches, and shorten it for other requests."""
-        choose = max if ask.lane in ("fetch", "append") and self._user_silence_s < inf else min
-        self._client.deadline.wait_s_max = choose(ask.timeout_ms / 1000, self._user_silence_s)
+    def _limit_silence(self, request: ScriptRequest) -> None:
+        """Set how long the broker may be silent during this request; the transfer as a whole may take longer. The limit
+        is the request's own timeout. The user's timeout can extend it for fetches and appends, and shorten it for other
+        requests."""
+        choose = max if request.lane in ("fetch", "append") and self._user_silence_s < inf else min
+        self._client.deadline.wait_s_max = choose(request.timeout_ms / 1000, self._user_silence_s)
 
     def _fail_waiting(self, error: Unreachable) -> None:
         """Fail the queued requests too, since each of them would wait for a connection as long as the first did."""
         while not self.asks.empty():
-            if (ask := self.asks.get()) is None:
+            if (request := self.asks.get()) is None:
                 self._open = False
             else:
-                self._ended.put((ask, error))
+                self._ended.put((request, error))
 
     def _receive(self) -> None:
-        ask, link, ticket = self._sent.popleft()
-        self._limit_silence(ask)
+        request, link, ticket = self._sent.popleft()
+        self._limit_silence(request)
         try:
             if not link.usable:
                 raise Unreachable(f"the connection to {link.address} closed")
-            self._ended.put((ask, link.receive(ticket)))
+            self._ended.put((request, link.receive(ticket)))
         except Exception as error:  # A bug is raised in the caller's thread.
-            self._ended.put((ask, error))
+            self._ended.put((request, error))

@@ -61,7 +61,7 @@ def figures(mirror: Mirror) -> Figures:
 
 
 def exposition(found: Figures) -> str:
-    """The page /metrics."""
+    """Render the mirror's metrics as the page /metrics, in the text format of Prometheus."""
     samples = {name: [("", value)] for name, value in found.totals.items()}
     for (topic, number), lags in found.lags.items():
         for name, value in zip(("lag_offsets", "lag_seconds"), lags, strict=True):

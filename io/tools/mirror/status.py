@@ -51,8 +51,8 @@ def read_standings(client: Client) -> list[Standing]:
 
 
 def standings(topics: Mapping[str, MirroredTopic]) -> list[Standing]:
-    """The status of each partition, in order. A restore fills its topics as a mirror does, and is included until it has
-    ended."""
+    """Return the status of each partition of these mirrored topics, in order. Topics that `odradek restore` is still
+    filling are included, because a restore writes them as mirrored topics."""
     return [
         standing(TopicPartition(name, number), topic, row)
         for name, topic in topics.items()
@@ -61,28 +61,31 @@ def standings(topics: Mapping[str, MirroredTopic]) -> list[Standing]:
     ]
 
 
-def standing(place: TopicPartition, topic: MirroredTopic, row: MirrorStatus | None) -> Standing:
+def standing(partition: TopicPartition, topic: MirroredTopic, status: MirrorStatus | None) -> Standing:
     state, now_ms = topic.state, topic.now_ms
-    end = None if row is None or row.error_code else row.high_watermark
+    end = None if status is None or status.error_code else status.high_watermark
     if state != MIRRORING:
-        return Standing(place, STATE_NAMES[state], end)
-    if row is None or end is None:
-        return Standing(place, UNKNOWN, problem="no leader answers" if row is None else error_text(row.error_code))
-    source_end = None if row.source_end < 0 else max(row.source_end, end)
+        return Standing(partition, STATE_NAMES[state], end)
+    if status is None or end is None:
+        return Standing(
+            partition, UNKNOWN, problem="no leader answers" if status is None else error_text(status.error_code)
+        )
+    source_end = None if status.source_end < 0 else max(status.source_end, end)
     lag = None if source_end is None else source_end - end
-    age_s = None if row.current_ms < 0 else round(max(0, now_ms - row.current_ms) / 1000, 1)
-    if row.reported_ms < 0 or now_ms - row.reported_ms > SILENT_MS:
+    age_s = None if status.current_ms < 0 else round(max(0, now_ms - status.current_ms) / 1000, 1)
+    if status.reported_ms < 0 or now_ms - status.reported_ms > SILENT_MS:
         why = NO_RESTORE if is_restore(topic.source_cluster_id) else NO_MIRROR
-        return Standing(place, STOPPED, end, source_end, lag, age_s, why)
-    if row.problem:
-        return Standing(place, STOPPED, end, source_end, lag, age_s, row.problem)
+        return Standing(partition, STOPPED, end, source_end, lag, age_s, why)
+    if status.problem:
+        return Standing(partition, STOPPED, end, source_end, lag, age_s, status.problem)
     if lag == 0:
-        return Standing(place, CAUGHT_UP, end, source_end, 0, 0.0)
-    return Standing(place, BEHIND, end, source_end, lag, age_s)
+        return Standing(partition, CAUGHT_UP, end, source_end, 0, 0.0)
+    return Standing(partition, BEHIND, end, source_end, lag, age_s)
 
 
 ORDER = (STOPPED, UNKNOWN, BEHIND, STATE_NAMES[2], CAUGHT_UP, STATE_NAMES[3])
-"""The state of a topic is the first of these that one of its partitions has."""
+"""The states of mirrored partitions, in order of precedence. A topic is shown with the first of these states that any
+of its partitions has."""
 
 
 class TopicStanding(NamedTuple):

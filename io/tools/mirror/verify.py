@@ -35,7 +35,8 @@ SIDES = ("the source", "the copy")
 ANEW = "delete the topic here to copy it anew"
 
 CATCH_UP_S = 0.2
-"""How long a copy with an open transaction gets to reach the end that its source had."""
+"""If a transaction is open in the copy but has ended at the source, the comparison waits this long for the copy to
+reach the source's high watermark. Only then does it check whether the marker is missing."""
 
 
 class Verdict(NamedTuple):
@@ -59,14 +60,14 @@ def verify(source: Client, target: Client, topics: Mapping[str, MirroredTopic], 
             why = "the source has no such topic" if original is None else "the source has another topic of this name"
             yield from (Verdict(TopicPartition(name, number), 0, 0, why) for number in range(count))
             continue
-        places = [TopicPartition(name, one.number) for one in original.partitions]
+        partitions = [TopicPartition(name, info.number) for info in original.partitions]
         settings = (describe_configs(client, TOPIC, [name])[name] for client in (source, target))
-        rules = rules_of(*({one.name: one.value for one in some} for some in settings))
-        copies, originals = extents(target, places[:count]), extents(source, places[:count])
-        for place, copy in copies.items():
-            sides, difference = (originals[place], copy), ""
+        rules = rules_of(*({setting.name: setting.value for setting in some} for some in settings))
+        copies, originals = extents(target, partitions[:count]), extents(source, partitions[:count])
+        for partition, copy in copies.items():
+            sides, difference = (originals[partition], copy), ""
             behind = max(0, sides[SOURCE].high - max(copy.high, sides[SOURCE].start))
-            comparison = Comparison((source, target), place, sides, rules, tally)
+            comparison = Comparison((source, target), partition, sides, rules, tally)
             try:
                 comparison.run()
             except Differs as found:
@@ -75,12 +76,13 @@ def verify(source: Client, target: Client, topics: Mapping[str, MirroredTopic], 
                 difference = difference or f"the source ends at offset {sides[SOURCE].high}, the copy at {copy.high}"
             elif topic.state != MIRRORING and behind:
                 difference = difference or f"the promoted copy lacks the offsets from {copy.high} on"
-            yield Verdict(place, comparison.records, behind, difference)
-        yield from (Verdict(place, 0, 0, "the copy lacks this partition") for place in places[count:])
+            yield Verdict(partition, comparison.records, behind, difference)
+        yield from (Verdict(missing, 0, 0, "the copy lacks this partition") for missing in partitions[count:])
 
 
 class Rules(NamedTuple):
-    """The reasons for which a side may legitimately lack records."""
+    """The retention and compaction rules of a mirrored topic, by which the source or the copy may lack a record without
+    that being a difference."""
 
     compacted: bool
     expired_ms: float
@@ -97,17 +99,18 @@ def rules_of(source: Mapping[str, str | None], target: Mapping[str, str | None])
 
 
 class Extent(NamedTuple):
-    """The log start, the last stable offset and the high watermark of one side."""
+    """The log start offset, the last stable offset and the high watermark of a partition, in the source or in the
+    copy."""
 
     start: int
     stable: int
     high: int
 
 
-def extents(client: Client, places: list[TopicPartition]) -> dict[TopicPartition, Extent]:
+def extents(client: Client, partitions: list[TopicPartition]) -> dict[TopicPartition, Extent]:
     queries = ((EARLIEST, False), (LATEST, True), (LATEST, False))
-    found = [offsets_at(client, dict.fromkeys(places, at), committed=committed) for at, committed in queries]
-    return {partition: Extent(*(some[partition] for some in found)) for partition in places}
+    found = [offsets_at(client, dict.fromkeys(partitions, at), committed=committed) for at, committed in queries]
+    return {partition: Extent(*(some[partition] for some in found)) for partition in partitions}
 
 
 class Differs(Exception):
@@ -122,21 +125,23 @@ class _Reader:
     """A reader of the batches that hold records, in the source or in the copy, from offset `start` on. If retention
     deletes records before they are read, `cut` is the offset at which reading resumed."""
 
-    def __init__(self, client: Client, place: TopicPartition, start: int, end: int, committed: bool) -> None:
+    def __init__(self, client: Client, partition: TopicPartition, start: int, end: int, committed: bool) -> None:
         self.cut = start
-        self._client, self._place, self._end = client, place, end
+        self._client, self._place, self._end = client, partition, end
         self._batches: deque[memoryview] = deque()
         self._fetcher = Fetcher(
-            client, {place: start}, committed=committed, raw=lambda _, some: self._batches.extend(some), wait_ms=50
+            client, {partition: start}, committed=committed, raw=lambda _, some: self._batches.extend(some), wait_ms=50
         )
 
     def peek(self) -> memoryview | None:
-        fetcher, place = self._fetcher, self._place
-        while not self._batches and fetcher.positions[place] < min(self._end, fetcher.ends.get(place, self._end)):
+        fetcher, partition = self._fetcher, self._place
+        while not self._batches and fetcher.positions[partition] < min(
+            self._end, fetcher.ends.get(partition, self._end)
+        ):
             fetcher.poll()
             if fetcher.skipped:
                 fetcher.skipped.clear()
-                self.cut = fetcher.positions[place]
+                self.cut = fetcher.positions[partition]
         return self._batches[0] if self._batches and parse(self._batches[0]).base_offset < self._end else None
 
     def take(self) -> memoryview:
@@ -150,13 +155,13 @@ class Comparison:
     def __init__(
         self,
         clients: tuple[Client, Client],
-        place: TopicPartition,
+        partition: TopicPartition,
         sides: tuple[Extent, Extent],
         rules: Rules,
         tally: Tally,
     ) -> None:
         self.records = 0
-        self._clients, self._place, self._sides, self._rules, self._tally = clients, place, sides, rules, tally
+        self._clients, self._place, self._sides, self._rules, self._tally = clients, partition, sides, rules, tally
         self._transactional = False
         self._readers: list[_Reader] = []
 
@@ -185,21 +190,21 @@ class Comparison:
             bases = [parse(head).base_offset for head in heads if head is not None]
             if not bases:
                 return
-            one, other = (
+            source_batch, copy_batch = (
                 reader.take() if head is not None and parse(head).base_offset == min(bases) else None
                 for reader, head in zip(self._readers, heads, strict=True)
             )
-            if other is not None and counted:
-                header = parse(other)
+            if copy_batch is not None and counted:
+                header = parse(copy_batch)
                 self.records += header.count
-                self._tally.add(header.count, len(other))
+                self._tally.add(header.count, len(copy_batch))
                 self._transactional |= header.is_transactional
-            if one is None or other is None or bytes(one[CRC_AT:]) != bytes(other[CRC_AT:]):
+            if source_batch is None or copy_batch is None or bytes(source_batch[CRC_AT:]) != bytes(copy_batch[CRC_AT:]):
                 yield from _merged(
-                    *(iter(() if it is None else unpacked(self._place, it, start)) for it in (one, other))
+                    *(iter(() if it is None else unpacked(self._place, it, start)) for it in (source_batch, copy_batch))
                 )
             elif self._rules.compacted:
-                yield from ((record, record) for record in unpacked(self._place, one, start))
+                yield from ((record, record) for record in unpacked(self._place, source_batch, start))
 
     def _is_deleted(self, record: Record, lacking: int) -> bool:
         """Whether retention explains that a side lacks a record."""
@@ -290,25 +295,27 @@ def _digest(record: Record) -> bytes:
     return blake2b(record.key or b"", digest_size=12).digest()
 
 
-def _only(one: Record | None, other: Record | None) -> tuple[Record, int]:
-    """Return the record of a pair in which one may be None, and the side that may lack this record."""
-    record = other if one is None else one
+def _only(original: Record | None, other: Record | None) -> tuple[Record, int]:
+    """Given the source's record `original` and the copy's record `other` at an offset, of which one may be None, return
+    the record that exists and the side that may lack it: `SOURCE` if `original` is None, and otherwise `TARGET`.
+    """
+    record = other if original is None else original
     assert record is not None
-    return record, SOURCE if one is None else TARGET
+    return record, SOURCE if original is None else TARGET
 
 
 def _merged(source: Iterator[Record], target: Iterator[Record]) -> Iterator[tuple[Record | None, Record | None]]:
-    one, other = next(source, None), next(target, None)
-    while one is not None and other is not None:
-        first = min(one.offset, other.offset)
-        yield one if one.offset == first else None, other if other.offset == first else None
-        one = next(source, None) if one.offset == first else one
-        other = next(target, None) if other.offset == first else other
-    yield from ((record, None) for record in chain(() if one is None else (one,), source))
-    yield from ((None, record) for record in chain(() if other is None else (other,), target))
+    original, copy = next(source, None), next(target, None)
+    while original is not None and copy is not None:
+        first = min(original.offset, copy.offset)
+        yield original if original.offset == first else None, copy if copy.offset == first else None
+        original = next(source, None) if original.offset == first else original
+        copy = next(target, None) if copy.offset == first else copy
+    yield from ((record, None) for record in chain(() if original is None else (original,), source))
+    yield from ((None, record) for record in chain(() if copy is None else (copy,), target))
 
 
-def _require_same(one: Record, other: Record) -> None:
+def _require_same(original: Record, other: Record) -> None:
     for field in ("key", "value", "headers", "timestamp"):
-        if getattr(one, field) != getattr(other, field):
-            raise Differs(f"the record at offset {one.offset} differs in its {field}")
+        if getattr(original, field) != getattr(other, field):
+            raise Differs(f"the record at offset {original.offset} differs in its {field}")

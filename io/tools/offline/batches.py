@@ -68,7 +68,8 @@ def _damage(data: bytes, header: Header, before: Header | None) -> str:
 
 
 def disk_fault(error: OSError) -> str:
-    """Why a read failed.  A missing permission says nothing about the data, so that error is raised again."""
+    """Return the description of a failed read, to be reported as damage. A permission error is raised again instead,
+    because it says nothing about the data."""
     if isinstance(error, PermissionError):
         raise error
     return error.strerror or str(error)

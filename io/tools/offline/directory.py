@@ -52,7 +52,8 @@ def is_data_directory(path: Path) -> bool:
 
 
 class StoredLogs:
-    """The logs below `root`."""
+    """`StoredLogs` lists the partition logs in the data directory `root`, and finds the names of their topics in the
+    metadata that is stored there."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -85,8 +86,8 @@ class StoredLogs:
         return {bytes(record.topic_id): record.name for record in self._metadata() if isinstance(record, TopicRecord)}
 
     def _metadata(self) -> Iterator[Metadata]:
-        """Yield all readable metadata records. The log is read first: what a running node removes from it is in a
-        snapshot by then."""
+        """Yield all readable metadata records, from the metadata log and from its snapshots. The log is read first: if
+        a running node meanwhile deletes a part of it, that part is in a snapshot by then."""
         for file in segments(self.root / METADATA_LOG):
             with suppress(OSError, Refused, WireError):
                 for batch in batches(file.path):

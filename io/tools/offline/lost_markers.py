@@ -18,7 +18,9 @@ MARKER_BYTES = len(marker_batch(TxnMarker(0, 0, False, 0), 0))
 
 
 class Ending(NamedTuple):
-    """The marker for the transaction that begins at `first`.  `offset` is None if no lost offset is left for it."""
+    """An `Ending` is the transaction marker that a repair writes for the open transaction that begins at offset
+    `first`. The marker takes the place of a lost offset, `offset`; that is None if all lost offsets are used by other
+    markers."""
 
     producer_id: int
     first: Offset
@@ -52,7 +54,8 @@ def endings(lost: LostRange, producers: Producers, commit: bool) -> list[Ending]
 
 
 def may_hold_markers(lost: LostRange) -> bool:
-    """False if the damaged bytes show that none of their batches is a marker."""
+    """Whether the damaged bytes may have held a transaction marker. It is False only if what remains of their batches
+    shows that none was a marker."""
     return _suspects(lost) != []
 
 

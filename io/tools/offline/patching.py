@@ -30,10 +30,12 @@ Pieces = list[CopiedBytes | bytes]
 
 
 class LogPatch:
-    """The plan for the files of one damaged log.
+    """A `LogPatch` is the plan for the repaired files of one damaged log.
 
-    `epoch_max` is the partition's leader epoch, and `commit` the outcome of transactions in doubt. The log continued
-    `tier`, and must still have the tier's epoch at the tier's end: otherwise the node would drop all later records.
+    `epoch_max` is the partition's leader epoch. `commit` says whether transactions whose marker may be lost are
+    committed rather than aborted. `tier` describes the partition's records in the object store, which the local log
+    continued. At the offset where these end, the repaired log must still have the same leader epoch as they do, or the
+    node would drop all later records.
     """
 
     def __init__(
@@ -41,12 +43,13 @@ class LogPatch:
     ) -> None:
         self.start = self.end = start
         self.files: dict[FileName, Pieces] = {}
-        """The pieces of every file of the repaired log."""
+        """The content of each file of the repaired log, as a sequence of new bytes and of ranges to copy from the old
+        file."""
         self.changed: dict[FileName, None] = {}
         self.rows: list[Row] = []
         """The rows of the report, which describe what changes."""
         self.fills = False
-        """Whether new batches without records are written."""
+        """Whether the repair writes new empty batches, which cover the offsets of lost records."""
         self.filled_end: Offset = -1
         """The offset after the last empty batch that replaces lost batches, or -1 if there is none."""
         self._epoch, self._epoch_max, self._commit = 0, epoch_max, commit

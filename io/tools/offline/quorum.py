@@ -72,7 +72,7 @@ class QuorumRecovery:
                 self.rows.append(row | {"replicas": list(partition.replicas)})
 
     def _voters(self, config: BrokerConfig | None) -> tuple[Voter, VoterSet]:
-        """This node as a voter, and the old voters."""
+        """Return this node's description as a voter, and the set of voters that the quorum had before the recovery."""
         survey, voters = self._survey, self._known.history.current
         key = ReplicaKey(survey.node_id, survey.identity.directory_id)
         if config is None:
@@ -96,8 +96,10 @@ class QuorumRecovery:
         return image
 
     def _without_leader(self, old: PartitionImage) -> PartitionImage:
-        """After a power cut this node will not count as eligible when it registers.  It must not wait for the lost
-        voters then, so it becomes the last leader of what it had in sync, and they are no longer eligible."""
+        """Return the partition without a leader, and with its in-sync replicas turned into eligible leader replicas
+        (KIP-966). If this node may have lost unsynced data, as in a power cut, it will not count as eligible when it
+        registers, and the partition would wait for the lost voters. So in that case these are removed from the eligible
+        replicas, and this node, if it was eligible, is recorded as the last known leader."""
         me, directory = NodeId(self._survey.node_id), self._survey.store.directory
         eligible = tuple([node for node in old.replicas if node in (*old.isr, *old.elr)])
         last = old.last_known_elr if old.leader == NO_LEADER else (old.leader,)
@@ -128,8 +130,10 @@ class QuorumRecovery:
 
 
 def _jumped(image: Image) -> Iterator[r.Metadata]:
-    """The lost voters may have committed records without the replicas that are eligible here: the jump counts as an
-    unclean election, so that a node which returns sets such records aside."""
+    """Raise the leader epochs, the partition epochs and the next producer id in `image` far beyond any that the lost
+    quorum can have used, and return the image's records. The new leader epoch is marked as an unclean election, because
+    the lost nodes may have committed records that the eligible replicas lack. A node that returns then sets such
+    records aside."""
     for topic in image.topics.values():
         topic.partitions = [
             partition._replace(

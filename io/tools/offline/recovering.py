@@ -42,7 +42,8 @@ def is_in_use(root: Path) -> bool:
 
 
 def perform_all(store: Store, disk: OfflineDisk, now: Now, out: Out) -> Iterator[Note]:
-    """Perform the effects in `out` and all that follow from them; yields the notes among them."""
+    """Perform the store's disk effects in `out`, and all further effects that their completions cause. Yields the log
+    messages (`Note`) among them."""
     effects = deque(out.effects)
     while effects:
         out.effects.clear()
@@ -62,7 +63,8 @@ def perform_all(store: Store, disk: OfflineDisk, now: Now, out: Out) -> Iterator
 
 
 def read_all(log: Log, disk: OfflineDisk, now: Now) -> None:
-    """Check every batch, as the scrub does.  Quarantines the log at its first damage."""
+    """Read and check every batch of a log, as a running node's background check (the scrub) does. At the first damage
+    the log is quarantined, which means that it is not served."""
     offset, out = log.start, Out()
     while not log.quarantined:
         request = checked.read(log, offset, MIB, log.written, True, now.mono + 1)

@@ -55,10 +55,11 @@ class RepairChoice(NamedTuple):
     """The user's options for a repair."""
 
     topic: str | None = None
-    """If it is set, the logs of this topic are repaired even if they have other copies."""
+    """The topic whose damaged logs are repaired even if other replicas have the records; None if the user named no
+    topic."""
     partition: int | None = None
     commit: bool = False
-    """Whether transactions in doubt are committed rather than aborted."""
+    """Whether transactions whose marker may have been lost in the damage are committed rather than aborted."""
 
 
 class _LogOwner(NamedTuple):
@@ -70,9 +71,10 @@ class _LogOwner(NamedTuple):
     copies: tuple[NodeId, ...] = ()
     """The other nodes that have every committed record."""
     behind: tuple[NodeId, ...] = ()
-    """The other replicas, which may have some of the records."""
+    """The replicas on other nodes that are not known to have every committed record, but may have some of them."""
     tier: Tier | None = None
-    """What the bucket has, if this replica is known to agree with it."""
+    """The description of the partition's records in the object store. It is None unless this replica's log is known to
+    agree with these records."""
 
 
 class Repair:
@@ -205,7 +207,9 @@ def _journals(names: Iterable[FileName]) -> list[FileName]:
 
 
 def _checkpoint(files: DurableFiles, now: Now, held: Iterable[str]) -> None:
-    """Recover, replace the journals by a new one in which the logs `held` are quarantined, and stop."""
+    """Run the node's storage recovery on the data directory, replace its journals by a new one, and shut the storage
+    down. The new journal marks the logs in `held` as quarantined, so that they are not served if the repair is
+    interrupted."""
     store, out = recovered(files, now), Out()
     assert store.directory is not None
     whole = store.directory.whole

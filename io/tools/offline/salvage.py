@@ -92,7 +92,8 @@ class LostRange(NamedTuple):
     first: Offset
     end: Offset
     guessed: bool = False
-    """True if nothing records the end. It is then chosen high, so that no offset is used twice."""
+    """Whether `end` is an estimate, because neither batch headers nor the known end of the log give it. The estimate is
+    high, so that no offset is used twice."""
 
 
 def salvage(

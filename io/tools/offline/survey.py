@@ -37,7 +37,8 @@ no producer state is evicted."""
 
 
 class KnownMetadata(NamedTuple):
-    """The metadata below the offset `last.end`, committed or not."""
+    """The cluster metadata that could be read from a node's disk: the result of all metadata records below the offset
+    `last.end`, committed or not."""
 
     image: Image
     history: VoterHistory
@@ -45,7 +46,8 @@ class KnownMetadata(NamedTuple):
     covered: Offset
     """The end of the newest snapshot."""
     complete: bool
-    """Whether no durable record after `last.end` is lost."""
+    """Whether the metadata log was read to its end, so that no durable record after the offset `last.end` was lost to
+    damage."""
 
 
 def require_stopped(root: Path) -> None:
@@ -84,7 +86,8 @@ def extent_of(log: Log) -> tuple[Offset, Offset]:
 
 
 class Survey:
-    """A data directory after a recovery on an overlay, so nothing is written. Raises `Unusable` or OSError."""
+    """A `Survey` shows the state of a stopped node's data directory after the node's recovery. The recovery's changes
+    are kept in memory (`Overlay`), so nothing is written. Raises `Unusable` or OSError."""
 
     def __init__(self, root: Path) -> None:
         self.root = root

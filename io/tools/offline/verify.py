@@ -57,7 +57,8 @@ def _last_start(root: Path) -> int:
 
 
 def _damage_of(path: Path) -> str:
-    """The damage of a small file; empty if there is none. Such a file has one checksum, so its first row is enough."""
+    """Return a description of the damage in a small file that is not a segment, or "" if it is intact. One checksum
+    covers the whole file, so only its first row of output needs to be decoded."""
     read = bookkeeping.reader_of(path)
     try:
         return "" if read is None else str(next(bookkeeping.rows(read, path)).get("damage", ""))
@@ -108,7 +109,7 @@ def _missing_metadata(logs: StoredLogs, log: Log) -> str:
 
 
 def _perform(store: Store, disk: Overlay, out: Out) -> Iterator[Row]:
-    """Perform the effects in `out`; the notes become rows."""
+    """Perform the store's disk effects in `out`, and yield the log messages among them as rows of output."""
     for note in perform_all(store, disk, NOW, out):
         fields = {name: value for name, value in note.fields.items() if name != "level"}
         if note.fields.get("level") == "error":

@@ -83,13 +83,13 @@ class _Opened(NamedTuple):
     body: Buffer
 
 
-def read_batches(place: TopicPartition, batches: Iterable[Buffer], span: range) -> Iterator[RecordArrays]:
+def read_batches(partition: TopicPartition, batches: Iterable[Buffer], span: range) -> Iterator[RecordArrays]:
     """Decode the batches, and yield the records whose offsets are in `span` as non-empty arrays. For a damaged batch,
     raises `ClientError` after the records before the damage were yielded."""
     for run in _runs(batch for batch in batches if int.from_bytes(batch[:8], signed=True) < span.stop):
         decoded = _at_once(run) if isinstance(run, list) else None
         unusual = [opened.batch for opened in run] if isinstance(run, list) else [run]
-        for records in _one_by_one(place, unusual, span) if decoded is None else [decoded]:
+        for records in _one_by_one(partition, unusual, span) if decoded is None else [decoded]:
             if (wanted := records.within(span)).size:
                 yield wanted
 

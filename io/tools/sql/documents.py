@@ -29,16 +29,18 @@ TYPED_DECODERS = {"short": "SMALLINT", "int": "INTEGER", "long": "BIGINT", "floa
 TYPED_DECODERS |= {"boolean": "BOOLEAN"}
 """The SQL type of `_key` or `_value` with each of these decoders."""
 NOT_TEXT = b"\xff"
-"""This byte is put before data that its decoder has rejected, so that no cast takes the data for a number."""
+"""A byte that is invalid in UTF-8. It is put before a key or value that its decoder has rejected, so that SQL's cast to
+a number cannot succeed on the raw bytes by accident."""
 
 
 class Typed(NamedTuple):
     """What a schema says about the columns of one value."""
 
     shape: "Shape | None"
-    """None if the shape must be inferred from the document."""
+    """The types of the value's fields according to its schema; None if they must be inferred from the value's JSON."""
     columns: bytes | None = None
-    """The document of the columns, if it differs from that of `_value`."""
+    """The JSON from which SQL reads the value's columns, if it differs from the JSON that the column `_value` shows,
+    for example by the defaults of a newer schema. Otherwise None."""
 
 
 class RecordDecoder(Protocol):
@@ -48,20 +50,24 @@ class RecordDecoder(Protocol):
         """Decode a key or a value with its schema. This method has the interface of `decoders.SchemaDecode`."""
 
     def typed(self, topic: str, decoded: Decoded) -> Typed:
-        """The columns of a result of `decode`. Raises `Undecodable`."""
+        """Return the field types, and the JSON for the SQL columns, of a value that `decode` has decoded. Raises
+        `Undecodable`."""
 
     def decode_quickly(
         self, topic: str, records: RecordColumns
     ) -> tuple[list[bytes | None], dict[int, bytes], list[Shape]]:
-        """Decode the ordinary values: return the document of each, or None where `decode` is needed; the documents of
-        their columns, by index, where those differ; and their shapes."""
+        """Decode the values of many records on a fast path. Returns three things: the JSON of each value, or None where
+        the slower `decode` is needed; by record index, the JSON for the SQL columns where it differs from the value's
+        own; and the field types of the values' schemas."""
 
     def typed_again(self, topic: str, document: bytes, names_branches: bool) -> Typed:
-        """The columns for a `_value` that an export has stored. Without `names_branches`, it is from release 0.3.0,
-        which did not name the branch of a union."""
+        """Return the field types, and the JSON for the SQL columns, of a value that an export has stored as JSON in its
+        column `_value`. `names_branches` is False for JSON from release 0.3.0, which did not name the branch of an Avro
+        union."""
 
     def shapes(self, topic: str) -> list[Shape]:
-        """Look up the schemas of a topic's values again, and return their shapes. An outage gives none."""
+        """Look up the schemas of a topic's values in the registry again, and return the field types that each defines.
+        The result is empty while the registry is unavailable."""
 
     def has_aliases(self, topic: str) -> bool:
         """Whether a value that was decoded so far has a field that the newest schema has renamed."""
@@ -72,15 +78,17 @@ class RecordDecoder(Protocol):
 
 
 class Problems(Losses):
-    """The inexact records of one scan. `columns` are those that the statement uses, in lower case, or None for all. A
-    loss in another column does not change the result, and is not counted."""
+    """`Problems` counts the records of one scan of a topic that could not be read exactly, for example because a number
+    was rounded. `columns` are the columns that the statement uses, in lower case, or None for all. A loss in any other
+    column does not change the result, and is not counted."""
 
     def __init__(self, strict: bool = False, columns: Container[str] | None = None) -> None:
         super().__init__(strict, QueryError)
         self._columns = columns
 
     def uses(self, field: str) -> bool:
-        """Whether the statement uses a field. If another field has taken its name, its column has a number."""
+        """Whether the statement uses the column of a record field. Names with a numeric suffix, such as `id_1`, count
+        too, because a field gets such a column if another field has taken its name."""
         names = [field.lower(), *(f"{field.lower()}_{number}" for number in (1, 2, 3))]
         return self._columns is None or any(name in self._columns for name in names)
 
@@ -100,16 +108,17 @@ def locations(partition: TopicPartition, offsets: Sequence[int]) -> list[str]:
 
 
 class Origin(Enum):
-    """Where the shape of a value comes from."""
+    """Where the types of the fields of a record's value come from: from a schema, or from inspecting the value."""
 
     INFERRED = auto()
-    """It has no schema that gives all its types."""
+    """The value has no schema that gives all its types, so they are inferred from its JSON."""
     SCHEMA = auto()
-    """A schema gives it, but the value may be one that its column cannot hold."""
+    """A schema gives the value's types, but the value may still be one that its SQL column cannot hold, so it must be
+    checked."""
     SCHEMA_AND_ORDINARY = auto()
-    """A schema gives it, and the types of that schema hold the value."""
+    """A schema gives the value's types, and the value is known to fit the SQL types of that schema."""
     NONE = auto()
-    """It has no fields, or did not decode."""
+    """The value provides no columns: it has no fields, or could not be decoded."""
 
 
 class Documents(NamedTuple):
@@ -117,10 +126,11 @@ class Documents(NamedTuple):
 
     records: RecordColumns
     columns: dict[int, bytes]
-    """The documents of the columns, by the index of the record, where they differ from its value."""
+    """By record index, the JSON from which SQL reads the record's columns. It is given only where it differs from the
+    decoded value, for example by the defaults of a newer schema."""
     origins: list[Origin]
     shapes: list[Shape]
-    """The shapes that the schemas of the values give."""
+    """The field types that the schemas of these records' values define, with one entry for each schema."""
 
     def add(self, index: int, typed: Typed) -> None:
         """Keep what the schema of one value says about its columns."""
@@ -185,7 +195,8 @@ class DocumentReader:
         return documents
 
     def _value(self, part: Part, documents: Documents, index: int) -> tuple[Loss, ...]:
-        """Decode one value into `documents`, and return its losses. Raises `Undecodable`."""
+        """Decode one value into position `index` of `documents`, and return what the decoding had to round or leave
+        out. Raises `Undecodable`."""
         decoded = self._decoded(part)
         documents.records.values[index] = part.data if decoded is None else _encoded(decoded.text(compact=True))
         if decoded is None or decoded.id is None or self.value_schemas is None:

@@ -41,13 +41,15 @@ T = TypeVar("T")
 SAMPLE_RECORDS = 1000
 SAMPLE_PARTITIONS = 8
 SEARCH_RECORDS = 1_000_000
-"""How many records are searched for a column that the sample did not have, before it is taken for a typing error."""
+"""If a statement names a column that the sampled records lack, up to this many further records are searched for such a
+field. After that, the name is taken to be a typo."""
 RUNS_MAX = 4
 PAGE_ROWS = 1000
 ANSWER_CHARACTERS_MAX = 16 * 1024 * 1024
 SELECT = duckdb.StatementType.SELECT
 SEVERAL_FILES = re.compile(r"partition_by|per_thread_output|file_size_bytes|row_groups_per_file|/dev/", re.IGNORECASE)
-"""A COPY with one of these leaves a part of its output behind when it fails, so it cannot simply run again."""
+"""Matches the options and targets with which a failed COPY statement leaves partial output behind. Such a statement
+cannot simply be run again after it has met a record that its columns do not hold."""
 LATEST = """(select unnest(newest) from (
     select arg_max(newest, (newest.t, newest.p)) as newest
     from (select arg_max(raw, o) as newest from {} as raw where k is not null group by k, p)
@@ -75,7 +77,8 @@ class Answer(NamedTuple):
 
 
 class _Stale(Exception):
-    """A scan has met a record that the columns of its view do not hold."""
+    """Raised when a scan meets a record that does not fit the columns of the topic's view, which were inferred from a
+    sample. The statement is then run again with wider columns."""
 
 
 class TopicStream:
@@ -90,14 +93,19 @@ class TopicStream:
         self.columns = columns
         """The columns that the statement may use, in lower case, or None for all."""
         self.fields = table.fields
-        """The table's `fields` when the view was created."""
+        """The types of the topic's fields (`TopicTable.fields`) as they were known when the SQL view was created. A
+        later difference shows that the view is out of date."""
         self.watched = table.watched
-        """The table's `watched` when the view was created."""
+        """The value of `TopicTable.watched` when the SQL view was created: the fields whose types were inferred from
+        the size of individual values. If it changes, earlier records were checked against other types, and the view is
+        out of date."""
         self.problems = Problems(columns=columns)
         self.ends_when_stale = False
-        """Whether a stale scan fails, so that its statement has no effect and can run again."""
+        """Whether the scan fails when it meets a record that does not fit the view's columns. The statement then has no
+        effect, and can run again with wider columns."""
         self.counts_when_stale = False
-        """Whether the statement cannot run again, so that a stale scan counts the records that its view distorts."""
+        """Whether the scan counts the records that do not fit the view's columns, for a warning, and continues. This is
+        set when the statement can no longer be run again with wider columns."""
         self._compared = compared
         self._session = session
 
@@ -278,7 +286,8 @@ class Session:
             yield Rows(["plan"], [(json.dumps(line) if as_json else line,) for line in lines])
 
     def _first_rows(self, text: str, as_json: bool) -> Rows:
-        """Run a query until its first page comes from columns that held all records that were read for it."""
+        """Run a query, and return the first page of its result. If the scan met records that do not fit the columns
+        inferred so far, the query is run again with wider columns, up to `RUNS_MAX` runs in all."""
         self._find_columns(lambda: self.database.sql(text))
         has_seen_all = False
         for run in range(1, RUNS_MAX + 1):
@@ -330,7 +339,7 @@ class Session:
         return any(stream.is_stale() for stream in self._streams.values())
 
     def _may_learn(self) -> bool:
-        """Whether further records can change the columns."""
+        """Whether reading further records could still change the inferred columns of any topic in the statement."""
         return any(stream.table.may_learn for stream in self._streams.values())
 
     def _renew_views(self) -> None:
@@ -339,7 +348,8 @@ class Session:
             self._create_view(name, stream)
 
     def _learn(self, table: TopicTable, spans: Spans) -> Iterator[int]:
-        """Show records to a table without running the statement, and yield their number after each batch."""
+        """Read the records in the offset ranges `spans` only so that `table` infers its columns from them, without
+        running the statement. Yields the number of records in each batch."""
         self._wait_for_reader()
         for partition, records in chunks(self.client, spans, lambda warning: None):
             self.check()
@@ -453,7 +463,8 @@ class Session:
             self._create_view(view, stream)
 
     def _chosen(self, call: Call, topic: str) -> Decoders:
-        """The decoders that a call names, or else those of the session."""
+        """Return the key and value decoders for a topic: those that the SQL call of `latest` or `decoded` names, or
+        else the session's defaults."""
         default = self._decoders.get(topic) or self._decoders.get("") or Decoders()
         try:
             chosen = Decoders(checked_name(call.key or default.key), checked_name(call.value or default.value))
@@ -464,7 +475,9 @@ class Session:
         return chosen
 
     def _sample_into(self, table: TopicTable, part: Spans, whole: Spans) -> None:
-        """Show a table the first records of `part` and the last of `whole`, in some partitions."""
+        """Let `table` infer its columns from a sample of a limited number of partitions. The sample has the first
+        records of `part`, the offset ranges that the statement reads, and the last records of `whole`, the ranges of
+        the whole topic."""
         samples = []
         for spans, last in ((part, False), (whole, True)):
             filled = [(at, span) for at, span in spans.items() if span][: max(SAMPLE_PARTITIONS, self._sample // 125)]
@@ -483,7 +496,8 @@ class Session:
 
 
 def _binds(bind: Callable[[], object]) -> bool:
-    """False if the statement names a column that does not exist, or uses one as another type."""
+    """Call `bind`, which makes DuckDB resolve the names of a statement. Returns False if the statement names a column
+    that does not exist, or uses a column as another type, and otherwise True."""
     try:
         bind()
     except duckdb.InterruptException:

@@ -42,7 +42,7 @@ SOURCE, UNFINISHED = "_topic.json", "_unfinished.tmp"
 
 FILE_BYTES = 64 * 1024 * 1024
 UNREADABLE_MAX = 20
-"""How many files that cannot be read are named."""
+"""The maximum number of unreadable Parquet files that the export names in its warnings."""
 NO_TYPE = '"NULL"'
 """The type of a field that has only been null. It is read as the type that the field has in other files."""
 
@@ -81,9 +81,10 @@ class Export:
         self._decoders = decoders
         self._warn = warn
         self._notes: list[str] = []
-        """The warnings for the next file."""
+        """The pending warnings, which are reported together with the next Parquet file that is written."""
         self._layouts: dict[str, Layout] = {}
-        """The different layouts that the files have, by their text."""
+        """The distinct layouts (field types and decoders) of the Parquet files in the directory, keyed by their
+        serialized text."""
 
     def run(self, interval_s: float | None = None) -> Iterator[Written]:
         """Export the available records, and yield each file that is written. With `interval_s`, repeat this at that
@@ -136,7 +137,8 @@ class Export:
         self._notes.append(warning)
 
     def _files(self, database: duckdb.DuckDBPyConnection) -> Iterator[tuple[Path, Layout]]:
-        """The files with their layouts. One that cannot be read is reported, and still says where to continue."""
+        """Yield each Parquet file of the export with its layout (field types and decoders). An unreadable file is
+        skipped with a warning; the offsets in its name still count as exported."""
         for path, layout in layouts(
             database, sorted(path for path in self._home.iterdir() if FILE.fullmatch(path.name))
         ):
@@ -148,7 +150,8 @@ class Export:
                 self._notes.append(warning)
 
     def _known_fields(self, database: duckdb.DuckDBPyConnection) -> dict[str, Shape]:
-        """Read the layouts of the files, and return their fields. A file of release 0.3.0 only gives their names."""
+        """Read the metadata of the existing Parquet files, and return the merged types of their fields. A file of
+        release 0.3.0 did not record these types, so it contributes only the names of its fields."""
         distinct = {id(layout): layout for _, layout in self._files(database)}
         self._layouts = {layout.text(): layout for layout in distinct.values()}
         fields: Shape = {}
@@ -221,7 +224,8 @@ class Export:
         self._layouts[layout.text()] = layout
 
     def _reconcile(self, database: duckdb.DuckDBPyConnection, table: TopicTable) -> None:
-        """Write each file again that would make the directory answer a query differently from the topic."""
+        """Rewrite each earlier Parquet file whose column types or schema defaults are out of date, so that a query on
+        the directory gives the same result as on the topic."""
         released = [layout.fields for layout in self._layouts.values() if not layout.is_recorded]
         together = merged_all([table.fields, *released])
         assert isinstance(together, dict)
@@ -297,7 +301,8 @@ def _reasons(layout: Layout, table: TopicTable, fields: dict[str, Shape]) -> lis
 def _read_again(
     database: duckdb.DuckDBPyConnection, table: TopicTable, path: Path, layout: Layout, problems: Problems
 ) -> RecordBatch:
-    """The batch for the offsets and values of a file. The table learns from them as from new records."""
+    """Read the columns `_offset` and `_value` of an exported Parquet file, and convert them to an Arrow batch of
+    records, so that the file can be rewritten. `table` infers field types from them as it does from new records."""
     query = "select _offset, encode(_value::varchar) from read_parquet($1, hive_partitioning = false) order by 1"
     rows = database.execute(query, [file_pattern(path)]).fetchall()
     documents = Documents(RecordColumns([Record(offset, 0, None, value) for offset, value in rows]), {}, [], [])

@@ -40,7 +40,8 @@ from odradek.io.tools.values.model import Loss
 Path = tuple[str, ...]
 
 LONG_NUMBER = r"[:,\[]\s*-?(?:[0-9]{16}|[0-9]{11}[0-9.]{6}|[0-9.]{19}|[0-9.]+[eE][-+]?[0-9]{3})"
-"""This pattern is found in each document with a number that needs more than a double, and in some others."""
+"""A regular expression for a quick test of JSON text: it matches every document with a number that a double cannot hold
+exactly. It may also match documents without such a number."""
 NANOSECOND_DIGITS = re.compile(r"\.[0-9]{7}")
 NANOSECOND_RANGE = ("1677-09-22", "2262-04-11T23:47:16.854775807")
 """The times that 64 bits of nanoseconds hold in DuckDB. The upper bound is excluded."""
@@ -63,7 +64,7 @@ def parse(document: bytes, losses: list[Loss]) -> Any:
 
 
 def shape_of(value: Any, depth: int = 0) -> Shape:
-    """The narrowest shape for a result of `parse`."""
+    """Return the narrowest column type (`Shape`) that holds a JSON value, as `parse` returns it."""
     if depth > DEPTH_MAX:
         return JSON
     if isinstance(value, dict):
@@ -77,8 +78,9 @@ def shape_of(value: Any, depth: int = 0) -> Shape:
 
 
 def is_double(number: Decimal) -> bool:
-    """Whether a fraction is taken for a double. Programs print doubles with up to 17 digits, which is not always the
-    shortest form; so in a number that is too small to be an id or a large amount, these digits count as a double's."""
+    """Whether a JSON fraction can be stored as a double without counting as rounded. That is so if a double holds it
+    exactly, and also if it has at most 17 digits and is too small to be an id or a large amount. The reason is that
+    programs print doubles with up to 17 digits, which is not always their shortest form."""
     if len(number.as_tuple().digits) <= 17 and -300 < number.adjusted() < 10:
         return True
     return not is_rounded(number, float(number))
@@ -98,10 +100,13 @@ def _digits(number: Decimal) -> tuple[int, int]:
 
 
 def pruned(shape: Shape, watched_only: bool) -> Shape:
-    """The parts of a shape that `needed` must look at, or `UNKNOWN` if there are none.
+    """Reduce a column type (`Shape`) to the fields whose values `needed` must check one by one, or to `UNKNOWN` if
+    there are none.
 
-    With `watched_only`, these are the parts whose type has followed from values, so that any value may change it again.
-    Without it, there are also those that only an unusual value can change, or lose."""
+    With `watched_only`, these are the fields whose type was inferred from the size of individual values, so that any
+    new value may change it again. Without it, they also include fields such as times and decimals, where only an
+    unusual value changes the type or fails to fit.
+    """
     if isinstance(shape, dict):
         members = {name: pruned(member, watched_only) for name, member in shape.items()}
         return {name: member for name, member in members.items() if member != UNKNOWN} or UNKNOWN
@@ -115,8 +120,8 @@ def pruned(shape: Shape, watched_only: bool) -> Shape:
 
 
 def needed(shape: Shape, value: Any, path: Path, losses: list[Loss]) -> Shape:
-    """What must be merged into the `pruned` shape to make it hold the value, or `UNKNOWN` if nothing must. What no
-    shape can hold is added to `losses`."""
+    """Return the type that must be merged into `shape`, a result of `pruned`, so that it holds the JSON `value`;
+    `UNKNOWN` if it holds the value already. Parts of the value that no type can hold exactly are added to `losses`."""
     if value is None or shape == UNKNOWN:
         return UNKNOWN
     if isinstance(shape, dict):
@@ -154,7 +159,8 @@ def _has_nanosecond_range(time: str) -> bool:
 
 
 def _number(shape: str, value: Any, path: Path, losses: list[Loss]) -> str:
-    """The shape for a number, or for the text of one: decimals and the long integers of Protobuf are text."""
+    """Return the numeric type that `value` needs in a column of the type `shape`. The value may be a number or a
+    string, because decimals and Protobuf's 64-bit integers are strings in JSON."""
     try:
         number = Decimal(value)
     except (ArithmeticError, TypeError, ValueError):

@@ -55,9 +55,11 @@ FRACTIONS = "|".join(
     rf"[1-9][0-9]{{{whole - 1}}}\.[0-9]{{1,{(17 if whole <= 10 else 15) - whole}}}" for whole in range(1, 15)
 )
 DOUBLE = rf"(?:{INTEGER}|-?0\.0{{0,20}}[0-9]{{1,17}}|-?(?:{FRACTIONS})){EXPONENT}"
-"""The numbers for which `inference.is_double` is true without any arithmetic."""
+"""A regular expression for the JSON numbers whose digits alone show that they count as doubles (see
+`inference.is_double`)."""
 NUMBER = r"-?(?:(?:0|[1-9][0-9]*)|(?:0|[1-9][0-9]{0,6})\.[0-9]{1,10})"
-"""Common numbers that keep their value as text or JSON. This pattern is short, because `_any` repeats it."""
+"""A regular expression for common JSON numbers that keep their exact value in a text or JSON column. It is kept short,
+because `_any` repeats it in the pattern for arbitrary JSON."""
 SCALARS = {TEXT: STRING, SHORT_INTEGER: INTEGER, LONG: INTEGER, LONG_INTEGER: INT64, "BOOLEAN": "true|false"}
 SCALARS |= {"DOUBLE": DOUBLE, ROUNDED: DOUBLE, MIXED_SCALARS: f"{STRING}|{NUMBER}|{DOUBLE}|true|false"}
 

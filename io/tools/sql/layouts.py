@@ -46,11 +46,13 @@ select parse_filename(file_name), list((name, type, logical_type, num_children, 
 from parquet_schema($1) group by 1"""
 NUMBERED = re.compile(r"(.*)_[0-9]+", re.DOTALL)
 LOSSLESS = {("INTEGER", "BIGINT"), ("INTEGER", "DOUBLE")}
-"""The pairs of SQL types in which the second holds every value of the first, and is what DuckDB reads both as."""
+"""The pairs of SQL types that may differ between the Parquet files of an export. The second type holds every value of
+the first, and DuckDB reads both as the second."""
 
 
 class Layout(NamedTuple):
-    """What the columns of one file mean."""
+    """A `Layout` describes how one exported Parquet file was made: the types of its fields, and how its records were
+    decoded. It is stored in the file's metadata."""
 
     fields: dict[str, Shape]
     """The shape of each field of the records' values, by name. SQL ignores the case of names, so of two fields such as
@@ -118,7 +120,7 @@ def has_declared_types(shape: Shape, is_recorded: bool) -> bool:
 
 
 def file_pattern(path: Path) -> str:
-    """DuckDB takes each path for a pattern. This one matches only the file."""
+    """Escape a path for DuckDB, which treats every path as a glob pattern, so that it matches only this file."""
     return re.sub(r"([*?\[])", r"[\1]", str(path.absolute()))
 
 
@@ -157,7 +159,8 @@ def _shape(plain: Any) -> Shape:
 
 
 def _fields(names: list[str], types: list[DuckDBPyType]) -> dict[str, Shape]:
-    """The fields of a file of release 0.3.0. A column `ID_1` after `id` is that of the field `ID`."""
+    """Derive the field types from the column names and types of a Parquet file of release 0.3.0, which did not record
+    them. A column `ID_1` after `id` belongs to the field `ID`, which was renamed because SQL ignores case."""
     fields: dict[str, Shape] = {}
     for name, kind in zip(names, types, strict=True):
         if name not in META:

@@ -54,15 +54,18 @@ class Call(NamedTuple):
 
 
 class Wanted(NamedTuple):
-    """What a statement reads."""
+    """`Wanted` describes what a SQL statement reads: its tables with the ranges of records that can match, and the
+    columns that it uses."""
 
     tables: dict[str, Window]
-    """The window of each table, by its name."""
+    """For each table that the statement names, the bounds on partition, offset and timestamp outside of which no record
+    can match."""
     calls: list[Call]
     columns: set[str] | None
-    """The names of all columns that it may use, in lower case, or None if it may use a column without naming it."""
+    """The names of all columns that the statement may use, in lower case. It is None if the statement may use columns
+    without naming them, as with `*`."""
     compared: set[str]
-    """The names of the columns and fields that it compares with a constant text, in lower case."""
+    """The names of the columns and fields that the statement compares with a string constant, in lower case."""
 
 
 def wanted(database: duckdb.DuckDBPyConnection, statement: str) -> Wanted:
@@ -157,7 +160,8 @@ def _nodes(tree: Any) -> Iterator[Node]:
 
 
 def _joined(source: Node) -> list[Node]:
-    """The tables whose rows reach the WHERE clause under their own names, and do not depend on each other."""
+    """Return the tables in a FROM clause whose scans the WHERE conditions may narrow. These are plain tables, alone or
+    in ordinary or cross joins, that are not sampled and whose columns are not renamed."""
     if source["sample"] or source.get("column_name_alias"):
         return []
     if source["type"] == "JOIN" and source["ref_type"] in ("REGULAR", "CROSS"):

@@ -19,7 +19,8 @@ class Piece(NamedTuple):
 
     partition: TopicPartition
     offsets: range
-    """The offsets that it covers. Some have no record, after compaction or as the marker of a transaction."""
+    """The range of offsets that this piece of the partition covers. Some of them may have no record, because compaction
+    removed it or the offset is a transaction marker."""
     batches: list[RecordBatch]
     problems: Problems
 
@@ -38,8 +39,9 @@ def pieces(
     strict: bool,
     warn: Callable[[str], None],
 ) -> Iterator[Piece]:
-    """Read a span. A piece has at least one record, and ends when its records take `bytes_max` of memory. `warn` is
-    called for records that were deleted before they were read. With `strict`, an inexact record raises `QueryError`."""
+    """Read the offsets `span` of a partition, and yield the records in pieces. A piece has at least one record, and
+    ends when its records take `bytes_max` of memory. `warn` is called for records that were deleted before they were
+    read. With `strict`, a record that cannot be read exactly raises `QueryError`."""
     while span:
         watched = table.watched
         piece = Piece(partition, span, [], Problems(strict))

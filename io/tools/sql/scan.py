@@ -21,8 +21,9 @@ STALL_S = 60.0
 
 
 def spans_of(client: Client, topic: str, window: Window | None = None) -> tuple[Spans, Spans]:
-    """The offsets of each partition from its start to its oldest open transaction, or to its end; and the offsets that
-    are behind an open transaction. Partitions outside of the window are not asked for, so they may be unavailable."""
+    """Return two ranges of offsets for each partition of the topic. The first is readable: from the log's start to its
+    oldest open transaction, or to its end. The second has the offsets that an open transaction holds back. Partitions
+    that `window` excludes are not queried, so they may be unavailable."""
     numbers = [metadata.number for metadata in client.topics([topic])[topic].partitions]
     partitions = [TopicPartition(topic, number) for number in numbers if window is None or window.has(number)]
     starts = offsets_at(client, dict.fromkeys(partitions, EARLIEST))
@@ -34,7 +35,8 @@ def spans_of(client: Client, topic: str, window: Window | None = None) -> tuple[
 
 
 def open_transaction_warning(hidden: Spans) -> str:
-    """The sentence about the offsets that are behind open transactions. There must be some."""
+    """Return the warning that the offsets in `hidden` were not read because open transactions hold them back. `hidden`
+    must not be empty."""
     starts = [location(at.topic, at.partition, span.start) for at, span in hidden.items()]
     count = sum(map(len, hidden.values()))
     return (
@@ -44,8 +46,9 @@ def open_transaction_warning(hidden: Spans) -> str:
 
 
 def narrowed(client: Client, spans: Spans, window: Window) -> Spans:
-    """The parts of the spans that the window can need. An upper bound of time narrows nothing: a record can be older
-    than the one before it."""
+    """Reduce `spans`, the range of offsets in each partition, to the offsets that can match the query's bounds on
+    partition, offset and timestamp (`window`). An upper bound on the timestamp narrows nothing, because a record can be
+    older than the one before it."""
     low, high = window.low["_offset"], window.high["_offset"] + 1
     narrow = {
         at: range(max(span.start, low), min(span.stop, high)) for at, span in spans.items() if window.has(at.partition)
@@ -62,8 +65,8 @@ def chunks(client: Client, spans: Spans, warn: Callable[[str], None]) -> Iterato
     fetched: deque[tuple[TopicPartition, list[memoryview], int]] = deque()
     starts = {at: span.start for at, span in spans.items() if span}
 
-    def keep(place: TopicPartition, batches: list[memoryview]) -> None:
-        fetched.append((place, batches, fetcher.positions[place]))
+    def keep(fetched_from: TopicPartition, batches: list[memoryview]) -> None:
+        fetched.append((fetched_from, batches, fetcher.positions[fetched_from]))
 
     fetcher = Fetcher(client, starts, committed=True, wait_ms=100, raw=keep)
     moved_at = monotonic()
@@ -73,13 +76,15 @@ def chunks(client: Client, spans: Spans, warn: Callable[[str], None]) -> Iterato
         while fetcher.skipped:
             warn(fetcher.skipped.pop(0))
         if fetcher.positions == before and not fetcher.throttled and monotonic() > moved_at + STALL_S:
-            place, offset = next(iter(before.items()))
-            raise ClientError(f"{place} returns no records at offset {offset}, before its end {spans[place].stop}")
+            partition, offset = next(iter(before.items()))
+            raise ClientError(
+                f"{partition} returns no records at offset {offset}, before its end {spans[partition].stop}"
+            )
         while fetched:
-            place, batches, start = fetched.popleft()
-            for records in read_batches(place, batches, range(start, spans[place].stop)):
-                yield place, records
+            partition, batches, start = fetched.popleft()
+            for records in read_batches(partition, batches, range(start, spans[partition].stop)):
+                yield partition, records
         if fetcher.positions != before:
             moved_at = monotonic()
-        for place in [at for at, offset in fetcher.positions.items() if offset >= spans[at].stop]:
-            del fetcher.positions[place]
+        for partition in [at for at, offset in fetcher.positions.items() if offset >= spans[at].stop]:
+            del fetcher.positions[partition]

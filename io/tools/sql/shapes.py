@@ -16,15 +16,20 @@ UNKNOWN, JSON, BLOB, TEXT = "NULL", "JSON", "BLOB", "VARCHAR"
 SHORT_INTEGER = "BIGINT"
 """Integers of at most 15 digits, which a double holds too."""
 LONG = "LONG"
-"""The 64-bit integers of a schema. Their size is not watched."""
+"""The type of a field that a schema declares as a 64-bit integer. Unlike for inferred integers, the number of digits in
+its values is not tracked."""
 LONG_INTEGER = "LONG_INTEGER"
-"""64-bit integers of which one was seen to have more than 15 digits."""
+"""The inferred type of a field of 64-bit integers in which at least one value had more than 15 digits, so that a double
+might round it."""
 DOUBLE_OR_LONG = "DOUBLE_OR_LONG"
-"""Doubles, and the integers of a `LONG`, of which none has had more than 15 digits so far."""
+"""The type of a field that has both doubles and a schema's 64-bit integers (`LONG`), as long as none of these integers
+has had more than 15 digits."""
 EXACT = re.compile(r"EXACT\((\d+),(\d+)\)")
-"""Numbers that need a decimal type, with the most digits that were seen before and after the point."""
+"""Matches the type name `EXACT(before,after)`, for numbers that need a decimal column. Its arguments are the most
+digits that were seen before and after the decimal point."""
 ROUNDED = "ROUNDED"
-"""Numbers that no decimal type holds together. They are doubles, and each that is rounded is counted."""
+"""The type of a field whose numbers do not all fit into any one decimal type. Its column is a double, and each value
+that this rounds is counted for a warning."""
 MIXED_SCALARS = "MIXED_SCALARS"
 """Text, numbers or booleans in one field. The column has their text."""
 MIXED_KINDS = "MIXED_KINDS"
@@ -35,7 +40,7 @@ SQL_TYPES = {LONG: "BIGINT", LONG_INTEGER: "BIGINT", DOUBLE_OR_LONG: "DOUBLE", R
 SQL_TYPES |= {MIXED_SCALARS: TEXT, MIXED_KINDS: JSON, WIDE_DECIMAL: TEXT, UNKNOWN: TEXT}
 
 INTEGERS = ("INTEGER", SHORT_INTEGER, LONG, LONG_INTEGER)
-"""From the narrowest to the widest."""
+"""The names of the integer types that a field can have, from the narrowest to the widest."""
 NUMBERS = (*INTEGERS, "UBIGINT", "FLOAT", "DOUBLE", DOUBLE_OR_LONG, ROUNDED)
 INTEGER_DIGITS = {LONG: 19, LONG_INTEGER: 19, "UBIGINT": 20}
 NANOSECONDS = {"TIMESTAMPTZ": "TIMESTAMPTZ_NS", "TIMESTAMP": "TIMESTAMP_NS", "TIME": "TIME_NS"}
@@ -105,7 +110,7 @@ def merged(first: Shape, second: Shape, depth: int = 0, in_union: bool = False) 
 
 
 def merged_all(shapes: Iterable[Shape], depth: int = 0, in_union: bool = False) -> Shape:
-    """A shape that holds the values of all."""
+    """Return the narrowest type that holds the values of all these types, by applying `merged` to them in turn."""
     common: Shape = UNKNOWN
     for shape in shapes:
         common = merged(common, shape, depth, in_union)
@@ -197,9 +202,10 @@ def column_names(fields: Iterable[str]) -> dict[str, str]:
 def columns(
     fields: "dict[str, Shape]", document: str, likely: Container[str] | None = None, unknown: str = TEXT
 ) -> tuple[dict[str, str], dict[str, str]]:
-    """The expressions that parse `document` into structs, and those of the columns, which use the structs; both by
-    name.  A column is NULL if the document is not JSON.  The fields in `likely` (in lower case) have a struct of their
-    own, so a query that uses no others converts no others."""
+    """Return the SQL that reads `fields` from the JSON expression `document`, as two dicts of expressions by name.
+    Those in the first parse the JSON into structs, and those in the second compute the columns from these structs. A
+    column is NULL if the document is not JSON. The fields in `likely` (in lower case) get a struct of their own, so
+    that a query which uses only them does not convert the others."""
     expressions = {}
     parsed: dict[str, dict[str, str]] = {}
     for field, name in column_names(fields).items():

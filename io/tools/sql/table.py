@@ -1,10 +1,11 @@
-"""This module turns the records of one topic into Arrow batches, and learns the topic's columns from them.
+"""This module turns the records of one topic into Arrow batches, and learns the topic's SQL columns from them.
 
-Most batches have nothing new, which one regular expression proves (`known.py`). DuckDB finds the shapes in the others.
-Python looks at single documents only where that is not exact enough (`inference.py`).
+The columns follow from the shape of the values: the names and types of their JSON fields. Most batches have no new
+field or type, which one regular expression proves (`known.py`). DuckDB finds the shapes in the other batches. Python
+parses single values only where DuckDB's result is not exact enough (`inference.py`).
 
-Invariant: every record becomes a row. After `batch`, `fields` holds each of its values exactly, or the value is
-counted.
+Invariant: every record becomes a row. After `TopicTable.batch`, the types in `TopicTable.fields` hold each value of the
+batch exactly, or the value is counted for a warning.
 """
 
 import json
@@ -55,8 +56,8 @@ __all__ = ["SCHEMA", "Mask", "Problems", "TopicTable"]
 
 NUMBER = DataType.int64()
 RAW = {"p": NUMBER, "o": NUMBER, "t": NUMBER, "k": BYTES, "v": BYTES, "h": DataType.large_string(), "d": BYTES}
-"""The columns of a batch: partition, offset, timestamp, key, value, headers as JSON, and the document of the fields if
-that is not the value."""
+"""The columns of an Arrow batch of records: partition, offset, timestamp, key, value, and headers as JSON. The last,
+`d`, is the JSON from which the SQL columns are read; it is null if they are read from the value itself."""
 SCHEMA = Schema([Field(name, kind) for name, kind in RAW.items()])
 DOCUMENT = "decode(coalesce(d, v))"
 BLOCK_RECORDS = 256
@@ -70,7 +71,7 @@ STRUCTURES = """
 select try(json_structure(decode(v))), v[1:1] = '\\x00'::blob, try(regexp_matches(decode(v), $1)), list(n order by n)
 from documents group by all order by min(n)"""
 UNCLEAR = '"JSON"'
-"""In a structure, this stands for an empty object, or for values of different types."""
+"""In a result of DuckDB's `json_structure`, this text stands for an empty object, or for values of different types."""
 STRUCTURE_OF_ALL = "select json_structure($1), json_array_length($1)"
 META_COLUMNS = """
 coalesce(h, '{}')::json::map(varchar, varchar) as _headers, p::integer as _partition, o as _offset,
@@ -78,8 +79,9 @@ case when t >= 0 then try(make_timestamptz(t * 1000)) end as _timestamp"""
 
 
 class TopicTable:
-    """One topic as a table. `scratch` is a database that runs no other query. `fields` are columns that exist already,
-    as in the files of an export: they come first, and so keep their names."""
+    """One topic as a SQL table, whose columns are learned from its schemas and records. `scratch` is a DuckDB
+    connection that runs no other query. `fields` are columns that exist already, as in the files of an export: they
+    come before the learned columns, and so keep their names."""
 
     def __init__(
         self,
@@ -93,14 +95,16 @@ class TopicTable:
         self.topic = topic
         self.reader = DocumentReader(topic, decoder, decoders, mask)
         self.fields: dict[str, Shape] = {}
-        """The shape of each field of the values. It grows with the records that `batch` sees, and is then replaced."""
+        """The type of each top-level field of the records' values, by name. When `batch` sees a new field or type, the
+        dict is replaced by a new one."""
         self.watched: Shape = UNKNOWN
-        """The part of `fields` whose types have followed from the size of single values. When it changes, the records
-        before must be seen again: they were checked against other types."""
+        """The fields whose SQL type was chosen to fit the size of particular values. When this changes, the earlier
+        records must be read again, because they were checked against other types."""
         self.is_inferred = False
         """Whether a value without a complete schema was seen, so that further records may have further fields."""
         self._checked: Shape = UNKNOWN
-        """The part of `fields` in which a value can be too large or too fine for its type."""
+        """The fields in which a value can be too large or too precise for the field's SQL type, so that each value must
+        be checked."""
         self._scratch = scratch
         self._has_registry = decoder is not None
         self._known: KnownDocuments | None = None
@@ -118,25 +122,25 @@ class TopicTable:
             self._learn(shape)
 
     def select(self, source: str, likely: Container[str] | None = None, unknown: str = TEXT) -> str:
-        """The query for all columns, on a table of batches. It is fastest for those in `likely`. `unknown` is the type
-        of a field that has only been null."""
+        """Return the SQL query that selects all columns of the topic from `source`, a table of Arrow batches. The query
+        is fastest for the columns named in `likely`. `unknown` is the SQL type of a field that has only been null."""
         structs, expressions = columns(self.fields, DOCUMENT, likely, unknown)
         parsed = "".join(f", {value} as {name}" for name, value in structs.items())
         named = "".join(f"{value} as {identifier(name)}, " for name, value in expressions.items())
         key, value = _whole("k", self.reader.decoders.key), _whole("v", self.reader.decoders.value)
         return f"select {named}{key} as _key, {value} as _value, {META_COLUMNS} from (select *{parsed} from {source})"
 
-    def batch(self, place: TopicPartition, records: RecordArrays, problems: Problems) -> RecordBatch:
+    def batch(self, partition: TopicPartition, records: RecordArrays, problems: Problems) -> RecordBatch:
         """The Arrow batch for records of one partition; there must be at least one."""
         if self.reader.is_needed(lambda: _may_have_schema(records)):
-            return self.batch_of(place, self.reader.read(place, records.as_columns(), problems), problems)
+            return self.batch_of(partition, self.reader.read(partition, records.as_columns(), problems), problems)
         values = records.values.as_arrow()
         documents = Documents(RecordColumns(), {}, [], [])
         if not self._is_known(values):
             documents = documents._replace(records=records.as_columns())
-            self._infer(place, documents, list(range(records.size)), problems)
+            self._infer(partition, documents, list(range(records.size)), problems)
         self.is_inferred |= bool(records.values.present.any())
-        return _batch(place, records, values, documents.columns, problems)
+        return _batch(partition, records, values, documents.columns, problems)
 
     def batch_of(self, partition: TopicPartition, documents: Documents, problems: Problems) -> RecordBatch:
         """The Arrow batch for records that are decoded already."""
@@ -159,7 +163,8 @@ class TopicTable:
     def count_misfits(
         self, partition: TopicPartition, batch: RecordBatch, fields: dict[str, Shape], problems: Problems
     ) -> None:
-        """Count the values that the columns `fields`, an earlier state of `self.fields`, round or leave out."""
+        """Count in `problems` the values of `batch` that a query rounds or leaves out because it uses the columns
+        `fields`. Those were learned earlier, from a sample, and `self.fields` has grown since."""
         self._scratch.register("batch", Table.from_batches([batch]))
         for field in changed_fields(fields, self.fields):
             if problems.uses(field):
@@ -223,7 +228,8 @@ class TopicTable:
         has_long_number: bool,
         problems: Problems,
     ) -> None:
-        """Learn from documents that have the same structure."""
+        """Learn fields and types from the documents at the indexes `group`, for which DuckDB has reported the same JSON
+        `structure`."""
         offsets = [documents.records.offsets[index] for index in group]
         try:
             members = json.loads(structure)
@@ -262,8 +268,8 @@ class TopicTable:
     def _examine(
         self, partition: TopicPartition, documents: Documents, index: int, problems: Problems, infer: bool
     ) -> bool:
-        """Widen the types until they hold one value, and count what they cannot hold. With `infer`, the value may also
-        have new fields and kinds. Return False if it is not JSON."""
+        """Widen the column types until they hold the record value at `index`, and count in `problems` what they cannot
+        hold. With `infer`, also learn its new fields and JSON types. Return False if the value is not JSON."""
         repeated: list[Loss] = []
         try:
             value = inference.parse(documents.columns.get(index) or documents.records.values[index] or b"", repeated)
@@ -300,7 +306,8 @@ def changed_fields(before: dict[str, Shape], after: dict[str, Shape]) -> list[st
 
 
 def _whole(column: str, decoder: str) -> str:
-    """The expression for `_key` or `_value`."""
+    """Return the SQL expression for the column `_key` or `_value`, which shows a record's whole key or value. `column`
+    has the bytes, and the name `decoder` determines the SQL type."""
     if decoder in TYPED_DECODERS:
         return f"try(decode({column})::{TYPED_DECODERS[decoder]})"
     if window := window_parts(decoder):

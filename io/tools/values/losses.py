@@ -28,7 +28,8 @@ class Losses:
         such records, and the locations of the first `EXAMPLES_MAX` of them."""
 
     def add_undecoded(self, reason: str, locations: Sequence[str], count: int = 1) -> None:
-        """Count records of which nothing could be read. `locations` are those of the first of them."""
+        """Count `count` records that could not be decoded at all. `locations` name the first few of these records, as
+        examples."""
         if self._strict:
             raise self._error(f"the record {locations[0]} does not decode: {reason}")
         self._count(NOT_DECODED, reason, locations, count)
@@ -45,7 +46,8 @@ class Losses:
             self.add_inexact(f"the {part}: {loss}", [location])
 
     def sentences(self, only: str | None = None) -> list[str]:
-        """One warning for each reason, with the number of records and the first of them. `only` selects an outcome."""
+        """Return one warning for each reason, with the number of records and the locations of the first few. If `only`
+        is `NOT_DECODED` or `NOT_EXACT`, return only the warnings of that kind."""
         sentences = []
         for (outcome, reason), (count, locations) in self._counts.items():
             examples = ", ".join(locations) + ", …" * (count > len(locations))

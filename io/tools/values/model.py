@@ -33,11 +33,13 @@ class Loss(NamedTuple):
     """Something in a key or value that was rounded, replaced by NULL, or not read."""
 
     path: tuple[str, ...]
-    """The names of the fields that lead to it, from the outermost. It is empty for the value as a whole."""
+    """The names of the fields that lead to the affected field, from the outermost. It is empty if the key or value as a
+    whole is affected."""
     effect: str
     """What happened, as the rest of a sentence that begins with the field: "is rounded to a double"."""
     shows_bytes: bool = False
-    """Whether the decoded value has undecoded bytes in its place, in which a mask cannot find fields."""
+    """Whether the affected data is shown as undecoded bytes. A mask, which hides secret fields by name, cannot find
+    fields in such bytes."""
 
     def __str__(self) -> str:
         return f"field {'.'.join(self.path)[:200]} {self.effect}" if self.path else f"it {self.effect}"

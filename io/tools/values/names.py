@@ -8,7 +8,8 @@ NUMBERS = ("short", "int", "long", "float", "double")
 SCALARS = ("string", *NUMBERS, "boolean", "uuid", "uuid-bytes", "hex", "base64")
 """The formats that `scalars.py` reads and writes."""
 WINDOWS = ("time-window", "session-window", "window-store")
-"""The formats that `windows.py` reads and writes. `time-window:long` also names the format of the key inside."""
+"""The formats of the windowed keys of Kafka Streams, which `windows.py` reads and writes. A suffix, as in
+`time-window:long`, names the format of the application's own key, which precedes the times."""
 
 DECODERS = (AUTO, SCHEMA, RAW, *SCALARS, *WINDOWS, INTERNAL)
 ENCODERS = (SCHEMA, RAW, *SCALARS, *WINDOWS)
@@ -25,7 +26,8 @@ def checked_name(name: str, choices: tuple[str, ...] = DECODERS) -> str:
 
 
 def window_parts(name: str) -> tuple[str, str] | None:
-    """The kind of window and the format of the key inside it, or None if the name is not that of a window."""
+    """Split the name of a decoder for windowed keys of Kafka Streams, such as `time-window:long`, into the kind of
+    window and the format of the application's own key. Return None for the name of any other decoder."""
     outer, _, inner = name.partition(":")
     return (outer, inner or "string") if outer in WINDOWS else None
 

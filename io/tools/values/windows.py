@@ -22,14 +22,15 @@ SUFFIXES = {
 }
 """For each kind of window: the layout of the bytes after the key, and the names of its numbers."""
 MEMBERS = ("start", "end", "sequence")
-"""The order in which the numbers are shown."""
+"""The order in which the times and the sequence number of a windowed key appear in its decoded JSON object."""
 
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 MILLISECOND = timedelta(milliseconds=1)
 
 
 def split_window(kind: str, data: bytes) -> tuple[bytes, dict[str, Any]]:
-    """Return the bytes of the inner key, and the other members of the decoded key. Raises `Undecodable`."""
+    """Split a windowed key of Kafka Streams. Return the bytes of the application's own key, and the numbers that follow
+    it (start, end or sequence) by name. Raises `Undecodable`."""
     layout, names = SUFFIXES[kind]
     if len(data) < layout.size:
         raise Undecodable(f"it has {len(data)} bytes, and a key of a {kind} has at least {layout.size}")

@@ -1,8 +1,9 @@
-"""Corrects a snapshot by the findings of health, so that no page contradicts them.
+"""This module corrects the console's snapshot of the cluster with the findings of the health check, so that no page
+contradicts them.
 
-A snapshot repeats the cluster's metadata.  Without a quorum that metadata no longer changes: it lists dead brokers as
-live, as leaders and as in-sync replicas.  It also does not show a quarantined log.  Health asks every node itself, so
-where the two differ, health is believed.
+A snapshot repeats the cluster's metadata. Without a quorum that metadata no longer changes: it lists dead brokers as
+live, as leaders and as in-sync replicas. It also does not show a quarantined log. The health check queries every node
+directly, so its result wins where the two differ.
 """
 
 from collections import Counter
@@ -17,8 +18,8 @@ from odradek.io.web.console.snapshot import TROUBLE_OF, TROUBLES, NodeRow, Snaps
 
 
 def corrected(snapshot: Snapshot, health: Health | None) -> Snapshot:
-    """The snapshot as health sees the cluster.  Only topics with a finding are walked, so a healthy cluster costs one
-    step for each broker."""
+    """Return the snapshot with the state of nodes and partitions that the health check has found. Only topics with a
+    finding are examined, so a healthy cluster costs one step for each broker."""
     troubled = {} if health is None else health.troubled
     changed = {
         name: _topic(snapshot.topics[name], troubled)
@@ -60,14 +61,15 @@ def _topic(topic: TopicRow, troubled: Mapping[TopicPartition, TroubledPartition]
 
 
 def _node(node: NodeRow, snapshot: Snapshot, health: Health | None) -> NodeRow:
-    """A snapshot that could not be renewed does not prove that a broker is still up; only its answer to health does."""
+    """Return a node's table row, corrected by the health check. If the snapshot could not be renewed, it does not prove
+    that the broker is still up, so the broker is shown as up only if it responded to the health check."""
     if health is None:
         return node._replace(up=None) if snapshot.failure else node
     if node.id in health.nodes_with(findings.NODE_DOWN):
         return node._replace(up=False)
     if snapshot.failure:
-        answered = any(examined.id == node.id and not examined.failure for examined in health.nodes)
-        node = node._replace(up=True if answered else None)
+        responded = any(examined.id == node.id and not examined.failure for examined in health.nodes)
+        node = node._replace(up=True if responded else None)
     if node.id in health.nodes_with(findings.DISK_FULL) and len(node.disks) == 1:
         node = node._replace(disks=[node.disks[0]._replace(used=1.0, free=0, full_in_s=None)])
     return node

@@ -141,16 +141,16 @@ def console(
     others: Sequence[OtherCluster] = (),
 ) -> Iterator[WebServer]:
     """Serve the console from threads of this process while the block runs."""
-    folders = {options.name: "./"} | {one.name: f"clusters/{one.name}/" for one in others}
+    folders = {options.name: "./"} | {other.name: f"clusters/{other.name}/" for other in others}
     with ExitStack() as stack:
         routes: list[BaseRoute] = []
-        for one in others:
-            links = {name: f"../../{folder}" for name, folder in folders.items() if name != one.name}
-            other_options = evolve(options, name=one.name, colour=COLOURS[0])
-            backend = stack.enter_context(_backend(one.connect, other_options, one.registry, links))
-            routes.append(Route(f"/clusters/{one.name}", RedirectResponse(f"{one.name}/")))
-            routes.append(Mount(f"/clusters/{one.name}", routes=_routes(backend)))
-        links = {one.name: folders[one.name] for one in others}
+        for other in others:
+            links = {name: f"../../{folder}" for name, folder in folders.items() if name != other.name}
+            other_options = evolve(options, name=other.name, colour=COLOURS[0])
+            backend = stack.enter_context(_backend(other.connect, other_options, other.registry, links))
+            routes.append(Route(f"/clusters/{other.name}", RedirectResponse(f"{other.name}/")))
+            routes.append(Mount(f"/clusters/{other.name}", routes=_routes(backend)))
+        links = {other.name: folders[other.name] for other in others}
         routes += _routes(stack.enter_context(_backend(connect, options, registry, links)))
         if base := options.base_path:
             routes = [Route(base, RedirectResponse(f"{base}/")), Mount(base, routes=routes)]

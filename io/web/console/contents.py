@@ -25,8 +25,8 @@ NUMBER_SIZES = {4: "int", 8: "long"}
 RECORD_BYTES_MAX = 32 * 1024 * 1024
 HEADERS_MAX = 20_000
 JSON_VALUES_MAX = 1_000_000
-"""The three limits above apply to one message: a larger message is not shown, further headers are left out, and larger
-JSON is shown as text."""
+"""The most JSON values that are parsed for one message; larger JSON is shown as text. Likewise, a message above
+`RECORD_BYTES_MAX` is not shown, and headers beyond `HEADERS_MAX` are left out."""
 
 CONTENT_BYTES, JSON_VALUE_BYTES = 300, 80
 """About the memory of a `Content` without its text, and of one value in parsed JSON."""
@@ -46,12 +46,13 @@ class Decoded(NamedTuple):
     note: str = ""
     """The reason why the data cannot be decoded, or what the text does not show."""
     shows_bytes: bool = False
-    """Whether the text has undecoded bytes, in which a mask cannot find fields."""
+    """Whether the text contains undecoded bytes. A mask, which hides secret fields by name, cannot find fields in such
+    bytes."""
 
 
 Decode = Callable[[bytes, tuple[RecordHeader, ...], bool, bytes | None], Decoded | None]
-"""Takes data, the headers of its record, whether it is the key, and the record's other part: its value or its key.
-None: the data stays as it is."""
+"""A function that decodes a key or a value. It takes the bytes, the record's headers, a flag that is true for a key,
+and the record's value (for a key) or key (for a value). It returns None if the bytes are to be shown undecoded."""
 
 
 class Content:
@@ -90,7 +91,8 @@ class Content:
 
     @property
     def is_substitute(self) -> bool:
-        """Whether `data` only stands for the bytes in the log, and must not be produced in their place."""
+        """Whether `data` is not the bytes in the log, but their decoded form or a placeholder for withheld or oversized
+        data. It must then not be produced as a copy of the record."""
         return self.is_decoded or self._kind in ("withheld", TOO_LARGE)
 
     @property
@@ -105,7 +107,8 @@ class Content:
 
     @property
     def kind(self) -> str:
-        """null, empty, text, JSON, binary, withheld, too large, the type of its schema, or its decoder."""
+        """The label that says how the data is shown: null, empty, text, JSON, binary, withheld, too large, the type of
+        its schema, or the name of its decoder."""
         return self._kind or ("JSON" if self.structured else "text")
 
     def contains(self, folded: str) -> bool:
@@ -128,7 +131,7 @@ class Message(NamedTuple):
     complete: bool = True
     """False if the record has more headers than these, or is too large to be shown."""
     outcome: str = ""
-    """The outcome of its transaction: a key of `outcomes.OUTCOMES`, or empty."""
+    """The state of the message's transaction, such as aborted or still open: a key of `outcomes.OUTCOMES`, or empty."""
 
     @property
     def weight(self) -> int:
@@ -168,7 +171,8 @@ class Lens:
     def content(
         self, data: bytes | None, headers: tuple[RecordHeader, ...] = (), key: bool = False, other: bytes | None = None
     ) -> Content:
-        """A key or a value. `other` is the record's other part, which some decoders need."""
+        """Decode and mask a key or a value for display. `other` is the record's value if `data` is its key, and the
+        reverse; some decoders need it."""
         decoded = self._decode(data, headers, key, other) if data and self._decode else None
         if data and decoded and decoded.text is not None and not (self._secret and decoded.shows_bytes):
             content = _derived(decoded.text, len(data), decoded.kind, decoded.schema_id)

@@ -42,7 +42,8 @@ class History:
         self.lags: dict[str, Series] = {}
         """The lag of each group."""
         self._counted: dict[str, tuple[int, int]] = {}
-        """For each group a hash of the partitions in its lag, and for how many readings they have been the same."""
+        """For each group: a hash of the set of partitions over which its lag is summed, and the number of consecutive
+        polls with that same set. `trend` uses only these polls."""
         self.free: dict[tuple[int, str], Series] = {}
         """The usable bytes of each log directory, by node id and path."""
         self._totals = Series(SLOW_POINTS)
@@ -101,17 +102,17 @@ class History:
         }
         added: Counter[str] = Counter()
         size = 0.0
-        for place, end in now.ends.items():
-            count = max(0, end - before.ends.get(place, end)) if place.topic in same_topics else 0
-            added[place.topic] += count
-            if count and place in sizes and not topics[place.topic].internal:
-                size += count * max(sizes[place].values()) / max(count, end - now.starts.get(place, 0))
+        for partition, end in now.ends.items():
+            count = max(0, end - before.ends.get(partition, end)) if partition.topic in same_topics else 0
+            added[partition.topic] += count
+            if count and partition in sizes and not topics[partition.topic].internal:
+                size += count * max(sizes[partition].values()) / max(count, end - now.starts.get(partition, 0))
         produced = sum(count for name, count in added.items() if not topics[name].internal)
         consumed = sum(
-            max(0, offset - max(before.commits.get(group, {}).get(place, offset), before.starts.get(place, 0)))
+            max(0, offset - max(before.commits.get(group, {}).get(partition, offset), before.starts.get(partition, 0)))
             for group, offsets in now.commits.items()
-            for place, offset in offsets.items()
-            if place.topic in same_topics and not topics[place.topic].internal
+            for partition, offset in offsets.items()
+            if partition.topic in same_topics and not topics[partition.topic].internal
         )
         self._total += produced
         self.topics = _continued(self.topics, at, {name: added[name] / seconds for name in topics})

@@ -21,7 +21,8 @@ OPENING = re.compile(r'[\s\ufeff]*+(\{|\[(?:[\s\d,.eE+-]|null|true|false|NaN|Inf
 """The start of JSON that can have fields."""
 
 STRINGS_DEEP_MAX = 8
-"""JSON in a string in JSON in a string, and so on: what is deeper is withheld."""
+"""How many levels of JSON nested inside JSON strings are searched for secret fields. Anything deeper is hidden from the
+visitor."""
 
 _ESCAPE = re.compile(r"\\(?:u([0-9a-fA-F]{4})|(.))", re.DOTALL)
 _LETTERS = {"n": "\n", "r": "\r", "t": "\t"}
@@ -54,7 +55,8 @@ def indented(text: str) -> str:
 
 
 def coloured(text: str) -> Iterator[tuple[str, str]]:
-    """(kind, piece) for the whole text; the kind is "name", "string", "atom" or ""."""
+    """Split JSON text for syntax highlighting, and yield (kind, piece) for each piece. The kind is "name", "string",
+    "atom" (a number, true, false or null), or "" for the text in between."""
     position = 0
     for token in TOKEN.finditer(text):
         if not token["mark"]:
@@ -97,8 +99,9 @@ def _masked_string(text: str, secret: Callable[[str], object], inside: int) -> s
 
 
 def may_have_fields(text: str, secret: Callable[[str], object]) -> bool:
-    """Whether text that is not valid JSON must be withheld: it begins as JSON does, or it has a secret field somewhere,
-    as a log line with JSON in it, or several documents."""
+    """Whether text that is not valid JSON must be hidden from the visitor, because it may have secret fields that
+    cannot be masked. That is so if it begins as JSON does, or has a secret field somewhere, as a log line with JSON in
+    it or several documents may."""
     return bool(OPENING.match(text)) or _names_a_secret(text, secret)
 
 
@@ -118,4 +121,6 @@ def _character(escape: re.Match[str]) -> str:
 
 def unescaped(text: str) -> str:
     """Valid JSON with the characters in place of their escapes, for a search.  The result need not be JSON."""
-    return TOKEN.sub(lambda one: f'"{json.loads(one["string"])}"{one["name"] or ""}' if one["string"] else one[0], text)
+    return TOKEN.sub(
+        lambda token: f'"{json.loads(token["string"])}"{token["name"] or ""}' if token["string"] else token[0], text
+    )

@@ -13,7 +13,8 @@ ROWS = 50
 
 
 class Listing(NamedTuple):
-    """`sort` is the name of an attribute, after a `-` if it descends.  `page` counts from 1."""
+    """One page of a long table, after searching and sorting. `sort` is the name of the rows' attribute to sort by, with
+    the prefix `-` for descending order. `page` counts from 1."""
 
     rows: list[Any]
     total: int
@@ -25,12 +26,14 @@ class Listing(NamedTuple):
 def listing(
     visit: Visit, rows: Iterable[Any], sorts: Sequence[str] = (), name: Callable[[Any], str] = attrgetter("name")
 ) -> Listing:
-    """What the parameters `q`, `sort` and `page` select.  The first of `sorts` is the default; None sorts last."""
+    """Return the page of `rows` that the URL's parameters select: `q` (text to find in a row's name), `sort` and
+    `page`. `sorts` lists the attributes to sort by, the default first. Rows in which that attribute is None come
+    last."""
     wanted = visit.text("q").strip().casefold()
     found = [row for row in rows if not wanted or wanted in name(row).casefold()]
     sort = ""
     if sorts:
-        sort = visit.choice("sort", [*sorts, *(one[1:] if one[0] == "-" else f"-{one}" for one in sorts)])
+        sort = visit.choice("sort", [*sorts, *(column[1:] if column[0] == "-" else f"-{column}" for column in sorts)])
         key = attrgetter(sort.lstrip("-"))
         known = sorted((row for row in found if key(row) is not None), key=key, reverse=sort[0] == "-")
         found = known + [row for row in found if key(row) is None]

@@ -10,8 +10,9 @@ LOOPBACK = (ip_network("127.0.0.0/8"), ip_network("::1"))
 
 @frozen(kw_only=True)
 class Options:
-    """`writable`: every visitor may change the cluster; otherwise only `writers` may.  `user_header` names the visitor,
-    and is believed only in requests from `proxies`."""
+    """The settings with which the operator has started the web console. With `writable`, every visitor may change the
+    cluster; otherwise only the users in `writers` may. `user_header` is the HTTP header that names the visitor, and is
+    trusted only in requests from the networks `proxies`."""
 
     name: str = "local"
     colour: str = COLOURS[0]

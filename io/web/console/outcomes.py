@@ -29,8 +29,8 @@ OUTCOMES = {
 
 
 class Outcomes:
-    """The outcomes of the transactions that one search meets. Call `note` for each batch that is read, and then `mark`
-    to set the outcomes of the messages."""
+    """This class finds out whether the transactions of the messages in one search were aborted or are still open. Call
+    `note` for each batch that is read, and then `mark` to set `Message.outcome`."""
 
     def __init__(self, topic: str) -> None:
         self._topic = topic
@@ -69,11 +69,11 @@ class Outcomes:
         return producers
 
 
-def _outcomes(client: Client, place: TopicPartition, producers: dict[int, int]) -> dict[int, str]:
-    last_stable_offset = offsets_at(client, {place: LATEST}, committed=True)[place]
-    outcomes = _decided(client, place, sorted(offset for offset in producers if offset < last_stable_offset))
+def _outcomes(client: Client, partition: TopicPartition, producers: dict[int, int]) -> dict[int, str]:
+    last_stable_offset = offsets_at(client, {partition: LATEST}, committed=True)[partition]
+    outcomes = _decided(client, partition, sorted(offset for offset in producers if offset < last_stable_offset))
     if later := [offset for offset in producers if offset >= last_stable_offset]:
-        active = producers_by_partition(client, [place]).succeeded.get(place, [])
+        active = producers_by_partition(client, [partition]).succeeded.get(partition, [])
         starts = {
             producer.producer_id: producer.start_offset for producer in active if producer.start_offset is not None
         }
@@ -81,24 +81,22 @@ def _outcomes(client: Client, place: TopicPartition, producers: dict[int, int]) 
     return outcomes
 
 
-def _decided(client: Client, place: TopicPartition, offsets: list[int]) -> dict[int, str]:
-    """Return the outcomes of those `offsets` that are aborted or unknown. The offsets are sorted, and below the last
-    stable offset.
-
-    It fetches as a consumer with `read_committed` does, without unpacking the batches.
-    """
+def _decided(client: Client, partition: TopicPartition, offsets: list[int]) -> dict[int, str]:
+    """Return, by offset, the state of the transactions at `offsets` that were aborted or whose result is unknown. The
+    offsets are sorted, and below the last stable offset. This function fetches as a consumer with `read_committed`
+    does, without unpacking the batches."""
     kept: list[Header] = []
-    positions = {place: -1}
+    positions = {partition: -1}
     fetcher = Fetcher(client, positions, committed=True, wait_ms=0, raw=lambda _, some: kept.extend(map(parse, some)))
     outcomes = {}
     for offset in offsets:
-        if offset >= positions[place]:
+        if offset >= positions[partition]:
             kept.clear()
-            positions[place] = offset
+            positions[partition] = offset
             fetcher.ends.clear()
-            while positions[place] == offset and place not in fetcher.ends:
+            while positions[partition] == offset and partition not in fetcher.ends:
                 fetcher.poll()
-        if fetcher.skipped or positions[place] <= offset:
+        if fetcher.skipped or positions[partition] <= offset:
             outcomes[offset] = UNKNOWN
         elif not any(header.base_offset <= offset < header.next_offset for header in kept):
             outcomes[offset] = ABORTED

@@ -16,7 +16,8 @@ WAIT_S = 10.0
 
 
 class Pool:
-    """The client that was used last is lent first, so one visitor needs one connection to each broker."""
+    """A pool of Kafka clients that the console's pages borrow. The client that was used last is lent first, so a single
+    visitor needs only one connection to each broker."""
 
     def __init__(self, connect: Callable[[], Client]) -> None:
         self._clients = [connect() for _ in range(CLIENTS_MAX)]

@@ -76,14 +76,14 @@ class _Lane:
         self.reached_ms: int | None = None
         """The timestamp of the last record that was examined."""
         self.step = max(1, min(share, PARTITION_BYTES_MAX // max(1, search.record_bytes)))
-        """The number of offsets in the next window."""
+        """The number of offsets that the next read of this partition requests."""
 
     def window(self) -> range:
         return self.left[-self.step :] if self.search.backward else self.left[: self.step]
 
     def take(self, records: list[Record], covered: range, by: float) -> None:
-        """Filter the records of a window. At least one record is examined; the rest stays unread once the monotonic
-        time `by` has passed, or the matches take `WINDOW_BYTES_MAX`."""
+        """Filter the records that one read has returned for the offsets `covered`. At least one record is examined; the
+        rest stays unread once the monotonic time `by` has passed, or the matches take `WINDOW_BYTES_MAX`."""
         search = self.search
         self._continue_at(covered.start if search.backward else covered.stop)
         size = max(sum(map(_size, records)), sum(map(weight, records)) * 2 * PARTITION_BYTES_MAX // WINDOW_BYTES_MAX)
@@ -109,7 +109,8 @@ class _Lane:
             del self.hits[count:]
 
     def is_beyond(self, last: Message) -> bool:
-        """Whether its next records would come after that message."""
+        """Whether the search in this partition has reached the timestamp of the message `last`, so that its unread
+        records would come after that message on the page."""
         if self.reached_ms is None:
             return False
         return self.reached_ms <= last.timestamp if self.search.backward else self.reached_ms >= last.timestamp
@@ -150,7 +151,7 @@ def _merged(lanes: list[_Lane], search: Search) -> tuple[list[Message], bool]:
     page: list[Message] = []
     kept = {lane.number: 0 for lane in lanes}
     size, full = 0, False
-    for message in heapq.merge(*(lane.hits for lane in lanes), key=lambda one: one.timestamp, reverse=search.backward):
+    for message in heapq.merge(*(lane.hits for lane in lanes), key=lambda hit: hit.timestamp, reverse=search.backward):
         page.append(message)
         kept[message.partition] += 1
         size += message.weight
@@ -174,15 +175,15 @@ def windows(
     positions = {TopicPartition(topic, number): offsets.start for number, offsets in wanted.items()}
     found = {number: _Window(offsets, backward) for number, offsets in wanted.items()}
 
-    def take(place: TopicPartition, batches: list[memoryview]) -> None:
+    def take(fetched_from: TopicPartition, batches: list[memoryview]) -> None:
         for batch in batches:
             read = partial(
-                unpacked, place, batch, record_bytes_max=RECORD_BYTES_MAX, omit=True, deadline=client.deadline
+                unpacked, fetched_from, batch, record_bytes_max=RECORD_BYTES_MAX, omit=True, deadline=client.deadline
             )
             header = parse(batch)
-            if note and header.base_offset < wanted[place.partition].stop:
-                note(place.partition, header)
-            found[place.partition].take(header, read)
+            if note and header.base_offset < wanted[fetched_from.partition].stop:
+                note(fetched_from.partition, header)
+            found[fetched_from.partition].take(header, read)
 
     fetcher = Fetcher(client, positions, committed=committed, wait_ms=0, raw=take)
     while positions:
@@ -190,18 +191,19 @@ def windows(
         fetcher.ends.clear()
         fetcher.poll()
         stuck = positions == before  # Compaction can leave the last offsets of a log without a batch.
-        for place, at in list(positions.items()):
-            window = found[place.partition]
-            if at >= window.covered.stop or at < before[place] or (stuck and place in fetcher.ends):
-                del positions[place]
+        for partition, at in list(positions.items()):
+            window = found[partition.partition]
+            if at >= window.covered.stop or at < before[partition] or (stuck and partition in fetcher.ends):
+                del positions[partition]
             elif not backward and at > window.covered.start:
                 window.covered = range(window.covered.start, at)
-                del positions[place]
+                del positions[partition]
     return {number: (window.records, window.covered) for number, window in found.items()}
 
 
 class _Window:
-    """A window holds all records of the offsets `covered`. If they take too much memory, that range shrinks."""
+    """The records that one read collects from one partition: all those at the offsets `covered`. If they take too much
+    memory, that range shrinks."""
 
     def __init__(self, covered: range, backward: bool) -> None:
         self.records: list[Record] = []

@@ -56,7 +56,7 @@ class PartitionRow(NamedTuple):
     trouble: str
     """One of `TROUBLES`, or empty."""
     remote: int | None = None
-    """Bytes in the bucket, if it is tiered."""
+    """The partition's bytes in object storage, or None if it does not use tiered storage."""
 
     @property
     def records(self) -> int | None:
@@ -179,8 +179,8 @@ class Snapshot:
 def snapshot_of(report: Report, survey: Survey, sizes: Sizes, history: History) -> Snapshot:
     lags: dict[str, Counter[str]] = {}
     for name, group in report.groups.items():
-        for place, partition_lag in group.partitions.items():
-            lags.setdefault(place.topic, Counter())[name] += partition_lag.lag
+        for partition, partition_lag in group.partitions.items():
+            lags.setdefault(partition.topic, Counter())[name] += partition_lag.lag
     topics = {
         name: _topic(topic, _partitions(topic, report, survey, sizes), history.topics.get(name), lags.get(name, {}))
         for name, topic in sorted(report.reading.cluster.topics.items())
@@ -198,7 +198,7 @@ def snapshot_of(report: Report, survey: Survey, sizes: Sizes, history: History) 
             for name, group in report.groups.items()
         },
         nodes=nodes,
-        moves=[_move(place, move, sizes.get(place, {})) for place, move in survey.moves.items()],
+        moves=[_move(partition, move, sizes.get(partition, {})) for partition, move in survey.moves.items()],
         troubled=troubled,
         problems=[*report.reading.problems, *survey.problems],
         mirrors=survey.mirrors,
@@ -251,17 +251,24 @@ def total(numbers: Iterable[int | None]) -> int | None:
     return sum(known) if known else None
 
 
-def _group(one: GroupLag, report: Report, lags: Series | None, trend: float | None) -> GroupRow:
-    group, worst = one.group, one.worst
+def _group(group_lag: GroupLag, report: Report, lags: Series | None, trend: float | None) -> GroupRow:
+    group, worst = group_lag.group, group_lag.worst
     status = None if worst is None else verdict(worst)
-    lag, seconds = (one.lag, one.seconds) if one.partitions else (None, None)
-    is_current = all(report.is_current(group.name, partition) for partition in one.partitions)
-    return GroupRow(group.name, group.state, len(group.members), status, lag, seconds, trend, lags, one, is_current)
+    lag, seconds = (group_lag.lag, group_lag.seconds) if group_lag.partitions else (None, None)
+    is_current = all(report.is_current(group.name, partition) for partition in group_lag.partitions)
+    return GroupRow(
+        group.name, group.state, len(group.members), status, lag, seconds, trend, lags, group_lag, is_current
+    )
 
 
-def verdict(one: PartitionLag) -> Status | None:
-    """Return the status of a partition, or None if it has lag and was not watched for long enough to call it OK."""
-    return None if one.status == Status.OK and one.lag and one.window.complete < 1 else one.status
+def verdict(partition_lag: PartitionLag) -> Status | None:
+    """Return the status of a consumer group's lag in one partition, or None if it has lag and was not watched for long
+    enough to call it OK."""
+    return (
+        None
+        if partition_lag.status == Status.OK and partition_lag.lag and partition_lag.window.complete < 1
+        else partition_lag.status
+    )
 
 
 def _nodes(partitions: list[PartitionRow], report: Report, survey: Survey, history: History) -> list[NodeRow]:
@@ -277,15 +284,15 @@ def _nodes(partitions: list[PartitionRow], report: Report, survey: Survey, histo
     return rows
 
 
-def _disk(node: int, one: LogDir, free: Series | None) -> DiskRow:
+def _disk(node: int, log_dir: LogDir, free: Series | None) -> DiskRow:
     slope = free.slope() if free and len(free.points()) >= TREND_POINTS_MIN else None
-    used = 1 - one.usable / one.total if one.total > 0 else None
-    full_in_s = one.usable / -slope if slope and slope < 0 else None
-    size = sum(log.size for log in one.logs.values())
-    return DiskRow(node, one.path, bool(one.error), size, one.usable, used, full_in_s)
+    used = 1 - log_dir.usable / log_dir.total if log_dir.total > 0 else None
+    full_in_s = log_dir.usable / -slope if slope and slope < 0 else None
+    size = sum(log.size for log in log_dir.logs.values())
+    return DiskRow(node, log_dir.path, bool(log_dir.error), size, log_dir.usable, used, full_in_s)
 
 
-def _move(place: TopicPartition, move: Move, sizes: Mapping[int, int]) -> MoveRow:
+def _move(partition: TopicPartition, move: Move, sizes: Mapping[int, int]) -> MoveRow:
     size = max(sizes.values(), default=None)
     done = min((sizes.get(node, 0) for node in move.adding), default=size) / size if size else None
-    return MoveRow(place, move, size, done)
+    return MoveRow(partition, move, size, done)

@@ -20,13 +20,15 @@ from odradek.io.tools.health.examination import ISR_MIN
 from odradek.io.tools.mirror.status import Standing, read_standings
 
 QUORUM_S = 3.0
-"""A broker holds the request for the quorum while no controller leads."""
+"""The time limit for describing the quorum. It is needed because a broker does not respond to that request while no
+controller leads."""
 
 T = TypeVar("T")
 
 
 class Survey(NamedTuple):
-    """`isr_min` is known only for topics that have a replica out of sync."""
+    """What the console has read about a cluster's quorum, nodes, log directories, reassignments, mirrors and tiered
+    storage. `isr_min` has `min.insync.replicas` by topic, but only for topics that have a replica out of sync."""
 
     described: Described | None
     nodes: dict[int, Node]
@@ -55,15 +57,20 @@ def survey(client: Client, cluster: Cluster) -> Survey:
     dirs: dict[int, list[LogDir]] = {}
     for node in cluster.nodes:
         dirs |= tried(f"disks of broker {node}", partial(log_dirs, client, [node])) or {}
-    short = [one.name for one in cluster.topics.values() if any(p.is_under_replicated() for p in one.partitions)]
-    moves = tried("reassignments", partial(reassignments, client)) if short and described else None
-    configs = tried("settings", partial(read_configs, client, TOPIC, short, keys=(ISR_MIN,)))
+    under_replicated = [
+        topic.name for topic in cluster.topics.values() if any(p.is_under_replicated() for p in topic.partitions)
+    ]
+    moves = tried("reassignments", partial(reassignments, client)) if under_replicated and described else None
+    configs = tried("settings", partial(read_configs, client, TOPIC, under_replicated, keys=(ISR_MIN,)))
     settings = configs.succeeded if configs else {}
     problems += [
         f"settings: {error}" for error in (configs.errors if configs else {}).values() if not is_unavailable(error)
     ][:1]
     isr_min = {
-        name: int(one.value) for name, rows in settings.items() for one in rows if one.name == ISR_MIN and one.value
+        name: int(setting.value)
+        for name, entries in settings.items()
+        for setting in entries
+        if setting.name == ISR_MIN and setting.value
     }
     mirrors = tried("mirrored topics", partial(read_standings, client)) or ()
     remote = tried("tiered topics", partial(remote_logs, client)) or {}

@@ -99,7 +99,8 @@ class Visit:
         return self.backend.pool.borrowed(self._by)
 
     def renew(self) -> None:
-        """Begin another `PAGE_S`, for the next part of a download."""
+        """Restart the time limit `PAGE_S` for requests to the cluster. A streamed download calls this for each further
+        chunk."""
         self._by = monotonic() + PAGE_S
 
     def snapshot(self) -> Snapshot:

@@ -133,7 +133,8 @@ class Watch:
             return evolve(self.latest, failure="an internal error, shown in the console's output: please report it")
 
     def _between(self) -> Report:
-        """Return the report of an extra reading: new offsets, with the ages of the last regular reading."""
+        """Poll the offsets outside the regular interval, and return the lag report. The age of each partition's lag is
+        not measured again, but copied from the last regular poll."""
         last = self._monitor.report
         ages = {
             (name, partition): partition_lag.age

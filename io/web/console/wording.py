@@ -65,10 +65,14 @@ def sentence(error: object) -> str:
 
 def visible(text: str) -> Markup:
     """Return the text escaped for HTML, with invisible characters spelt out."""
-    return Markup(INVISIBLE.sub(lambda one: f'<span class="unseen">{ascii(one[0])[1:-1]}</span>', str(escape(text))))
+    return Markup(
+        INVISIBLE.sub(lambda found: f'<span class="unseen">{ascii(found[0])[1:-1]}</span>', str(escape(text)))
+    )
 
 
 def highlighted(text: str) -> Markup:
     """Return JSON as `visible` does, with syntax highlighting."""
-    pieces = [f'<span class="j-{kind}">{escape(one)}</span>' if kind else escape(one) for kind, one in coloured(text)]
+    pieces = [
+        f'<span class="j-{kind}">{escape(token)}</span>' if kind else escape(token) for kind, token in coloured(text)
+    ]
     return visible(Markup("".join(pieces)))

@@ -56,7 +56,7 @@ class RegistryApp:
 
 class Refusal(Response):
     """The response for a request that the web server rejects before it reaches the registry, such as one without a
-    login. Its body takes the form of the request's API when it is sent."""
+    login. Its body has Confluent's error format, or Apicurio's if the request's path belongs to Apicurio's API."""
 
     def __init__(self, code: int, text: str) -> None:
         self._error = RegistryError(code, text)

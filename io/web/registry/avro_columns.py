@@ -53,7 +53,8 @@ class Projection(NamedTuple):
 
     shape: Shape
     convert: Convert | None = None
-    """Turns a decoded value into the document of its columns. It is None if the two are the same."""
+    """Turns a decoded value into the JSON from which the SQL columns are read. It is None if the decoded value needs no
+    change for that."""
 
     def apply(self, value: Any) -> Any:
         return value if self.convert is None else self.convert(value)
@@ -125,7 +126,9 @@ class AvroColumns:
         return Projection(shape, convert if sources or defaults else None)
 
     def _union(self, writer: AvroType, reader: AvroType | None, above: tuple[AvroType, ...]) -> Projection:
-        """A union whose branches have a common type has bare values. Any other union is JSON, as `_value` has it."""
+        """Return the SQL columns of an Avro union. If its branches have a common SQL type, the column holds the value
+        without the name of its branch around it. Any other union is a JSON column, with the same JSON as in the column
+        `_value`."""
         branches = [self._of(part, reader, above) for part in writer.parts]
         shape = merged_all([branch.shape for branch in branches], 1, in_union=True)
         is_named = shape != JSON and any(may_be_named(writer, index) for index in range(len(branches)))
@@ -149,7 +152,8 @@ def _container(kind: str, element: Projection) -> Projection:
 
 
 def _counterpart(writer: AvroType, reader: AvroType | None) -> AvroType | None:
-    """The type, or the branch of a union, with which a consumer reads `writer`, as far as that changes its columns."""
+    """Return the type with which Avro's schema resolution reads `writer`: `reader` itself, or a branch of it if it is a
+    union. Only matches that can change the SQL columns are considered; otherwise the result is None."""
     candidates = [] if reader is None else reader.parts if reader.kind == "union" else [reader]
     same_kind = [candidate for candidate in candidates if candidate.kind == writer.kind]
     same_kind.sort(key=lambda candidate: candidate.name != writer.name)

@@ -256,8 +256,8 @@ def _config(subject: str | None) -> str:
     return "/config" if subject is None else f"/config/{_step(subject)}"
 
 
-def _version(answer: Any) -> Version:
-    subject, version = member(answer, "subject", str) or "", member(answer, "version", int) or 0
-    if (schema_id := member(answer, "id", int)) is None:
+def _version(response: Any) -> Version:
+    subject, version = member(response, "subject", str) or "", member(response, "version", int) or 0
+    if (schema_id := member(response, "id", int)) is None:
         raise RegistryError(Code.UNAVAILABLE, "the registry's answer has no id")
-    return Version(subject, version, schema_id, source_of(answer))
+    return Version(subject, version, schema_id, source_of(response))

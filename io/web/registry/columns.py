@@ -38,7 +38,8 @@ class _Columns(NamedTuple):
 
     projection: Projection
     additions: tuple[str, ...] = ()
-    """What the records get from the newest schema: see `AvroColumns`."""
+    """A description of each default, alias and type promotion that the records get from the topic's newest Avro
+    schema."""
 
 
 class SchemaColumns:
@@ -72,7 +73,9 @@ class SchemaColumns:
     def decode_quickly(
         self, topic: str, records: RecordColumns
     ) -> tuple[list[bytes | None], dict[int, bytes], list[Shape]]:
-        """The ordinary values are those that are Avro with a schema id as their prefix."""
+        """Decode on a fast path the values that are Avro with a schema id as their prefix. Return the JSON of each
+        value (None if the fast path declines it), the JSON for the SQL columns by index where that differs, and the
+        field types of the schemas used."""
         readers: dict[bytes, tuple[TextReader, Projection] | None] = {}
         documents: list[bytes | None] = []
         columns: dict[int, bytes] = {}
@@ -90,7 +93,8 @@ class SchemaColumns:
         return documents, columns, [reader[1].shape for reader in readers.values() if reader]
 
     def typed_again(self, topic: str, document: bytes, names_branches: bool) -> Typed:
-        """The schema of the value is the newest version that encodes it, and gives the same fields back."""
+        """Find the SQL types of a value that is given as decoded JSON, without the id of its schema. Its schema is
+        taken to be the newest version that can encode the JSON and decodes it to the same field names."""
         try:
             names = _field_names(parse_json(document))
         except (ValueError, RecursionError):
@@ -131,7 +135,8 @@ class SchemaColumns:
         return sha256(json.dumps(additions).encode()).hexdigest()[:16] if additions else ""
 
     def _version_ids(self, topic: str) -> list[int]:
-        """Raises `RegistryDown`: without the newest schema, old records would silently lack their defaults."""
+        """Return the schema ids of the versions of the subject TOPIC-value, newest first. Raises `RegistryDown` if the
+        registry fails, because without the newest schema old records would silently lack its defaults."""
         if topic not in self._versions:
             if len(self._versions) >= SCHEMAS_MAX:
                 self._versions.clear()
@@ -171,7 +176,9 @@ class SchemaColumns:
         return self._decoder.schema(schema_id, f"{topic}-value")
 
     def _quick_reader(self, topic: str, prefix: bytes, size: int) -> tuple[TextReader, Projection] | None:
-        """None leaves the values with this prefix to `decode`, which reports errors, and tells numbers from ids."""
+        """Return the fast Avro reader and the SQL columns for the values that begin with `prefix`, or None. With None,
+        the caller leaves these values to `decode`, which reports errors, and can tell a binary number from a schema
+        id."""
         schema_id = int.from_bytes(prefix[1:], signed=True)
         if len(prefix) == 5 and schema_id > 0 and (size != LONG_BYTES or schema_id in self._version_ids(topic)):
             with suppress(Undecodable):

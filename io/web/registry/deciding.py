@@ -25,8 +25,8 @@ class NeedsTime(Exception):
 
 
 class Decision:
-    """The attempts to decide one request. Each attempt keeps the results of its work on schemas for the next attempt.
-    All methods raise `RegistryError`."""
+    """The attempts to compute the response and the records of one registry request, without changing the state. Each
+    attempt keeps the results of its work on schemas for the next attempt. All methods raise `RegistryError`."""
 
     def __init__(self, routed: Routed, tail: Tail, budget: Budget) -> None:
         self.routed = routed
@@ -35,18 +35,21 @@ class Decision:
         self._released = False
 
     def at_once(self) -> Change:
-        """Decide a request that is marked `quick`, under the lock for short reads."""
+        """Run the handler of a request that is marked `quick`: one that parses no schema and changes nothing. It holds
+        only the state's lock for short reads."""
         with self._tail.glancing:
             return self.routed.decide()
 
     def briefly(self) -> Change:
-        """Decide under the lock, within `SLICE_STEPS`. Raises `NeedsTime` if that is not enough."""
+        """Run the request's handler while holding the state's lock, with a budget of `SLICE_STEPS` of work. Raises
+        `NeedsTime` if that is not enough."""
         with self._tail.deciding, _sliced(Budget(SLICE_STEPS)):
             return self.routed.decide()
 
     def slowly(self) -> Change:
-        """Decide with the request's full budget. The lock is released during work on schemas, so only a pass that
-        already had all its results counts."""
+        """Run the request's handler with its full budget of work, releasing the state's lock during work on schemas.
+        The state can change meanwhile, so the handler is repeated until one run finds all results cached and never
+        releases the lock."""
         with self._budget.active():
             while True:
                 self._released = False
@@ -60,8 +63,9 @@ class Decision:
                     return change
 
     def for_writer(self) -> Change:
-        """Decide again for the writer, which holds the lock. Raises `NeedsTime` if a large schema version has arrived
-        since the last decision."""
+        """Run the request's handler again, just before its records are written to the topic; the caller holds the
+        state's lock. Raises `NeedsTime` if a schema version has arrived since the last run that is too large to process
+        within `SLICE_STEPS`."""
         portion = Budget(SLICE_STEPS)
         with self._budget.active():
             return self.routed.decide(lambda: _sliced(portion))

@@ -49,7 +49,8 @@ SUBJECT_S = 60
 
 LONG_BYTES = 8
 BINARY_KEY_BYTES = (LONG_BYTES, 12, 16, 20, 24)
-"""The sizes of Java's long and double, of a UUID, and of an int or a long with the times of a window."""
+"""The sizes of common binary keys, whose first bytes may look like a schema id by chance: Java's long and double, a
+UUID, and an int or a long followed by the times of a Kafka Streams window."""
 
 TOO_MUCH = "it has too many values for one page"
 BAD_DATA = (ValueError, TypeError, LookupError, OverflowError, RecursionError, RegistryError)
@@ -121,7 +122,8 @@ class Decoder:
         self._readers: OrderedDict[_SchemaKey, Reader] = OrderedDict()
         self._failures = _Failures()
         self._doubtful_failures = _Failures()
-        """The failures for data that may be a number. They must not stop the look-ups for other data."""
+        """The failed schema look-ups for data that may be a binary number and only look as if it had a schema id. They
+        are kept apart, so that they do not stop the look-ups for other data."""
         self._names = lru_cache(4 * SCHEMAS_MAX)(self._fetched_names)
 
     def decode(
@@ -183,8 +185,8 @@ class Decoder:
         return is_for_values and len(part.data) == LONG_BYTES and not isinstance(decoded.value, str)
 
     def _subjects(self, subject: str, schema_id: int | None = None) -> list[str] | None:
-        """The names of the subjects of a schema or, without `schema_id`, a list of `subject` if that exists. None: the
-        registry does not tell. Raises `RegistryDown`."""
+        """With `schema_id`, return the names of the subjects that have this schema. Without it, return `[subject]` if
+        that subject exists. Return None if the registry does not reveal this. Raises `RegistryDown`."""
         return self._names(subject, schema_id, int(time.monotonic() // SUBJECT_S)) if subject else None
 
     def _fetched_names(self, subject: str, schema_id: int | None, _period: int) -> list[str] | None:

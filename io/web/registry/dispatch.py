@@ -186,8 +186,9 @@ class Dispatcher:
         return HttpResponse(reply.status, reply.body)
 
     async def _while_leading(self, url: str, job: Callable[[], Reply]) -> Reply:
-        """Run `job`, which forwards a request to the leader at `url`. A leader that hangs is given up as soon as it has
-        a successor, and the successor gets a lane of its own."""
+        """Run `job`, which forwards a request to the leading registry instance at `url`. Raises `NoAnswer` as soon as
+        another instance is elected. Requests to a new leader get their own queue and threads, so that they do not wait
+        behind a leader that hangs."""
         if url != self._forwarding_to:
             self._forwarding.close()
             self._forwarding, self._forwarding_to = Lane("forwarding"), url

@@ -45,7 +45,8 @@ class Election:
         self._say = say
         self._joined = False
         self._said = url
-        """The leader's URL or the reason for a vacancy, kept so that only changes are logged."""
+        """The election result that was logged last: the leader's URL, or the reason why there is no leader. It is kept
+        so that only changes are logged."""
         self.heartbeat_s = min(HEARTBEAT_S, session_ms / 6000)
         self._member = GroupMember(client, group, (), Role("sr", "v0", identity(url, eligible), elect, session_ms, 0))
 

@@ -28,7 +28,8 @@ class Code(IntEnum):
     NO_MODE = 40409
     INCOMPATIBLE = 40901
     ARTIFACT_EXISTS = 409
-    """Only in Apicurio's API."""
+    """A request tried to create an artifact (Apicurio's name for a subject) that exists already. Only Apicurio's API
+    has this error."""
     BAD_SCHEMA = 42201
     BAD_VERSION = 42202
     BAD_LEVEL = 42203

@@ -20,7 +20,8 @@ from odradek.io.web.registry.jsontext import member
 
 FIELDS = ("id", "version", "schema", "schemaType", "references", "metadata", "ruleSet")
 CONFIGS_EVERY = 6
-"""The configs of all subjects are compared once in so many rounds."""
+"""The copier repeatedly compares the source registry with the target. Only one in this many rounds also compares the
+configs of all subjects."""
 
 Versions = dict[tuple[str, int], dict[str, Any]]
 """Schema versions as the API returns them, by subject and version number."""
@@ -39,7 +40,8 @@ class SchemaCopier:
         """The contexts of the target that have been put into the mode IMPORT."""
 
     def schemas(self) -> list[str]:
-        """Run one round, and return a message for each version that was not copied. Raises `Failed`."""
+        """Compare the two registries once, and copy the schema versions that the target lacks. Return a message for
+        each version that was not copied. Raises `Failed`."""
         with _failing():
             return self._round()
 
@@ -117,7 +119,8 @@ class SchemaCopier:
 
 
 def open_registry(target: RegistryClient) -> None:
-    """Let clients register schemas again.  Raises `Failed`."""
+    """Take the target registry out of the mode IMPORT after a copy, so that clients can register schemas again. Raises
+    `Failed`."""
     with _failing():
         for scope in ("", *(f":{name}:" for name in target.ask(list, "GET", "/contexts") if name != ".")):
             if target.ask(dict, "GET", f"{_path('mode', scope)}?defaultToGlobal=true").get("mode") == "IMPORT":

@@ -28,13 +28,14 @@ class ProtoColumns(JsonWalk):
     def __init__(self, descriptor: Any, pool: Any) -> None:
         super().__init__(pool)
         self.converts = False
-        """Whether the document of the columns can differ from the decoded value."""
+        """Whether the JSON from which the SQL columns are read can differ from the decoded value, as it does for
+        decimals, dates and times of day."""
         self._descriptor = descriptor
         self._types_left = TYPES_MAX
         self.shape = self._message_shape(descriptor, ())
 
     def document(self, value: Any) -> Any:
-        """The document of the columns of a decoded value."""
+        """Convert a decoded Protobuf value to the JSON from which its SQL columns are read."""
         return super().message(self._descriptor, value, ())
 
     def message(self, descriptor: Any, value: Any, path: Path) -> Any:

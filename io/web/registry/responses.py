@@ -21,7 +21,7 @@ class HttpResponse(NamedTuple):
 
 
 def success(result: object) -> HttpResponse:
-    """Return the response for the `answer` of a `Change`."""
+    """Return the HTTP response for the result of a handler that has succeeded (`Change.answer`)."""
     if result is None:
         return HttpResponse(204, b"")
     if isinstance(result, SchemaText):

@@ -27,10 +27,11 @@ from odradek.io.web.registry.jsontext import read_json
 
 STEPS_MAX = 300_000
 VALUE_STEPS = 50
-"""The charge for each value, which limits a sample to a few thousand of them."""
+"""The steps of the work budget that each generated value costs. This limits a sample to a few thousand values."""
 DEPTH_MAX = 30
 LENGTH_MAX = 1000
-"""The most characters or bytes that a sample spends to reach the least length of a value."""
+"""The most characters, bytes or items that a value in a sample gets, even if its schema demands a greater minimum
+length."""
 TEXT = "text"
 UUID = "00000000-0000-4000-8000-000000000000"
 JSON_FORMATS = {"uuid": UUID, "email": "name@example.com", "uri": "https://example.com/", "hostname": "example.com"}
@@ -75,7 +76,8 @@ def sample_of(decoder: Decoder, schema_id: int, subject: str, now: datetime) -> 
 
 
 def _entered(enclosing: tuple[int, ...], declared: object) -> tuple[int, ...]:
-    """Add a type to the identities of the types that enclose a value. Raises `_Endless`."""
+    """Return `enclosing`, the `id()`s of the types around the value being generated, with that of `declared` added.
+    Raises `_Endless` if the type is already among them, and so recursive, or if the nesting is too deep."""
     spend(VALUE_STEPS)
     if id(declared) in enclosing or len(enclosing) >= DEPTH_MAX:
         raise _Endless
@@ -108,7 +110,8 @@ def _avro(declared: AvroType, now: datetime, enclosing: tuple[int, ...]) -> Any:
 
 
 def _is_plain(declared: AvroType) -> bool:
-    """Whether a default of this type is written as its values are, and shows what they look like."""
+    """Whether a sample can use the default of a field of this Avro type unchanged. That holds for booleans, numbers,
+    strings and enums without a logical type, whose defaults look like their decoded values."""
     kinds = ("boolean", "int", "long", "float", "double", "string", "enum")
     return declared.kind in kinds and not logical_type(declared)
 

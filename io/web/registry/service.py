@@ -72,7 +72,8 @@ class SchemaRegistry:
         self._parts.close()
 
     def wait(self) -> None:
-        """Block until a signal raises its exception.  Raises `Failed` when the instance cannot go on."""
+        """Block until a signal handler raises an exception, such as KeyboardInterrupt. Raises `Failed` when the
+        instance cannot go on."""
         while not self._ending.wait(RETRY_S):
             continue
         raise Failed(self._failure)

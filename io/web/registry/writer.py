@@ -98,8 +98,8 @@ class Writer:
         self._producer, self._producer_id, self._generation = producer, own_id, generation
 
     def _append(self, producer: Producer, entries: list[Entry]) -> None:
-        """Append records, and wait until the state has them. After a failure the batch may still arrive, so the next
-        decision waits until this producer is fenced."""
+        """Append records to the topic, and wait until they have been read back into the registry's state. After a
+        failure the batch may still arrive, so the producer is dropped, and the next change first fences it."""
         try:
             for entry in entries:
                 producer.put(*self._tail.place, Record(0, time.time_ns() // 1_000_000, entry.key, entry.value))

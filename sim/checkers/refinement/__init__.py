@@ -1,5 +1,7 @@
-"""The tie between the code and its specification: every step of a machine is a step that its TLA+ module allows.
+"""This package checks the broker's code against its TLA+ specifications: every step of a component of the broker must
+be a step that the component's specification allows.
 
-A file for each module maps the machine's attributes to variables, and its events and effects to labelled actions;
-`walk` checks them.  A machine "shows" the values that this mapping gives.
+For each specification, one file maps the component's attributes to variables, and its events and effects to labelled
+actions; `walk.py` checks them. In this package, a component is called a "machine", and it "shows" the values that this
+mapping gives.
 """

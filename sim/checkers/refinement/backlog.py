@@ -52,13 +52,14 @@ class Backlog:
 
 
 BACKLOG: Final[ContextVar[Backlog | None]] = ContextVar("backlog", default=None)
-"""The backlog that new walks use, or None if they check at once."""
+"""The queue into which new checks against a TLA+ specification (`Walk`s) defer the evaluation of their rules, or None
+if they evaluate them at once."""
 
 
 @contextmanager
 def batched() -> Iterator[None]:
-    """Let the walks that begin in this block defer their checks, which run at the latest when the block ends. Raises
-    BrokenEarlier."""
+    """Let the checks against TLA+ specifications (`Walk`s) that begin in this block defer the evaluation of their
+    rules, at most until the block ends. Raises BrokenEarlier if a deferred check fails."""
     backlog = Backlog()
     token = BACKLOG.set(backlog)
     try:

@@ -38,8 +38,8 @@ class MessageOrigin(NamedTuple):
 
 
 class Ballots:
-    """This class takes the specification's actions for the voter `me`. `parts` holds the state of each voter, and
-    `to_values` converts such a state to the values of the walk."""
+    """This class explains each step of the voter `me` by actions of the TLA+ specification KRaft. `parts` holds the
+    observed state of each voter, and `to_values` converts such a state to values of the specification's variables."""
 
     def __init__(
         self, walk: Walk, past: Past[Part], parts: dict[int, Part], to_values: Callable[[Part], Seen], me: int
@@ -78,7 +78,8 @@ class Ballots:
             self.votes.append(vote)
 
     def _as_were(self, senders: Iterable[Sender]) -> Seen:
-        """Return the variables that differ if these senders are given their earlier states."""
+        """Return the specification's variables with each sender's entry set back to the state in which it sent its
+        message. Variables that this does not change are left out."""
         were: Seen = {}
         for sender, part in senders:
             for variable, value in self.to_values(part).items() if part is not self.parts[sender] else ():
@@ -88,8 +89,9 @@ class Ballots:
         return were
 
     def sender(self, fits: Fits, since: int = 0) -> Sender:
-        """Return the sender of the current message with its last state that `fits`; if none does, with its state when
-        the frame left."""
+        """Return the id of the voter that sent the current message, with the state in which it probably built it. That
+        is its newest state, between the step `since` and the sending, that satisfies `fits`; if none does, it is its
+        state at the sending."""
         heard = self.origin
         assert heard is not None, f"voter {self.me} reacted to a message, but received none"
         newest = None
@@ -148,8 +150,8 @@ class Ballots:
             self.act("Flush", me, self.seen["disk"])
 
     def _comes_back(self) -> None:
-        """Restore the log from before a truncation that a crash has undone, because it was not durable. Nothing durable
-        may be lost by that."""
+        """Restore, in the specification's state, the voter's log from before a truncation that was not durable, and
+        that a crash has therefore undone. Nothing durable may be lost by that."""
         mine, log, kept = self.my("log"), self.seen["log"], self.my("disk")
         if mine[: len(log)] == log or mine[:kept] != log[:kept]:
             return
@@ -204,8 +206,9 @@ class Ballots:
             self._grants()
 
     def _grants(self) -> None:
-        """Record the sender's pre-vote, with its last state that allowed one. A leader that has resigned may grant a
-        pre-vote, and leave its epoch in the same step."""
+        """Record that the sender of the current message has granted a pre-vote, together with its last state that
+        allowed this. Its state at the sending may not: a leader that has resigned may grant a pre-vote, and leave its
+        epoch in the same step."""
         if self.origin is not None:
             epoch = self.my("vote")["epoch"]
             voter, part = self.sender(

@@ -22,7 +22,8 @@ from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 
 APART: Final = frozenset([FileToken, FrameWritten])
-"""The types of the tokens whose completion changes no log."""
+"""The types of I/O tokens whose completion changes no log. A token is the object by which a node recognizes which of
+its operations has completed."""
 
 READS: Final = frozenset([1, 2, 3, 9, 10, 12, 15, 16, 18, 23, 32, 60, 75])
 """The keys of read-only requests: Fetch, ListOffsets, Metadata, OffsetFetch, Heartbeat, and the like."""
@@ -31,8 +32,8 @@ SERVING: Final = Stage.SERVING
 
 
 class LogView:
-    """This is a snapshot of the attributes that a walk reads of a log, taken when the log was last reported as
-    changed."""
+    """This is a copy of the attributes of a log that the checks against the TLA+ specifications read. It is taken when
+    the log is reported as changed, so that its next change can be detected."""
 
     def __init__(self, log: Log, leader: Leader | Follower | None) -> None:
         self.end, self.written, self.durable = log.end, log.written, log.durable
@@ -93,9 +94,9 @@ class ChangedLogs:
         return names
 
     def _done(self, token: object) -> list[str]:
-        """Returns the logs that a completion may have changed. That is the log that its token names, if any. Otherwise
-        the candidates are the logs that have data to make durable, and the metadata log, because an epoch of the quorum
-        begins when a vote is durable."""
+        """Return the logs that the completion of the I/O operation `token` may have changed. That is the log that the
+        token names, if any. Otherwise the candidates are the logs that have data to make durable, and the metadata log,
+        because an epoch of the quorum begins when a vote is durable."""
         named = getattr(token, "name", None)
         if named in self.logs:
             return [named]

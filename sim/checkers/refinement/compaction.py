@@ -159,9 +159,10 @@ class ReplicaWalk:
         self._take("Abandon")
 
     def swapped(self, disk: Disk, upto: int) -> None:
-        """Check the swap after which the files hold the result of a compaction pass below `upto`.
+        """Check that compaction has correctly replaced the segments below offset `upto` by their compacted copies.
 
-        If no action explains the swap, the broken invariant is reported, because it says more than the action's guard.
+        If the specification's action Swap does not allow the result, the broken invariant is reported, because it is
+        more informative than the action's false precondition.
         """
         before, self.dirty = self.held, self.log.cleaned.end
         self.held = _in_files(self.log, disk, upto) | {
@@ -209,7 +210,8 @@ class Compacting:
         self.walks.pop(host.name, None)
 
     def ends(self) -> None:
-        """Do nothing: the walks have counted their actions already."""
+        """Do nothing at the end of the run: the checker of each log has already counted the specification's actions
+        that it took."""
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         node = host.node

@@ -33,7 +33,8 @@ from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.values import Fn, Value, boolean, function
 
 LABEL: Final = "Consumer"
-"""The label of all actions of such a group; its first witness is the name of the action."""
+"""The name under which the group coordinator reports, for the simulator's checks, every action of a consumer or streams
+group. The first argument of such a report is the name of the specific action."""
 
 TAKEN_BACK: Final = "Discard"
 
@@ -77,8 +78,8 @@ def seen(group: ConsumerGroup | StreamsGroup) -> Seen:
 
 
 def action(name: str, *given: Any) -> Label:
-    """Translates a label of the shard into an action of the specification. The labels of a consumer group omit the
-    arguments that only streams groups have."""
+    """Translate an action that the group coordinator has reported (a label) into an action of the TLA+ specification.
+    The labels of a consumer group omit the arguments that only streams groups have."""
     if name == "Replace":
         old, new, inherits = given
         return name, (old, new, boolean(inherits))
@@ -100,7 +101,8 @@ class ConsumerGroups:
         self.world = world
         self.group_id = group_id
         self.clears = clears
-        """Whether this tie clears the labels of the shards, because no other tie reads them."""
+        """Whether this checker empties the list in which each group coordinator reports its actions (`labels`). It does
+        so if no other checker reads that list."""
         self.walks: dict[str, tuple[ConsumerGroup | StreamsGroup, Walk]] = {}
         self.spent_ns = 0
 

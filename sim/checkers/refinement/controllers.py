@@ -38,7 +38,8 @@ from odradek.specs.tla.values import Fn, Value, apply, boolean, function, with_v
 NO_ONE: Final = -1
 
 DECISIONS_MAX: Final = 24
-"""When the walk has more decisions than this, those that every broker has applied are dropped from it."""
+"""When the specification's state has more controller decisions than this in its log, those that every broker has
+applied are dropped from it."""
 
 
 @lru_cache(maxsize=16)
@@ -91,8 +92,9 @@ def shown(image: Image, brokers: Collection[int], partition: PartitionImage) -> 
 
 
 def newest(name: str, value: Value) -> Value:
-    """Returns the observable part of a variable. For `log` this is the last decision, without its ghost field
-    `since`."""
+    """Return the part of the specification's variable `name` that can be compared with the real controller. For `log`
+    this is the last decision, without the field `since`, which exists only in the specification. Other variables are
+    compared whole."""
     return (
         Fn({field: field_value for field, field_value in value[-1].items() if field != "since"})
         if name == "log"
@@ -177,7 +179,8 @@ class Decided:
             walk.take(steps, {"life": with_value(walk["life"], broker, now.life)})
 
     def _count(self, upto: int) -> int:
-        """How many decisions lie below an offset; the first one always counts."""
+        """Return how many of the controller's decisions end at or before the metadata offset `upto`. The result is at
+        least 1, because the oldest decision that is kept always counts."""
         return max(1, bisect_right(self.ends, upto))
 
     def ended(self, broker: int, end: End) -> None:
@@ -202,7 +205,8 @@ class Decided:
             self.walk = Walk(spec, self.walk.name, self.walk.state, self.count)
 
     def _forget(self) -> None:
-        """Drop from the walk the decisions that every broker has applied. This is not a step of the specification."""
+        """Drop the decisions that every broker has applied from the log in the specification's state, to keep that
+        state small. This is not an action of the specification."""
         walk = self.walk
         log, high_watermark, seen, last = walk["log"], walk["high"], walk["seen"], walk["log"][-1]
         first = min(high_watermark, *[apply(seen, broker) for broker in self.brokers])

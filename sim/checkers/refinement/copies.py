@@ -90,9 +90,9 @@ class Copy:
         return tuple(self.batches.values[first : self.length])
 
     def look(self, log: Log, disk: Disk, new: Sequence[Piece], committed: Batches) -> None:
-        """Add the appended batches.  For a new process the files are read; if they begin later, the committed batches
-        stand in for the snapshot.
-        """
+        """Update this copy of a replica's log with the appended batches `new`. After a restart, first read the batches
+        from the files. If the files do not begin at offset 0, because a snapshot has replaced the start, the earlier
+        batches are taken from `committed`."""
         end = new[0].base if new else log.end
         if not self.alive:
             durable = self.batches.values[: self.batches.at(self.disk)]

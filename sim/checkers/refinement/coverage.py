@@ -158,19 +158,22 @@ def tied(nodes: int = 1) -> tuple[Spec, ...]:
 
 
 def of_transactions() -> tuple[Spec, ...]:
-    """The modules that only runs with the workload `transactions` walk through."""
+    """Return the TLA+ specifications against which only runs with the workload `transactions` are checked."""
     return txn_ids.module(1), *map(txn_leaders.module, txn_leaders.CONSTANTS)
 
 
 def expected(spec: Spec) -> tuple[str, ...]:
-    """Actions that enough runs must take, in the order of `Next`; those that only try witnesses are left out."""
+    """Return the actions of a specification that simulated runs, taken together, must reach, in the order of `Next`.
+    Left out are those listed in `UNSEEN`, and the helpers named `Next...`, which only try arguments for other
+    actions."""
     unseen = UNSEEN[spec.modules.root.name]
     names = [action.definition.name for action in spec.actions()]
     return tuple([name for name in names if not name.startswith("Next") and name not in unseen])
 
 
 def branches(spec: Spec) -> tuple[str, ...]:
-    """Return the branches of a specification's expected actions that enough runs must pass."""
+    """Return the branches (disjuncts and arms of IF) that simulated runs, taken together, must pass in the actions that
+    `expected` returns."""
     for name in expected(spec):
         spec.steps.generator(spec.operator(name))
     source_ranges = [action.definition.at for action in spec.actions()]

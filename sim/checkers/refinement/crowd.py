@@ -21,11 +21,12 @@ View = dict[str, Value]
 """One replica's value of each variable."""
 
 Others = Mapping[str, View]
-"""By replica, the view that it had when it sent its message."""
+"""By the name of a replica that sent a message: its values of the specification's variables at the time of sending."""
 
 
 class ReplicaViews:
-    """This class holds the views of all replicas, and their common walk through a specification."""
+    """This class holds the state of a TLA+ specification that describes all replicas, and each replica's view: its own
+    value of each variable."""
 
     def __init__(
         self, spec: Spec, name: str, sets: Collection[str], ghosts: Collection[str], count: Callable[[str], None]
@@ -69,7 +70,8 @@ class ReplicaViews:
         return {other: self._blank for other in self.views if other != name}
 
     def ghost(self, name: str) -> Value:
-        """Returns the current value of a ghost variable."""
+        """Return the current value of a ghost variable: one that exists only in the specification, and cannot be
+        observed on any replica."""
         return self.walk[name]
 
     def does(self, name: str, action: str, witnesses: Sequence[Any], others: Others | None = None) -> None:
@@ -101,7 +103,8 @@ class ReplicaViews:
 
 
 class Replica:
-    """This class takes the actions of one replica while its step is being explained."""
+    """This class applies actions of a TLA+ specification on behalf of one replica, while the checker looks for the
+    actions that match the replica's last step."""
 
     def __init__(self, crowd: ReplicaViews, name: str) -> None:
         self.crowd = crowd
@@ -109,11 +112,12 @@ class Replica:
 
     @property
     def here(self) -> View:
-        """The replica's view after the actions so far."""
+        """The replica's value of each variable of the specification, after the actions that were applied so far."""
         return self.crowd.views[self.name]
 
     def does(self, action: str, *witnesses: Any, others: Others | None = None) -> None:
-        """Take an action with this replica as its first witness (see `ReplicaViews.does`)."""
+        """Apply an action of the specification, with this replica as its first argument and `witnesses` as the rest
+        (see `ReplicaViews.does`)."""
         if action in ("Diverge", "Undo"):
             self.crowd.uncut.setdefault(self.name, []).append(self.here["log"])
         self.crowd.does(self.name, action, (self.name, *witnesses), others)

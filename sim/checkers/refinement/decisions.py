@@ -95,7 +95,7 @@ class Start(NamedTuple):
 
 
 class File(NamedTuple):
-    """This class holds the cases that check one partition."""
+    """This class holds the checkers of the controller's decisions about one partition, one for each specification."""
 
     cases: tuple[Case, ...]
     begins: int
@@ -103,7 +103,8 @@ class File(NamedTuple):
 
 
 class Decisions:
-    """This class follows the metadata log. Each function in `opens` creates one case for each new partition."""
+    """This class follows the controller's decisions in the metadata log, and passes them to checkers. Each function in
+    `opens` creates, for each new partition, its checker against one specification (a `Case`)."""
 
     def __init__(self, world: World, brokers: Collection[int], *opens: Callable[[Start], Case]) -> None:
         self.world = world
@@ -230,7 +231,8 @@ class Decisions:
     # The log ---------------------------------------------------------------------------------------------------------
 
     def _follow(self, metadata: MetadataLog, end: int, whole: bool) -> None:
-        """Follow this node's log up to `end`.  With `whole`, later decisions are undone."""
+        """Bring the checked sequence of controller decisions in line with this node's metadata log up to offset `end`.
+        With `whole`, that log is complete, so checked decisions beyond `end` are undone."""
         settled = [decision_id for decision_id in self.log if decision_id[1] <= self.high_watermark]
         epochs = metadata.log.epochs
         uncommitted = [
@@ -244,9 +246,9 @@ class Decisions:
             same += 1
         if same < len(self.log) and (whole or same < len(wanted) or self.log[same][1] <= end):
             self._undo(same)
-        for place in wanted[len(self.log) :]:
-            self.log.append(place)
-            self._decide(self.written[place])
+        for next_id in wanted[len(self.log) :]:
+            self.log.append(next_id)
+            self._decide(self.written[next_id])
 
     def _undo(self, count: int) -> None:
         """Keep only the first `count` decisions."""
@@ -319,7 +321,7 @@ class Decisions:
         return terms_of(self.image.settings(TOPIC_RESOURCE, topic.name), config)
 
     def _settings(self) -> None:
-        """Pass the current settings of each topic to the cases of its partitions."""
+        """Pass the current settings of each topic to the checkers of its partitions."""
         for topic in self.image.topics.values():
             terms = self._terms(topic)
             for number in range(len(topic.partitions)):

@@ -38,12 +38,13 @@ from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.values import FALSE, Fn, Value, apply, function
 
 Step = tuple[str, tuple[Any, ...]]
-"""An action with its witnesses."""
+"""An action of the specification, as its name and its arguments."""
 
 JOINS: Final = ("Register", "Unfence")
 
 CARRIED: Final = ("epoch", "risky")
-"""Fields of `ctl` that are not compared."""
+"""The fields of `ctl`, the specification's variable for the controller's state of the partition, that are not compared
+with the real controller. Only the specification's actions set them."""
 
 
 @lru_cache(maxsize=16)
@@ -55,7 +56,8 @@ def module(brokers: frozenset[int], terms: ElectionSettings) -> Spec:
 
 
 def bare(name: str, value: Value) -> Value:
-    """Returns the observable part of a variable."""
+    """Return the part of the specification's variable `name` that can be compared with the real controller: `ctl`
+    without the fields in `CARRIED`, and any other variable whole."""
     return (
         Fn({field: field_value for field, field_value in value.items() if field not in CARRIED})
         if name == "ctl"
@@ -119,7 +121,8 @@ class Eligible:
         self.past.append((upto, self.walk.state, self.replicas))
 
     def _is_overdue(self, label: DecisionAction, image: Image) -> bool:
-        """Whether this registers a process that had lost nothing, and whose machine has lost power since."""
+        """Whether the controller's decision `label` registers a broker process that had lost no records, but whose
+        machine has lost power since it sent its request."""
         if label.action not in ("Register", "Return") or label.witnesses[0] in self.walk["sure"]:
             return False
         return image.brokers[label.witnesses[0]].incarnation in self.vouched
@@ -138,7 +141,8 @@ class Eligible:
             self.count("brokers with complete logs that registered as unclean")
 
     def _steps(self, label: DecisionAction, leader: int) -> list[Step] | None:
-        """The actions by which a decision chose this leader; None if the module has none."""
+        """Return the actions of the specification Elr that correspond to the controller's decision `label`, after which
+        `leader` leads. Return None if Elr has no action for such a decision."""
         walk, before = self.walk, self.walk["ctl"]["leader"]
         match label.action, label.witnesses:
             case "Fence" | "Leave" | "Go", (broker,):
@@ -164,8 +168,9 @@ class Eligible:
         return None
 
     def _late(self, broker: int) -> list[Step]:
-        """Handles a request whose process has ended since it was sent. The process is treated as running, and the
-        returned actions end it after the decision."""
+        """Handle a decision about a request from a broker process that has ended since it sent it. The process is
+        marked as running in the specification, and the returned actions end it again after the decision. The list is
+        empty if the process still runs."""
         if broker in self.walk["up"]:
             return []
         self.walk.stand({"up": self.walk["up"] | {broker}})
@@ -215,8 +220,9 @@ class Eligible:
         """Does nothing: the specification Controller checks this."""
 
     def settings_changed(self, terms: ElectionSettings) -> None:
-        """Switch to the specification for the topic's new settings. A higher `MinIsr` adds no candidates, so the
-        missing ones count as crashed."""
+        """Switch to the instance of the specification for the topic's new settings. Raising `MinIsr` does not add
+        electable replicas, so the increase is added to the specification's count of crashes, to account for those that
+        are missing."""
         spec, state = module(self.brokers, terms), self.walk.state
         raised, self.min_insync = terms.min_insync - self.min_insync, terms.min_insync
         if raised > 0:

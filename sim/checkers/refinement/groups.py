@@ -44,7 +44,8 @@ WRITES: Final = ("Assign", "CompleteEmpty", "StaticReplace", "CommitOffset", "Ex
 """Actions that write one record."""
 
 NOT_MODELLED: Final = ("TopicDeleted", "TxnCommit", "Marker", "Row", "Consumer")
-"""After one of these labels a group is no longer followed."""
+"""The actions that the group coordinator reports and the specification GroupClassic does not describe. After one of
+them, the group is no longer checked."""
 
 
 @lru_cache(maxsize=1)
@@ -100,7 +101,8 @@ def ledger(shard: Shard, group: str) -> Value:
 
 
 def actions(label: GroupLabel) -> list[Label]:
-    """Translates a label of the shard into actions of the specification."""
+    """Translate an action that the group coordinator has reported (a label) into actions of the specification
+    GroupClassic."""
     name, given = label.action, label.witnesses
     if name == "Join":
         return [("Join", (given[0], given[1] or NO_ONE))]
@@ -122,11 +124,13 @@ def actions(label: GroupLabel) -> list[Label]:
 
 
 class Loaded(NamedTuple):
-    """This class holds the records that a shard has loaded before they were committed. The specification treats them as
-    committed. The broker does not: its responses wait, and a power cut may remove the records."""
+    """This class holds the records that a group coordinator has loaded from its log before they were committed. The
+    specification treats them as committed. The broker does not: its responses wait, and a power cut may remove the
+    records."""
 
     base: Value
-    """The ledger before these records."""
+    """The specification's `ledger`, the group's stored state, before the uncommitted records that the coordinator has
+    loaded."""
     tail: tuple[Value, ...]
     ends: list[int]
     """The end offset of each record in `tail`."""
@@ -170,7 +174,8 @@ class GroupWalk:
         self.walk.take(self._with_drops(labels, shard), self._seen(shard))
 
     def _go_back(self, commits: list[Any]) -> None:
-        """Withdraws the guarantees for higher offsets when a lower offset is committed, because the last commit wins.
+        """When one of `commits` has a lower offset than an earlier commit, stop requiring that the higher offset
+        survives, because the last commit wins.
 
         The specification's clients commit increasing offsets. A real client may commit a lower one, also through an
         abandoned request that arrives late.
@@ -196,8 +201,8 @@ class GroupWalk:
         self.outlived |= {Fn({**response, "upto": 0}) for response in responses if response["upto"] <= records}
 
     def _with_drops(self, labels: list[Label], shard: Shard) -> list[Label]:
-        """Add the action Drop before or after `labels`, where the shard has removed a void group from memory. The shard
-        has no label for that."""
+        """Return the actions `labels`, with the action Drop added before or after them if the coordinator has removed
+        the group's object from memory. The coordinator does not report that removal as an action itself."""
         before, self.last = self.last, classic(shard, self.group)
         if self.last is not before and self.walk["gen"] and self.walk.could("Drop", ()):
             labels = [("Drop", ()), *labels]

@@ -20,10 +20,12 @@ MODULUS: Final = 1 << 31
 """The modulus of sequence numbers in the protocol."""
 
 WRITTEN: Final = 1 << 29
-"""The modulus in a trace. Twice this value, plus the number of records in a run, is still below LARGEST."""
+"""The value at which producer sequence numbers wrap in a trace for the model checker TLC, in place of 2^31. Twice this
+value, plus the number of records in a run, still fits TLC's 32-bit integers."""
 
 APART: Final = 1 << 28
-"""Numbers within this distance of the modulus are lowered. Numbers within this distance of 0 stay as they are."""
+"""In a trace for TLC, numbers within this distance of 2^31 are shifted down to lie around `WRITTEN`. Numbers within
+this distance of 0 stay as they are, and all others are rejected."""
 
 
 def countable(line: str, around: bool) -> str:

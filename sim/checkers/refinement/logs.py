@@ -43,10 +43,11 @@ from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.values import TRUE, Fn, Value
 
 BATCHES_MAX: Final = 24
-"""When a walk has more batches than this, old segments are taken out of it."""
+"""When the specification's state has more batches of a log than this, old segments are dropped from that state, to keep
+the checks fast."""
 
 BATCHES_KEPT: Final = 8
-"""The least number of batches that stay in a walk when old segments are taken out."""
+"""The least number of a log's batches that stay in the specification's state when old segments are dropped from it."""
 
 
 class Acked(NamedTuple):
@@ -150,7 +151,8 @@ class LogWalk:
         self.generation = 0
         self.partition: NamedPartition | None = None
         self.floor = 0
-        """The base offset of the first segment that the walk still has."""
+        """The base offset of the first segment that the specification's state still has. Older segments were dropped
+        from it to keep the checks fast."""
         self.epochs: tuple[Any, Value] = ((), ())
         """A cache: the leader epochs and the floor that were mapped last, and the resulting value of `epochCache`."""
         self.sync = True
@@ -271,8 +273,9 @@ class LogWalk:
         return value.difference([b for b in value - self.stages.cache if b["seg"] not in self.stages.marks])
 
     def _shorten(self, walk: Walk, log: Log, leader: Leads | None) -> None:
-        """Drop old segments from the walk, as far as they are wholly committed and `BATCHES_KEPT` batches remain. The
-        first remaining segment has a durable batch, so that it exists after any crash."""
+        """Drop old segments from the specification's state, to keep it small, as far as they are wholly committed and
+        `BATCHES_KEPT` batches remain. The first remaining segment has a durable batch, so that it exists after any
+        crash."""
         stages = self.stages
         most = min(walk["hw"], walk["durable"] - 1, stages.pieces[-BATCHES_KEPT].base)
         floor = max([base for base in stages.marks if base <= most], default=0)
@@ -367,17 +370,19 @@ class LogWalk:
         return seen
 
     def _from_floor(self, epochs: Value) -> Value:
-        """An epoch cache as it is after the old segments were deleted, by the specification's own operator."""
+        """Return the leader epoch cache `epochs` as it would be if the log began at `floor`, the first segment in the
+        specification's state. The specification's own operator CutStart computes it."""
         if not epochs or epochs[0]["start"] >= self.floor:
             return epochs
         return module(self.sync).evaluate("CutStart", args=(epochs, self.floor))
 
 
 def _removals(walk: Walk, log: Log, removed: list[int]) -> list[Label]:
-    """Return the actions for the removal of segment files.
+    """Return the specification's actions for the removal of the segment files with the base offsets `removed`.
 
-    A removal shows that the journal has a log start after that segment.  The log may have moved on to a later start,
-    which a crash takes back.  Segments beyond the end went with a truncation.
+    A removal proves that the journal has recorded a log start offset after that segment. It does not prove that for the
+    log's current start, which may be later, and which a crash would undo. Segments beyond the log's end are ignored,
+    because a truncation removed them.
     """
     ends = {b["seg"]: b["next"] for b in sorted(walk["cache"], key=lambda b: b["next"])}
     gone = [segment for segment in removed if segment < log.start and segment in ends]
@@ -387,8 +392,9 @@ def _removals(walk: Walk, log: Log, removed: list[int]) -> list[Label]:
 
 
 def begins_anew(known: Value, log: Log, epoch: int) -> bool:
-    """Return whether the log's latest epoch is `epoch`, and the walk does not know it. This happens if a restart or a
-    truncation left nothing of that epoch, or if its leader resigned in the same step."""
+    """Return whether the log's latest leader epoch is `epoch`, and is missing in `known`, the specification's epoch
+    cache. This happens if a restart or a truncation left nothing of that epoch, or if its leader resigned in the same
+    step."""
     return log.epochs.latest == epoch > (known[-1]["epoch"] if known else -1)
 
 

@@ -129,7 +129,8 @@ class MirroredPartition:
             self._starts_moved_back[highest] = start
 
     def source_moved_back_from(self, copy_start: int) -> bool:
-        """Whether the log start of the source has reached `copy_start`, and was before it afterwards."""
+        """Whether the source partition's log start offset has once reached `copy_start`, and has later moved back below
+        it, as it can after a change of leader."""
         return any(lowest < copy_start <= highest for highest, lowest in self._starts_moved_back.items())
 
     def written(self, header: Header, found: list[Record]) -> None:

@@ -21,7 +21,8 @@ from odradek.specs.checker.spec import Spec, State
 from odradek.specs.tla.values import Fn, Value, show, with_value
 
 TOO_MANY: Final = 1000
-"""A value for the specification's count of losses that is so high that it allows no further loss."""
+"""A value for the specification's counter of crashes that lost records. It is above the counter's limit, so the action
+Crash then allows no loss."""
 
 OWN: Final = tuple([name for name in Part._fields if name != "reg"])
 """The variables in which only a replica changes its own entry. `reg` belongs to the controller."""
@@ -31,8 +32,8 @@ Parts = Mapping[int, Part]
 
 
 class Layout:
-    """A layout converts between a state and the parts of the replicas. A function on the nodes 1..n is represented by a
-    tuple."""
+    """This class converts between a state of the specification and each replica's own values of the variables (its
+    `Part`). A TLA+ function on the nodes 1..n is represented by a tuple."""
 
     def __init__(self, spec: Spec) -> None:
         self.columns: Callable[[State], State] = itemgetter(*[spec.index[name] for name in Part._fields])
@@ -104,8 +105,9 @@ class Moves:
         self.part = self.part._replace(phase="up", reg=epoch)
 
     def learns(self, ctl: Value, high_watermark: int) -> None:
-        """Explains that the replica has learned a decision of the controller. A new role may begin with a lower high
-        watermark."""
+        """Take the specification's actions by which the replica learns `ctl`, the controller's new state of the
+        partition. Its high watermark is first lowered to `high_watermark` if necessary, because a new role may begin
+        with a lower one."""
         if high_watermark < self.part.hw:
             self.take("Doubt", self.here, high_watermark)
         self.take("LearnLeader" if ctl["leader"] == self.here else "LearnFollower", self.here, ctl=ctl)
@@ -151,7 +153,8 @@ class Moves:
             self.commits(high_watermark)
 
     def is_refused(self, pend: Value) -> None:
-        """Explains that the pending AlterPartition was rejected, if the pending ISR is no longer `pend`."""
+        """Take the action that rejects the leader's pending AlterPartition request, if the specification has one and it
+        differs from `pend`, the ISR that the real leader now has pending."""
         if self.part.pend and pend != self.part.pend:
             self.take("RefuseAlter")
 

@@ -77,7 +77,8 @@ class Committed(NamedTuple):
 
 
 LOSS: Final = ("CandidateCompleteness", "ToldInLeader", "NoLossBelowMinIsrFailures", "ConsistentRead")
-"""The invariants that are suspended while `unclean`."""
+"""The specification's invariants that forbid the loss of records. They are not checked while a loss is permitted
+(`PartitionWalk.unclean`)."""
 
 COUNTS: Final = {one: Fn({"made": 0, "crashes": 0, "losses": 0, "unclean": boolean(one)}) for one in (False, True)}
 
@@ -103,7 +104,8 @@ class PartitionWalk:
         """The offset after the last record that a client has read, or has seen acknowledged."""
         self.counted = (0, 0)
         self.forgiven = 0
-        """How often the clients' model has discarded its record of what they received."""
+        """The number of power cuts that were allowed to lose acknowledged records, as this checker last read it from
+        the clients' model. At each of them, the model forgets what clients had received."""
         self.committed = Batches()
         """The batches that some replica has had below its high watermark."""
         self.reached: deque[tuple[int, int, Shown]] = deque()
@@ -121,7 +123,8 @@ class PartitionWalk:
         self.controls: dict[int, Value] = {}
         """By partition epoch, the state of the partition that the controller decided."""
         self.decided: tuple[Committed | None, Value] = None, ()
-        """The metadata that was mapped last, and its `reserve`."""
+        """A cache: the committed metadata that was mapped last, and the resulting value of the specification's variable
+        `reserve`."""
 
     def mapped(self, now: Committed) -> Seen:
         """Return the values of the specification's variables for the current state of the nodes."""
@@ -245,9 +248,10 @@ class PartitionWalk:
         raise wrong[0]
 
     def remember(self, name: str, step: int, before: Shown, now: Shown) -> None:
-        """Keep the states in which a replica can have sent messages during this step.  A leader may have sent new
-        records before it committed more.  If its role changed, it may have flushed and committed in the old role first,
-        and may have fetched from each leader that it passed."""
+        """Store the intermediate states in which a replica can have sent messages during this step, so that their
+        receivers can be checked later. A leader may have sent new records before it committed more. A replica whose
+        role changed may have flushed and committed in the old role first, and may have fetched from the leader of each
+        epoch in between."""
         if before.phase == "up" and before.length < now.length and before.high_watermark < now.high_watermark:
             self.past.keep(name, step, now.still(before, before.high_watermark))
         if (
@@ -267,13 +271,15 @@ class PartitionWalk:
 
     @staticmethod
     def _lives(role: Role) -> None:
-        """Records that the crashes of a replica have been explained."""
+        """Clear a replica's list of crashes, after the specification's actions for them have been taken."""
         if any(role.deaths):
             role.stale = []
         role.deaths = []
 
     def _explained(self, here: int, before: Shown, ctl: Value, sender: int, view: Shown | None) -> Value:
-        """Does the work of `moved` for one view of the sender. Returns the last AlterPartition of this node."""
+        """Take the specification's actions that lead the replica on node `here` from `before` to its current state,
+        assuming that `sender` was in the state `view` when it sent its message. Return this node's last AlterPartition
+        request."""
         role, nodes = self.roles[here], self.nodes
         first = self.first if role.shown.length >= self.first else 0
         parts = self._parts(first)
@@ -368,8 +374,9 @@ class PartitionWalk:
                 self.reached.append((role.shown.high_watermark, node, role.shown))
 
     def _check_received(self) -> None:
-        """Check that clients may have received more records. The replica that served them is unknown, so the action
-        Tell must be allowed for the first that committed them."""
+        """Check that the specification allows clients to have received the records that they newly did. The replica
+        that served them is unknown, so the action Tell, which gives records to clients, is checked for the first
+        replica that committed them."""
         received = self._received_batches()
         while self.reached[0][0] < received:
             self.reached.popleft()

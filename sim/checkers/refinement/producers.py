@@ -231,8 +231,8 @@ class ProducerWalk:
         self._forgot(walk)
 
     def _forgot(self, walk: Walk) -> None:
-        """Stops checking if producers were forgotten. The specification assumes that such producers send nothing more,
-        which is not true of the simulated clients."""
+        """Stop checking this partition if it has lost the state of some producers together with their segment files.
+        The specification assumes that such producers send nothing more, which is not true of the simulated clients."""
         if walk["forgotten"]:
             self.count("spec producers left alone: some were forgotten with their files")
             self.walk = None

@@ -72,7 +72,8 @@ class Reconfig:
         spec = module(self.sent_states.replicas, frozenset(plan.voters))
         self.crowd = ReplicaViews(spec, "voters", ("leads", "lost"), ("led", "committed"), world.count)
         self.changed_logs: dict[str, object] = {}
-        """For each machine, a fingerprint that changes whenever its view may have changed."""
+        """For each node, a fingerprint that changes whenever the node's values of the specification's variables may
+        have changed."""
         self.committed = Records((), ())
         self.spent_ns = 0
 
@@ -103,7 +104,8 @@ class Reconfig:
         self.spent_ns += perf_counter_ns() - began
 
     def _moves(self, host: Host, raft: Raft, log: Log, failed: bool) -> None:
-        """Explain the change of a node's view by actions, if it has changed."""
+        """If a node's values of the specification's variables have changed, take the specification's actions that lead
+        to the new values."""
         me, crowd, sent_states = self.sent_states.here[host.name], self.crowd, self.sent_states
         records = self._records(raft, log)
         shows = self._view(host, raft, log, records)
@@ -172,7 +174,8 @@ class Reconfig:
 
 
 class Steps:
-    """This class finds and takes the actions that lead one replica from its last view to the view `shows`."""
+    """This class finds and takes the specification's actions that lead one replica from its previous values of the
+    variables to the observed values `shows`."""
 
     def __init__(self, quorum: Reconfig, me: str, shows: View, records: Records, failed: bool) -> None:
         self.quorum = quorum
@@ -238,7 +241,8 @@ class Steps:
             self._commits(high_watermark)
 
     def _follows(self, action: str, upto: int) -> None:
-        """Take an action that reads the leader's last message."""
+        """Take a follower's action of the specification, with the leader set back to the state in which it sent its
+        last message to this follower."""
         epoch = self.shows["epoch"]
         leader = self.quorum.leader(epoch)
         view = self.quorum.sent_states.leader(self.me, leader, epoch)

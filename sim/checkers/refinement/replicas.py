@@ -39,7 +39,7 @@ Replica = Leader | Follower
 
 
 class Part(NamedTuple):
-    """A part holds one replica's value of each variable."""
+    """One replica's own value of each variable of the specification PartitionReplication."""
 
     phase: Value
     seen: Value
@@ -209,8 +209,8 @@ class Role:
             self.stale = [old_log for old_log in self.stale if alike([old_log, now.batches]) >= durable]
 
     def before_removal(self) -> Shown:
-        """Return the replica's last state in the step that removed it. It may have flushed first, and fetched from its
-        new end."""
+        """Return the replica's final state, in the step in which its node removed it. Within that step it may still
+        have flushed its log and fetched from the new end, so the durable position is updated."""
         log, shown = self.kept, copy(self.shown)
         if log is not None and log.steady:
             end = log.durable if log.config.durability is Durability.SYNC else log.written

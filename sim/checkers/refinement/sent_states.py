@@ -30,7 +30,8 @@ NOTHING: Final[dict[str, View]] = {}
 
 
 class SentStates:
-    """This class keeps the earlier views of all replicas of one run."""
+    """This class keeps each quorum replica's earlier values of the specification's variables (its views), so that a
+    message can be checked against the state in which it was sent."""
 
     def __init__(self, world: World, plan: Plan) -> None:
         self.world = world
@@ -79,8 +80,8 @@ class SentStates:
     # Messages ----------------------------------------------------------------------------------------------------
 
     def hears(self, host: Host, event: ev.Event, raft: Raft, led: bool) -> None:
-        """Record the view that the sender of this step's message had when it sent it. `led` is true if the receiver was
-        the leader before the step."""
+        """Record the values of the specification's variables that the sender of this step's message had when it sent
+        it. `led` is true if the receiver was the leader before the step."""
         sent, self._fresh = host.sent, {}
         sender_state = self._past.at(sent.by, sent.step) if sent is not None else None
         if sent is None or sender_state is None:
@@ -136,8 +137,8 @@ class SentStates:
 
 
 def _is_fetch(host: Host, event: ev.Event) -> bool:
-    """Whether the message of this step is a fetch of the quorum.  After a fetch, an older message of the same sender
-    may arrive on another connection."""
+    """Whether the message of this step is a Fetch or FetchSnapshot request of the metadata quorum. Fetches are tracked
+    separately, because an older message of the same sender may arrive after one, on another connection."""
     assert isinstance(event, ev.Received)
     number, frame = event
     conn = host.sockets[number].conn

@@ -67,7 +67,7 @@ def _action(epoch: int, name: str, first: int = 0, after: int = 0, member: str =
 
 
 class SharePartitions:
-    """This `Tie` checks the share partitions of one group."""
+    """This class checks the share partitions of one group against the TLA+ specification SharePartition."""
 
     def __init__(self, world: World, group: str, limit: int, letters: bool) -> None:
         self.world = world
@@ -143,9 +143,9 @@ class SharePartitions:
             for at in sorted(
                 [at for at in self.written if at[0] == shard and at[2] < leader.high_watermark], key=lambda at: at[2]
             ):
-                one = self.written.pop(at)
+                committed = self.written.pop(at)
                 if at[2] >= self.committed.get(shard, 0) and leader.log.epochs.around(at[2])[0] == at[1]:
-                    self._store(one)
+                    self._store(committed)
             self.committed[shard] = max(leader.high_watermark, self.committed.get(shard, 0))
 
     def _store(self, written: StateWritten) -> None:

@@ -75,7 +75,8 @@ def same_end(first: Epochs, other: Epochs) -> int:
 
 
 class SnapshotTie:
-    """This class checks the metadata logs of one run whose voters change."""
+    """This class checks the metadata logs of all nodes against the TLA+ specification KRaftSnapshot, in a run whose
+    voters change."""
 
     def __init__(self, world: World, plan: Plan) -> None:
         self.sent_states = SentStates(world, plan)
@@ -83,15 +84,18 @@ class SnapshotTie:
             module(self.sent_states.replicas), "metadata logs", ("leads",), ("committed",), world.count
         )
         self.changed_logs: dict[str, object] = {}
-        """For each machine, a fingerprint that changes whenever its view may have changed."""
+        """For each node, a fingerprint that changes whenever the node's values of the specification's variables may
+        have changed."""
         self.entered: dict[tuple[str, int], View] = {}
-        """By replica and epoch: its view before it entered the epoch."""
+        """By replica and epoch: the replica's values of the specification's variables just before it entered that
+        epoch."""
         self.leaders: dict[int, str] = {}
         """The replica that was elected in each epoch."""
         self.spent_ns = 0
 
     def wiped(self, host: Host) -> None:
-        """Handle a node that has lost its disk. The lost replica keeps its last view, but stops leading."""
+        """Handle a node that has lost its disk. In the specification's state, the replica on that disk keeps its last
+        values, but stops leading."""
         lost = self.sent_states.wiped(host)
         if self.crowd.views[lost]["leads"]:
             before = self.crowd.walk.state
@@ -118,7 +122,8 @@ class SnapshotTie:
         self.spent_ns += perf_counter_ns() - began
 
     def _moves(self, host: Host, raft: Raft, metadata: MetadataLog, failed: bool) -> None:
-        """Explain the change of a node's view by actions, if it has changed."""
+        """If a node's values of the specification's variables have changed, take the specification's actions that lead
+        to the new values."""
         me, crowd, sent_states = self.sent_states.here[host.name], self.crowd, self.sent_states
         election = vote_of(host)
         if election.voted is not None:
@@ -159,8 +164,9 @@ class SnapshotTie:
 
 
 class Steps:
-    """This class finds and takes the actions that lead one replica from its last view to the view `shows`. `voters`
-    holds the replica's voter set before and after the appends of this step."""
+    """This class finds and takes the specification's actions that lead one replica from its previous values of the
+    variables to the observed values `shows`. `voters` holds the replica's voter set before and after the appends of
+    this step."""
 
     def __init__(self, tie: SnapshotTie, me: str, shows: View, voters: tuple[Value, Value], failed: bool) -> None:
         self.tie = tie
@@ -218,7 +224,8 @@ class Steps:
         self.replica.does("Crash", left, min(shows["start"], self.replica.here["start"]))
 
     def _wins(self, epoch: int) -> None:
-        """Explain an election, with the views that its voters had before they entered the epoch."""
+        """Take the specification's action by which the replica wins the election of `epoch`. Its voters are set back to
+        the states that they had before they entered that epoch."""
         sent_states = self.tie.sent_states
         yes = sent_states.votes.get((self.me, epoch), frozenset([self.me]))
         before = {voter: self.tie.entered[voter, epoch] for voter in yes if voter != self.me}
@@ -251,7 +258,8 @@ class Steps:
             self._follows("Apply", end)
 
     def _follows(self, action: str, *witnesses: Any) -> None:
-        """Take an action that reads the leader's last message."""
+        """Take a follower's action of the specification, with the leader set back to the state in which it sent its
+        last message to this follower."""
         epoch = self.replica.here["epoch"]
         leader = self.tie.leaders.get(epoch, self.me)
         view = self.tie.sent_states.leader(self.me, leader, epoch)

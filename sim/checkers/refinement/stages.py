@@ -32,8 +32,9 @@ class Piece(NamedTuple):
 
 
 class Stages:
-    """This class tracks the stages of a log's batches incrementally. While the log only grows, a batch that has passed
-    a mark is not compared with that mark again."""
+    """This class tracks which batches of a log are appended, written and synced. It works incrementally: while the log
+    only grows, a batch that is below its segment's written or synced position is not compared with that position
+    again."""
 
     def __init__(self, pieces: Sequence[Piece] = ()) -> None:
         self._begin(pieces)
@@ -59,8 +60,8 @@ class Stages:
         return False
 
     def move(self, marks: SegmentMarks) -> tuple[Sequence[Value], Sequence[Value]]:
-        """Record that the files have reached these marks, and return the batches that are newly written and newly
-        synced. Call it after `keep`."""
+        """Record the written and synced position of each segment (`marks`), and return the batches that are newly
+        written and those that are newly synced. Call it after `keep`."""
         if marks == self.marks:
             return (), ()
         self.marks = marks

@@ -1,7 +1,7 @@
-"""This module ties a single node to the specifications: each log, each partition's producer state and each group gets a
-walk, which checks its steps.
+"""This module checks a single node against the TLA+ specifications. Each log, each partition's producer state and each
+group gets a walk: a checker that repeats its steps in the specification.
 
-Invariant: the run stops these checks at the first fault beyond the fault budget, because they assume that disks lose
+Invariant: these checks stop at the first fault that the broker need not tolerate, because they assume that disks lose
 only unsynced data.
 """
 
@@ -50,8 +50,9 @@ def clocked(method: Callable[Concatenate["Tied", Given], Made]) -> Callable[Conc
 
 
 class Tied:
-    """This class holds the walks of one run. `received_offsets` returns the offsets that clients have received, and
-    `world.tallies` counts the actions."""
+    """This class checks the logs, producers and groups of a single node against their TLA+ specifications during one
+    run. `received_offsets` returns the offsets that clients have received, and `world.tallies` counts the
+    specifications' actions that were taken."""
 
     def __init__(self, world: World, received_offsets: ReceivedOffsets) -> None:
         self.world = world
@@ -148,8 +149,8 @@ class Tied:
         return log.name in self.compacted
 
     def _met(self, host: Host, log: Log, leader: Leader | Follower | None, effects: list[ef.Effect]) -> LogWalk:
-        """Returns the walk for a log that is seen for the first time. The log is checked only if it has just been
-        created."""
+        """Return the checker for a log that is seen for the first time. It compares the log with the specification only
+        if the log has just been created."""
         title = f"{host.name} {leader.name if leader is not None else '?'} {log.name}"
         walk = LogWalk(log.name, title, self.world.count)
         if log.start == 0 and log.end <= sum(1 for _ in effects) and not log.quarantined:
@@ -177,7 +178,8 @@ class Tied:
             walk.sends(producer_id, epoch, sequence, count)
 
     def _group(self, name: str) -> GroupWalk | None:
-        """The walk of a consumer group, if it is followed."""
+        """Return the checker that compares the consumer group `name` with its specification, or None if this group is
+        not checked."""
         walks = [shard.groups[name] for shard in self.shards.values() if name in shard.groups]
         return walks[0] if walks else None
 

@@ -64,7 +64,8 @@ def _id(text: str) -> Value:
 
 
 class Content(NamedTuple):
-    """The content of an object and of those that it names: the objects that it needs, and their records."""
+    """What one object in the bucket stands for, including the objects that it refers to: `needs` lists the objects that
+    must exist for it, and `records` the records in them."""
 
     needs: list[Value]
     records: list[tuple[int, str]]
@@ -81,7 +82,8 @@ class Sighting(NamedTuple):
 
 
 class TierWalk:
-    """This class checks one generation of one partition's tier against the specification Tiering."""
+    """This class checks one partition's tier, its records in the bucket of tiered storage, against the TLA+
+    specification Tiering. A new generation of the tier gets a new checker."""
 
     def __init__(self, title: str, world: World, nodes: int, objects: Objects, folder: str) -> None:
         self.walk = Walk(module(nodes), title, module(nodes).initial()[0], world.count)
@@ -94,7 +96,8 @@ class TierWalk:
         self.sightings: dict[int, Sighting] = {}
         self.starts: dict[int, int] = {}
         self.last_proposal: tuple[object, ...] = ()
-        """What the leader had proposed after its last step."""
+        """The log start offset and the state of the uploaded records (`Tier`) that the leader wanted to propose to the
+        controller after its last step."""
         self.proposers: dict[str, int] = {}
         """By the name of a manifest, the leader epoch in which it was proposed."""
         self.segments: dict[str, Content] = {}
@@ -117,9 +120,9 @@ class TierWalk:
             self.take("Elect", max(1, leader), epoch + 1)
 
     def _choose(self, tier: Tier) -> None:
-        """Of the proposals with this tier's number, keep only the one that the controller accepted. A leader that
-        restarts within its epoch uploads the same records again, and the action `Decide` cannot tell the two proposals
-        apart."""
+        """Among the specification's proposals with the same number as `tier`, keep only the one with the manifest that
+        the controller accepted. There can be two, because a leader that restarts within its epoch uploads the same
+        records again, and the action `Decide` cannot tell them apart."""
         proposals, manifest = self.walk["proposals"], _id(tier.manifest)
         rivals = [proposal for proposal in proposals if proposal["number"] == tier.number]
         others = {proposal for proposal in rivals if all(need["id"] != manifest for need in proposal["needs"])}
@@ -156,8 +159,9 @@ class TierWalk:
             self.serving = True
 
     def _has_kept(self, node: int, before: Sighting, log: Log) -> bool:
-        """Return whether the log has kept its records since it was last seen, instead of being emptied. A leader may
-        restart within its epoch, and apply a new log start offset before it is seen again."""
+        """Return whether the log has kept its records since the observation `before`, instead of being emptied. After a
+        restart this is assumed only for the serving leader, which may restart within its epoch and apply a new log
+        start offset before it is observed again."""
         if before.log is log:
             return before.generation == log.generation
         return self.serving and node == self.leader
@@ -181,8 +185,8 @@ class TierWalk:
             self.take("Propose", Fn(epoch=self.epoch + 1, number=proposed.number, end=proposed.end, **content))
 
     def _judge_start(self, log: Log, start: int) -> None:
-        """Check that the records from `start` on still have `retention.bytes`. Appends in flight count too, although
-        they are in no file yet."""
+        """Check that retention may move the log start offset to `start`: the records from there on must still total at
+        least `retention.bytes`. Appends in flight count too, although they are in no file yet."""
         left = sum(size for base, size in self.sizes.items() if base >= start)
         left += sum(segment.size - segment.written.position for segment in log.segments)
         if not 0 <= log.config.retention_bytes <= left:
@@ -242,7 +246,8 @@ class Tiers:
         """Do nothing: what a process has lost shows in the next one."""
 
     def ends(self) -> None:
-        """Do nothing: the walks have counted their actions already."""
+        """Do nothing at the end of the run: the checker of each partition has already counted the specification's
+        actions that it took."""
 
     def changed(self, effect: ef.PutObject | ef.DeleteObject) -> None:
         """Take the action Put or Collect for an object that was written to the bucket or deleted from it."""

@@ -29,7 +29,8 @@ from odradek.sim.world.host import Host
 
 
 class Term:
-    """A term follows one leader of a partition in one leader epoch."""
+    """This class checks one leader of a partition, during one leader epoch, against the specifications of
+    transactions."""
 
     def __init__(self, title: str, leader: Leader, tree: Tree, ids: IdWalks, compacted: bool) -> None:
         self.title = title
@@ -42,7 +43,8 @@ class Term:
         self.head = self.base = tree.committed
         self.shard: Any = None
         self.compared: Any = None
-        """The last head at which the coordinator's entries were found equal to the replay of its log."""
+        """The last batch of the log at the time when the transaction coordinator's entries were last found equal to a
+        replay of that log. The comparison is skipped until the log or the entries change."""
         self.entries = IdChanges()
         self.shown: tuple[Any, ...] = ()
 
@@ -73,8 +75,8 @@ class Term:
             self.compared = self.head
 
     def _move_head(self, end: int) -> None:
-        """Set `head` to the batch that ends at `end`, where the log ended before the appends of this step. This is
-        needed at the start of the term and after a truncation."""
+        """Set `head`, the last batch of the leader's log, to the batch that ends at `end`, where the log ended before
+        the appends of this step. This is needed when the leader begins, and after a truncation."""
         if not self.shown:
             self.head = self.tree.head(self.leader.log, end)
             self.base = self.head.at(self.tree.committed.end)

@@ -48,7 +48,8 @@ def _value(entry: TxnEntry | None) -> Value:
 
 
 class IdWalks:
-    """This class holds the walks of all transactional ids of a run."""
+    """This class checks every transactional id of a run against the TLA+ specification TxnCoordinator, each with a
+    `Walk` of its own."""
 
     def __init__(self, epoch_max: int, count: Callable[[str], None]) -> None:
         self.spec = module(epoch_max)
@@ -56,7 +57,7 @@ class IdWalks:
         self.count = count
         self.walks: dict[str, Walk] = {}
         self.owners: dict[int, Walk] = {}
-        """The walk to which each producer id belongs."""
+        """For each producer id, the checker (`Walk`) of the transactional id to which it belongs."""
         self.end_requests: set[tuple[int, int, bool, bool]] = set()
         """The EndTxn requests that clients have sent, as the arguments of `ends`."""
         self.steps: dict[Link, list[tuple[str, Label, Value]]] = {}

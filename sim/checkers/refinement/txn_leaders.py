@@ -36,8 +36,9 @@ def module(name: str) -> Spec:
 
 
 class ImageWalk:
-    """This is a walk through a module whose state consists of `base`, `tail` and `image`. It stores with each batch the
-    image after that batch, and the batch's records."""
+    """This class checks one leader against a TLA+ specification whose variables are `base` (the state after the
+    committed records), `tail` (the uncommitted records) and `image` (the state after all records). It stores with each
+    batch the image after that batch, and the batch's records."""
 
     def __init__(self, name: str, title: str, count: Callable[[str], None]) -> None:
         spec = module(name)

@@ -16,7 +16,8 @@ class Untaken:
 
     def __init__(self) -> None:
         self._waiting: dict[str, dict[int, tuple[object, TopicPartition, Sent]]] = {}
-        """By host, and by the identity of the partition's data."""
+        """The partitions of fetch responses that are queued for a later step, each with the sender of its response. The
+        keys are the receiving host, and then the `id()` of the partition's data."""
         self.taken: dict[TopicPartition, Sent] = {}
         """The sender for each partition of an earlier response that was processed in the last step."""
 

@@ -97,7 +97,8 @@ class Part(NamedTuple):
 
 
 def remembered(role: Role) -> Any:
-    """Returns the state of a role that can change while the role lasts."""
+    """Return the attributes of a Raft role that can change while the role lasts: what a follower has heard from its
+    leader, a leader's positions of its followers, or the votes that a candidate has got."""
     if type(role) is RaftFollower:
         return (role.leader_responded, role.leader_high_watermark)
     if type(role) is RaftLeader:

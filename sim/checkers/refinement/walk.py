@@ -25,7 +25,7 @@ from odradek.specs.tla.program import PYTHON_ERRORS
 from odradek.specs.tla.values import Value, apply, from_python, show, with_value
 
 Seen = dict[str, Value]
-"""The observed state of the machine, by variable of the specification."""
+"""The observed state of a component of the broker, as a value for each variable of its TLA+ specification."""
 
 Look = Callable[[str, Value], Value]
 """A function that returns the observable part of a variable's value."""
@@ -37,12 +37,12 @@ def whole(name: str, value: Value) -> Value:
 
 
 class Walk:
-    """A walk tracks the state of one machine in its specification. `name` identifies the machine in messages and
-    traces."""
+    """A walk repeats the steps of one component of the broker, such as a log or a group, in its TLA+ specification, and
+    holds the specification's current state. `name` identifies the component in messages and traces."""
 
     def __init__(self, spec: Spec, name: str, state: State, count: Callable[[str], None]) -> None:
         self.page = page_for(spec, name, state)
-        """The record of this walk, or None if no trace is being written for its module."""
+        """The trace lines of this walk, or None if no trace file is being written for its specification."""
         self.spec = spec
         self.index = spec.index
         self.tally = f"spec {spec.modules.root.name}."
@@ -51,7 +51,8 @@ class Walk:
         self.count = count
         self.steps, self.invariants = _judged_of(spec)
         self.judged: State | None = None
-        """The last state in which every invariant held, or whose check was deferred to the backlog."""
+        """The last state of the specification in which every invariant held, or for which that check was deferred until
+        later."""
         self.backlog = BACKLOG.get()
 
     def __getitem__(self, variable: str) -> Value:
@@ -86,8 +87,8 @@ class Walk:
         )
 
     def show(self, seen: Seen) -> None:
-        """Sets the variables in `seen` as a step without labels. The action properties and the invariants are
-        checked."""
+        """Set the specification's variables to the observed values `seen`, as one step that names no action. The
+        specification's invariants and its properties of steps are checked."""
         before = self.state
         self.stand(seen, OBSERVE)
         if self.state is not before:
@@ -109,8 +110,9 @@ class Walk:
             self._judge()
 
     def after(self, who: Value, own: Collection[str], action: str, witnesses: Sequence[Any], state: State) -> State:
-        """Returns the state after node `who` takes an action in `state`, without changing the walk. `own` names the
-        variables in which the caller keeps that node's entry. Raises Violation if the action is not allowed."""
+        """Return the state after node `who` takes an action with the arguments `witnesses` in `state`, without changing
+        the walk's own state. `own` is for the trace file: it names the variables in which the caller keeps the entry of
+        `who` from the result. Raises Violation if the action is not allowed."""
         next_states = self.spec.successors(state, action, witnesses)
         if not next_states:
             raise self.refused(action, witnesses, state)
@@ -156,11 +158,13 @@ class Walk:
         self._judge()
 
     def could(self, action: str, witnesses: Sequence[Any], **before: Value) -> bool:
-        """Whether the action is allowed in the state with these values."""
+        """Whether the specification would allow the action with the arguments `witnesses` in the current state, if the
+        variables in `before` had the given values."""
         return bool(self.spec.successors(self._before(before), action, witnesses))
 
     def would_hold(self, invariants: Iterable[str], seen: Seen) -> bool:
-        """Whether these invariants hold in the state with these values."""
+        """Whether the named invariants would hold in the current state, if the variables in `seen` had the given
+        values."""
         state = self._before(seen)
         return all(self.spec.holds(invariant, state) is None for invariant in invariants)
 

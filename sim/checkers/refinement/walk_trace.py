@@ -21,7 +21,7 @@ from odradek.specs.checker.trace import ASSUME, RECALL, RESUME, TraceError
 from odradek.specs.tla.values import Value, apply, from_python, with_value
 
 Label = tuple[str, Sequence[Any]]
-"""An action and its witnesses."""
+"""An action of a TLA+ specification, as its name and its arguments."""
 
 BEGIN_MIDWAY: Final = ("Compaction", "Controller", "Elr")
 """The modules whose walks do not begin in an initial state. They begin when a partition is created in a running
@@ -38,7 +38,7 @@ class Line(NamedTuple):
 
 
 class Page:
-    """A page holds the trace lines of one walk."""
+    """The lines of a trace file for one walk: the steps of one component of the broker in its TLA+ specification."""
 
     def __init__(self, spec: Spec, name: str, first: State) -> None:
         self.spec = spec
@@ -56,8 +56,8 @@ class Page:
         self.lines += [Line((label,), state) for label, state in zip(labels, states, strict=True)]
 
     def reached(self, how: str, state: State) -> None:
-        """Record that a step ends in `state`. `how`, which is ASSUME or OBSERVE, labels any change that no action has
-        made."""
+        """Record that a step ends in `state`. If the recorded actions have not led there, add a line with the label
+        `how`: OBSERVE for a change that counts as a step of the specification, or ASSUME for one that does not."""
         if state == self.state:
             self.lines[-1] = self.lines[-1]._replace(partial=False)
         else:
@@ -122,16 +122,17 @@ class WalkTrace:
         config = moved[0].spec.config
         around, initial = "Sequences" in config.constants, self.module not in BEGIN_MIDWAY
         yield countable(trace.header(self.module, config.constants, seed, revision, initial, config.properties), around)
-        for one in moved:
-            if one.spec is moved[0].spec:
-                yield from [countable(line, around) for line in one.text()]
+        for moved_page in moved:
+            if moved_page.spec is moved[0].spec:
+                yield from [countable(line, around) for line in moved_page.text()]
 
 
 _RECORDING: Final[ContextVar[WalkTrace | None]] = ContextVar("recording", default=None)
 
 
 def page_for(spec: Spec, name: str, first: State) -> Page | None:
-    """A page for a new walk; None unless its module is being recorded."""
+    """Return a `Page` that collects the trace lines of a new walk through `spec`, beginning in the state `first`.
+    Return None unless a trace of this specification is being recorded."""
     walk_trace = _RECORDING.get()
     if walk_trace is None or spec.modules.root.name != walk_trace.module:
         return None

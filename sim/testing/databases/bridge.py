@@ -33,15 +33,18 @@ OUTPUT_BYTES_MAX: Final = 1 << 30
 
 
 class Decoder(Protocol):
-    """A decoder turns the bytes of one connection into events of the timeline."""
+    """A decoder turns the bytes of one database connection into events for the run's report, such as statements and
+    commits."""
 
     def from_client(self, data: bytes) -> None: ...
 
     def from_server(self, data: bytes) -> bool:
-        """Returns whether these bytes confirm that a change is committed."""
+        """Decode bytes that the database server has sent, and return whether they confirm that a change is
+        committed."""
 
     def waits(self) -> None:
-        """The server has come to rest."""
+        """Handle the moment at which the database server has done all that it can, and waits for input, a lock or a
+        timer."""
 
     def closed(self) -> None:
         """The server has closed the connection, or has crashed."""
@@ -60,7 +63,7 @@ class Engine(Protocol):
         """Return a decoder for a new connection."""
 
     def before_step(self) -> None:
-        """The server is about to run."""
+        """Prepare for one step of the database server, in which it runs until all of its processes wait."""
 
 
 class Link:
@@ -95,7 +98,8 @@ class Link:
             self._bridge.step(self)
 
     def write(self) -> None:
-        """Pass on what the client has sent. The link stays readable after its close: a last statement may commit."""
+        """Write the client's buffered bytes to the real server's socket. If the client has closed, only the sending
+        direction is shut down: its last statement may still commit, so the reply must be read."""
         with suppress(BlockingIOError, ConnectionError):
             if self.unsent:
                 del self.unsent[: self.real.send(self.unsent, _socket.MSG_NOSIGNAL)]
@@ -119,7 +123,8 @@ class Link:
 
 
 class Bridge:
-    """A bridge owns one server during a run. To the simulated network it is the `Listener` of the machine `name`."""
+    """A bridge owns one real database server during a run, and relays simulated connections to it. To the simulated
+    network it is the `Listener` of the host `name`."""
 
     def __init__(self, name: str, engine: Engine, observed: Observed) -> None:
         self.name = name
@@ -185,7 +190,9 @@ class Bridge:
             conn.close(by_server=True)  # This may begin another step, so it comes last.
 
     def _exchange(self, server: Lockstep, unfinished: list[Link]) -> list[Link]:
-        """Return the links whose processes ran. A process that has sent something may wait to send more."""
+        """Write to the `unfinished` connections and run the database server, until no more bytes move. Returns the
+        connections whose server processes ran. This takes a loop, because a process that has sent something may be
+        blocked until that is read."""
         active: dict[Link, None] = {}
         while True:
             for link in unfinished:
@@ -287,7 +294,8 @@ class Bridge:
 
 
 def _can_write(link: Link) -> bool:
-    """Write more of a long request, and return whether the socket took any. It does not while the server waits."""
+    """Write more of a long request to the database server, and return whether the socket took any bytes. It takes none
+    while the server is waiting and not reading."""
     size_before = len(link.unsent)
     if size_before:
         link.write()
@@ -295,7 +303,8 @@ def _can_write(link: Link) -> bool:
 
 
 def in_world(action: Callable[[], T]) -> T:
-    """Let the world call `action`, while the calling thread waits. The world may use real sockets and processes."""
+    """Call `action` in the simulator's own thread (the world), block the calling application thread meanwhile, and
+    return the result. Unlike the application, the simulator may use real sockets and processes."""
     thread = current()
     results: list[T] = []
     errors: list[Exception] = []

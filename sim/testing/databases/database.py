@@ -85,7 +85,8 @@ class Database:
         self._bridge.replies_to_lose.append("*" if service is None else _checked_service(service).name)
 
     async def strike(self, fault: Fault, services: list[Service]) -> None:
-        """Apply a fault that the seed has drawn, and return when it is over. It prefers the server's clients."""
+        """Apply a database fault that the seed has drawn, and return when it is over. The affected service is chosen
+        among those that have connected to this server, or among all if none has."""
         clients = [service for service in services if service.name in self._bridge.clients] or services
         service = clients[fault.target % len(clients)]
         seconds = fault.ms / 1000

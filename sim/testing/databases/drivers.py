@@ -21,7 +21,8 @@ _before_run: Final[list[Callable[[], None]]] = []
 
 
 def install() -> None:
-    """Watch for the import of each implementation of the drivers."""
+    """Register import hooks that adapt psycopg and psycopg2 to the simulated network when the application imports them.
+    This does nothing except on Linux."""
     if sys.platform == "linux":
         imports.when_imported("psycopg.pq", _adapt_psycopg)
         imports.when_imported("psycopg.waiting", _adapt_waiting)
@@ -43,7 +44,8 @@ def _adapt_psycopg(pq: Any) -> None:
 
 
 def _adapt_waiting(waiting: Any) -> None:
-    """After each timeout psycopg asks the operating system whether its socket is still open."""
+    """Replace the check with which `psycopg.waiting` tests after each timeout whether its socket is still open. The
+    original asks the operating system, which does not know simulated sockets."""
 
     def check_open(descriptor: int) -> None:
         if Scheduler.active is not None and descriptor not in Network.active.sockets:
@@ -66,8 +68,9 @@ def _adapt_psycopg2(extension: Any) -> None:
 
 @cache
 def _closing_early(connection_class: Any) -> type:
-    """psycopg2 may free a connection while an exception is being raised, when no replacement in Python can run. Python
-    sets that exception aside for `__del__`, so the subclass closes the connection there."""
+    """Return a subclass of psycopg2's connection class that closes the connection in `__del__`. psycopg2 may free a
+    connection while an exception is being raised, and our Python replacements of libpq's socket calls cannot run in
+    that state. For `__del__`, Python sets the exception aside."""
     attributes = {"__del__": connection_class.close, "__module__": connection_class.__module__, "__slots__": ()}
     return type(connection_class.__name__, (connection_class,), attributes)
 

@@ -50,7 +50,8 @@ def _find(names: list[str], what: str, advice: str, more_directories: list[str])
 
 
 def made_once(run_home: str, name: str, make: Callable[[Path], object]) -> Path:
-    """Return the path of something that all runs of this search share. The first run creates it with `make(path)`."""
+    """Return the path of a file or directory that the runs of all seeds of one `simulate` call share. The first run
+    creates it with `make(path)`."""
     path = Path(run_home).with_name(name)
     with open(f"{path}.lock", "a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -96,7 +97,8 @@ class ServerDirectory:
         self.hand_over(path)
 
     def add_lockstep_library(self, run_home: str) -> None:
-        """Provide the file `lockstep_library`. Raises ServerError."""
+        """Copy the compiled `lockstep.c` to the path `lockstep_library`. That library is preloaded into the database
+        server to run it on simulated time. Raises ServerError if it cannot be compiled."""
         shutil.copy(made_once(run_home, "lockstep.so", _compile_lockstep_library), self.lockstep_library)
         self.hand_over(self.lockstep_library)
 

@@ -42,7 +42,8 @@ def _overwrite(function: object, replacements: dict[str, Any]) -> None:
 
 @contextmanager
 def _inside_libpq() -> Iterator[None]:
-    """As in a real process, a signal handler does not run until the thread is back in Python."""
+    """Defer the signal handlers of the calling thread during this block, in which it is inside libpq. As in a real
+    process, a handler does not run until the thread is back in Python."""
     thread = current()
     thread.defers_interrupts = True
     try:
@@ -102,7 +103,7 @@ def _poll(table: Any, count: int, timeout_ms: int) -> int:
 
 
 def _close(descriptor: int) -> int:
-    """libpq also closes real files, those of large objects."""
+    """Replace `close` for libpq: close a simulated socket, or a real file. libpq opens real files for large objects."""
     if descriptor < FIRST_DESCRIPTOR:
         os.close(descriptor)
     else:
@@ -111,7 +112,8 @@ def _close(descriptor: int) -> int:
 
 
 def _getenv(name: bytes) -> int:
-    """Each life has its own PGHOST and the like. The simulated network has no Kerberos server to ask."""
+    """Replace `getenv` for libpq, so that each simulated process has its own PGHOST and other variables. PGGSSENCMODE
+    is always "disable", because the simulated network has no Kerberos server."""
     value = "disable" if name == b"PGGSSENCMODE" else os.environ.get(os.fsdecode(name))
     return 0 if value is None else ctypes.addressof(_c_string(value))
 
@@ -122,7 +124,8 @@ def _c_string(text: str) -> "ctypes.Array[ctypes.c_char]":
 
 
 def _lock_mutex(mutex: int) -> int:
-    """psycopg2 holds the mutex of a connection while it waits for the server, and threads may share a connection."""
+    """Lock a pthread mutex, and wait for it on simulated time so that its holder can run. psycopg2 holds the mutex of a
+    connection while it waits for the server, and threads may share a connection."""
     while libc.pthread_mutex_trylock(c_void_p(mutex)):
         wait_in_c(lambda: False, MUTEX_RETRY_S)
     return 0

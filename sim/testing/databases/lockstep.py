@@ -29,7 +29,7 @@ FIRST_PID: Final = 100
 TURN_S_MAX: Final = 50
 """The real time for which a process may compute without waiting."""
 TURNS_MAX: Final = 1_000_000
-"""The number of turns after which a server must have come to rest."""
+"""The limit on how often the processes of a database server may be resumed before all of them wait."""
 PR_SET_CHILD_SUBREAPER: Final = 36
 
 
@@ -49,14 +49,16 @@ class ServerProcess:
         self.control = control
         self.parent = parent
         self.deadline_ns = NEVER
-        """The time at which it needs a turn even if nothing wakes it."""
+        """The time at which this process's current wait times out, so that it must be resumed even if nothing wakes
+        it."""
         self.ended_children: list[int] = []
         """The real ids of the children of whose end it has not learned yet."""
         control.settimeout(TURN_S_MAX)
 
 
 class Lockstep:
-    """This class starts a server, and gives turns to its processes until `kill`. Its methods raise ServerError."""
+    """This class starts a real database server, and lets its processes run one at a time on simulated time until `kill`
+    is called. Its methods raise ServerError."""
 
     def __init__(self, command: list[str], directory: ServerDirectory, seed: int, clock: Callable[[], int]) -> None:
         self._directory = directory
@@ -91,7 +93,8 @@ class Lockstep:
             self._runnable[process] = None
 
     def run(self) -> set[ServerProcess]:
-        """Give turns until every process waits. Returns the processes that had one."""
+        """Resume the server's runnable processes one at a time, until every process waits. Returns the processes that
+        ran."""
         self._now_ns = max(self._now_ns, self._clock())
         due = [process for process in self._processes.values() if process.deadline_ns <= self._now_ns]
         for process in sorted(due, key=lambda process: process.deadline_ns):

@@ -87,7 +87,7 @@ class PostgresEngine:
         return PostgresDecoder(recorder)
 
     def before_step(self) -> None:
-        """PostgreSQL's replies say all that the decoders need."""
+        """Do nothing before the server runs: PostgreSQL's replies alone show which statements changed data."""
 
     def _initialize(self, path: Path) -> None:
         directory = ServerDirectory(path)

@@ -183,7 +183,8 @@ class PostgresDecoder:
 
 
 def _changes_something(sql: str, tag: str) -> bool:
-    """A function that a SELECT calls may change rows too, but the protocol does not show that."""
+    """Return whether a statement changed data or the schema, judging by its SQL and its CommandComplete `tag`. A
+    function that a SELECT calls may change rows too, but the protocol does not show that."""
     command, *details = tag.split()
     if command in ROW_COMMANDS:
         return details[-1] != "0" and not (command == "COPY" and COPY_TO.search(sql))

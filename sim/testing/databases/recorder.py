@@ -22,8 +22,8 @@ class Recorder:
         self._last_statement = ""
 
     def statement(self, text: str) -> None:
-        """Record a statement, unless it only repeats the last event, as a poll does. In a very long run statements
-        leave the remaining space to the other events."""
+        """Record a statement as an event of the run, unless it repeats this connection's last event, as in a polling
+        loop. Once the run has half of `EVENTS_MAX` events, statements are dropped to leave space for other events."""
         if text != self._last_statement and len(self._observed.events) < EVENTS_MAX // 2:
             self._observed.add(self._life, STATEMENT, text, detail=self.server)
         self._last_statement = text

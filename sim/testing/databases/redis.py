@@ -126,10 +126,10 @@ class RedisDecoder:
         return True
 
     def waits(self) -> None:
-        """A blocking command is in the timeline already."""
+        """Do nothing when the server waits: a command that blocks has already been recorded as an event."""
 
     def closed(self) -> None:
-        """Redis has nothing to roll back."""
+        """Do nothing when the connection closes: Redis has no open transaction to roll back."""
 
     def _requested(self, words: list[bytes]) -> None:
         name = words[0].upper()

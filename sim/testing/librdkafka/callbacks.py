@@ -30,7 +30,8 @@ libc: Final = ctypes.PyDLL(None)
 _errno_location: Final = libc["__errno_location"]
 _errno_location.restype = ctypes.POINTER(ctypes.c_int)
 _raise_pending_exception: Final = ctypes.pythonapi["Py_IsInitialized"]
-"""The function does not matter: after each call into `pythonapi`, ctypes raises the exception that is pending."""
+"""A harmless function of Python's C API, called only to raise a pending exception: ctypes does that after each call
+into `pythonapi`."""
 
 REPLACEMENTS: Final[dict[str, Any]] = {}
 """The C function for each name that is replaced."""
@@ -47,7 +48,7 @@ class NativeThread:
         self.clock_reads = 0
         """How often it has read the clock since it last waited, or called a method of a client."""
         self.productive_calls = 0
-        """How many of its calls have produced or received records."""
+        """How many of this thread's calls of confluent-kafka client methods have produced or received records."""
 
 
 @cache
@@ -96,7 +97,8 @@ def trap(name: str) -> Any:
 
 
 def keep_exception(exception: BaseException) -> None:
-    """Let the running thread's call of a client's method end with this exception, unless it has an earlier one."""
+    """Store an exception that cannot pass through C code, so that it is raised when the running thread returns from its
+    confluent-kafka method. An exception that was stored earlier takes precedence."""
     state = native(current())
     state.exception = state.exception or exception
 

@@ -78,7 +78,8 @@ def _wrapped(method: Callable[..., object]) -> Callable[..., object]:
 
 
 def _has_records(result: object) -> bool:
-    """A message without a value has the length 0, so truth alone does not tell."""
+    """Return whether the result of a confluent-kafka method is or contains a record. A `Message` without a value has
+    the length 0 and is falsy, so it is recognised by its `offset` attribute."""
     return bool(result) or hasattr(result, "offset")
 
 
@@ -91,10 +92,11 @@ def _check_alive(client: object) -> None:
 
 
 def _finalize(client: object) -> None:
-    """Destroy an unused client in a new thread of its process.
+    """Destroy a confluent-kafka client that the application has dropped, in a new thread of its simulated process.
 
-    Destroying it waits for its threads. The thread that drops the last reference may be unable to wait: it may be the
-    world, or have an exception pending. So this function keeps the client, and Python does not call it a second time.
+    Destroying a client waits for its threads. The thread that drops the last reference may be unable to wait: it may be
+    the simulator's own thread, or have an exception pending. So this function keeps the client alive, and Python does
+    not call it a second time.
     """
     if Scheduler.active is None:
         return
@@ -107,7 +109,8 @@ def _finalize(client: object) -> None:
 
 @replaces("PyErr_CheckSignals", c_int)
 def check_signals() -> int:
-    """confluent-kafka calls this between the slices of a long wait. The result -1 says that a handler has raised."""
+    """Replace `PyErr_CheckSignals`: run the simulated signal handlers that are due, and return -1 if one has raised.
+    confluent-kafka calls this between the slices of a long wait."""
     try:
         current().handle_interrupts()
     except BaseException as raised:

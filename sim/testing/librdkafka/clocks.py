@@ -19,7 +19,8 @@ WALL_CLOCKS: Final = (0, 5)
 SPIN_READS: Final = 100
 """A thread spins if it has read the clock this often without waiting."""
 SPIN_STEP_NS: Final = 10_000
-"""The time that each further read takes."""
+"""The time by which librdkafka's clock advances at each read, once a thread has read it `SPIN_READS` times without
+waiting."""
 
 
 class Timespec(ctypes.Structure):
@@ -29,7 +30,8 @@ class Timespec(ctypes.Structure):
 
 
 class LibraryClock:
-    """This is the clock that all clients of a run share. It is the world's clock, except after a thread has spun."""
+    """This is the clock that all librdkafka clients of a run share. It shows simulated time, but runs ahead while a
+    thread reads it in a busy loop, so that the loop ends."""
 
     def __init__(self) -> None:
         self._latest_ns = 0
@@ -57,7 +59,8 @@ def _nanoseconds_at(address: int) -> int:
 
 
 def nanoseconds_until(deadline: int) -> int:
-    """Return the time of the world until the wall clock shows the `struct timespec` at this address."""
+    """Return the simulated nanoseconds until a wall-clock deadline. `deadline` is the address of a `struct
+    timespec`."""
     return _nanoseconds_at(deadline) - WALL_NS - scheduler().world.now
 
 

@@ -35,13 +35,15 @@ _LOCKS: Final = """
     pthread_mutexattr_settype pthread_once pthread_rwlock_destroy pthread_rwlock_init pthread_rwlock_rdlock
     pthread_rwlock_unlock pthread_rwlock_wrlock pthread_setspecific
 """
-"""Locks are never contended: one thread runs at a time, and librdkafka holds no lock while it waits."""
+"""The C functions for locks, which librdkafka may call unchanged. They never block, because one thread runs at a time,
+and librdkafka holds no lock while it waits."""
 
 HARMLESS: Final = frozenset(f"{_MEMORY} {_TEXT} {_COMPUTATION} {_FILES} {_PROCESS} {_LOCKS}".split())
 OWN_PREFIXES: Final = ("Py", "rd_kafka_")
 """The extension module imports these functions from Python and from librdkafka."""
 VARIANT_PREFIXES: Final = ("isoc99_", "isoc23_", "xpg_")
-"""glibc has variants of some functions, such as `__isoc99_sscanf` and `__memcpy_chk`."""
+"""The prefixes with which glibc names variants of some functions. Examples of variants are `__isoc99_sscanf` and
+`__memcpy_chk`."""
 
 
 def is_harmless(function: str) -> bool:

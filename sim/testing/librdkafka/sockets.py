@@ -69,7 +69,8 @@ _lookups: Final[dict[int, AddressInfo]] = {}
 
 @replaces("getaddrinfo", c_int, c_char_p, c_char_p, c_void_p, c_void_p)
 def getaddrinfo(host: bytes, port: bytes | None, hints: int | None, result: int) -> int:
-    """Every name has an address. The network decides at `connect` whether anything serves it."""
+    """Replace `getaddrinfo` for librdkafka. Every host name resolves; the simulated network decides only at `connect`
+    whether anything listens there."""
     if port and not port.isdigit():
         return socket.EAI_SERVICE
     info = AddressInfo(0, socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP, ctypes.sizeof(SocketAddress))
@@ -92,7 +93,8 @@ def freeaddrinfo(info: int) -> None:
 def getnameinfo(
     address: int, size: int, host_buffer: int | None, host_size: int, port_buffer: int | None, port_size: int
 ) -> int:
-    """The result is always the name and not the IP address, so that the library's error messages show the name."""
+    """Replace `getnameinfo` for librdkafka. It always gives the host name and not the IP address, so that the library's
+    error messages show the name."""
     host, port = _host_and_port(address)
     for buffer, buffer_size, text in ((host_buffer, host_size, host), (port_buffer, port_size, str(port))):
         if buffer:
@@ -138,7 +140,8 @@ def connect(descriptor: int, address: int) -> int:
 
 @replaces("fcntl fcntl64 setsockopt", c_int)
 def set_option() -> int:
-    """The sockets never block, and their options have no effect on the simulated network."""
+    """Replace `fcntl` and `setsockopt` for librdkafka by a function that does nothing. Its simulated sockets never
+    block, and their options have no effect."""
     return 0
 
 
@@ -200,7 +203,8 @@ def sendmsg(descriptor: int, message: int) -> int:
 
 @replaces("poll", c_int, ctypes.POINTER(PollEntry), c_long, c_int)
 def poll(table: "ctypes._Pointer[PollEntry]", count: int, timeout_ms: int) -> int:
-    """Only the library's own threads call this, so no signal handler can interrupt it."""
+    """Replace `poll` for librdkafka: wait on simulated time until a socket is ready. Only the library's own threads
+    call this, so no signal handler can interrupt it."""
     entries = table[:count]
     wanted = {
         entry.descriptor: (READ if entry.wanted & select.POLLIN else 0)

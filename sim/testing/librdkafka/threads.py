@@ -78,7 +78,8 @@ def pthread_join(thread_id: int, result: int | None) -> int:
 
 @replaces("pthread_detach pthread_kill pthread_setname_np pthread_sigmask", c_int)
 def ignore() -> int:
-    """A simulated thread needs no name and gets no signal. librdkafka sends one only to shorten a wait."""
+    """Replace the pthread functions that detach, name or signal a thread by one that does nothing. A simulated thread
+    needs no name, and librdkafka sends a signal only to shorten a wait."""
     return 0
 
 

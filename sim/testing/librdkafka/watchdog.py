@@ -15,7 +15,8 @@ from typing import Final
 from odradek.sim.testing.virtual.threads import SECOND, scheduler
 
 FROZEN_S_MAX: Final = 60
-"""The real time for which simulated time may stand still. It is above the limit for one thread's turn."""
+"""The real seconds for which simulated time may stand still before the kernel kills the run's process. It is above the
+limit for one thread that never blocks, which the simulator reports itself."""
 FROZEN_SIGNAL: Final = 26
 """This is `SIGVTALRM`, which Windows lacks. It ends a process without a core dump, and has no other use in a run."""
 POSTPONE_EVERY_NS: Final = SECOND // 20

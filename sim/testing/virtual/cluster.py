@@ -43,8 +43,8 @@ BOOT_MS: Final = 20
 ELECTION_MS: Final = 2000
 """A node without a leader runs for election within this time, unless the settings say otherwise."""
 LIMITS: Final = {"disk_reserve_bytes": 4096, "certificate_ms": 500}
-"""Against faults that a scenario does not have: full disks and bit rot.  The usual reserve files would be two thirds of
-a run's memory."""
+"""Node limits that scale down the defences against full disks and bit rot, which a scenario never injects. The usual
+reserve files would be two thirds of a run's memory."""
 NODE_FAULTS: Final[dict[str, tuple[str, dict[str, Any]]]] = {
     "node-kill": ("kill", {"pending": False, "lag_us": 0, "mood": 0}),
     "node-power": ("power", {"pending": True, "lag_us": 0, "mood": 5}),
@@ -54,7 +54,7 @@ NODE_FAULTS: Final[dict[str, tuple[str, dict[str, Any]]]] = {
     "node-reset": ("reset", {"share": 100, "cut": 50}),
     "node-slow": ("slow", {"factor": 50}),
 }
-"""The simulator's fault for each, with its options."""
+"""For each name of a node fault in a scenario: the simulator's kind of fault that implements it, with its options."""
 
 
 class Unwatched:
@@ -125,8 +125,9 @@ class VirtualStage:
         self._watcher.end_turn()
 
     def _start_nodes(self) -> None:
-        """One node starts earlier, and stands still until its first election is due.  Nodes that start together would
-        ask one another for a leader for more than a second, in a thousand steps that no scenario sees."""
+        """Start the nodes, and run the simulation until the cluster has settled. One node starts earlier, and is paused
+        until its first election is due. Nodes that start together would ask one another for a leader for more than a
+        second, in a thousand steps that no scenario sees."""
         world, hosts = self.world, list(self._hosts.values())
         first = chosen(world.stream("first node"), hosts)
         first.start()
@@ -191,7 +192,7 @@ class VirtualStage:
         self.world.soon(partial(KINDS[kind].apply, self._faults, self._hosts[node], options))
 
     def _begin_outage(self, host: Host, duration_ns: int) -> None:
-        """The node stays down for the whole time, also if a shorter fault of it ends meanwhile."""
+        """Kill a node, and keep it down for `duration_ns`, even if a shorter fault of the same node ends meanwhile."""
         self._outages[host.name] += 1
         self._faults.gone[host.name] = None
         if host.node is not None:

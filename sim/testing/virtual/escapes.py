@@ -32,11 +32,13 @@ PYTHON: Final = (os.path.dirname(os.__file__), "<", os.path.dirname(sys.executab
 
 
 class Escaped(BaseException):
-    """This is raised at an escape. It is not an `Exception`, so that a retry loop does not catch it."""
+    """This is raised when a simulated application uses a real socket, process or thread (an escape). It is not an
+    `Exception`, so that a retry loop does not catch it."""
 
 
 class Escapes:
-    """This class watches one run for escapes."""
+    """This class watches one run for escapes: uses of real sockets, processes or threads by the simulated
+    application."""
 
     def __init__(self) -> None:
         self.found = ""
@@ -47,7 +49,8 @@ class Escapes:
         sys.addaudithook(self._audit)
 
     def escaped(self, what: str, frame: FrameType | None = None) -> Escaped:
-        """Record that the running thread did this; returns the exception to raise."""
+        """Record that the running thread has left the simulation in the way that `what` describes, such as by opening a
+        real socket. Returns the exception to raise."""
         self.record(self.describe(what, frame))
         return Escaped(self.found)
 
@@ -64,7 +67,8 @@ class Escapes:
             Scheduler.active.world.interrupt()
 
     def watch(self, thread: SimulatedThread, held_s: float) -> None:
-        """Look at a thread that has not blocked for so many real seconds."""
+        """Examine a thread that has run for `held_s` real seconds without waiting on simulated time. Raises `Escaped`
+        if the process has a thread that Python did not start, or if `held_s` has reached `HELD_S_MAX`."""
         frame = sys._current_frames().get(thread.ident)
         if not thread.trusted:
             self.check_threads(frame)
@@ -87,7 +91,8 @@ class Escapes:
             self.warnings[f"a service {what}, at {location}. {advice}"] = None
 
     def before_turn(self) -> None:
-        """Note the lowest free file descriptor: a socket that is made in C during the turn gets it."""
+        """Note the lowest free file descriptor before an application thread is resumed. A real socket that C code opens
+        before the thread blocks again gets that descriptor, so `after_turn` can detect it."""
         self._free_descriptor = _lowest_free_descriptor()
         _Trust.used = False
 
@@ -111,7 +116,8 @@ class Escapes:
 
 class _Trust:
     used = False
-    """Whether the running thread has been trusted in this turn."""
+    """Whether the running thread has entered a `trusted` block, where it may use real sockets, since it was last
+    resumed."""
 
 
 def _lowest_free_descriptor() -> int:

@@ -34,7 +34,8 @@ _opened: Final[dict[int, _Opened]] = {}
 
 
 class _Functions:
-    """Bound methods replace the built-in functions, because some classes keep `open` as an attribute."""
+    """This class holds the replacements of the built-in functions that open files. They are bound methods, because some
+    classes keep `open` as an attribute, where a plain function would get a `self` argument."""
 
     def open(self, file: Any, mode: str = "r", *arguments: Any, **options: Any) -> Any:
         opened = _real_open(file, mode, *arguments, **options)
@@ -102,7 +103,8 @@ def _flock(file: Any, operation: int) -> None:
 
 
 def _lockf(file: Any, operation: int, length: int = 0, start: int = 0, whence: int = 0) -> None:
-    """The locks of `lockf` belong to the real process, which all services share. Those of `flock` do not."""
+    """Replace `fcntl.lockf`: a simulated service that locks a whole file gets an `flock` lock instead. The locks of
+    `lockf` belong to the real process, which all services share, so they would not exclude one another."""
     if calling_thread() is None or length or start:
         _real_lockf(file, operation, length, start, whence)
     else:

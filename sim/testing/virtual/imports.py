@@ -103,7 +103,9 @@ def assigned_by_scenario() -> set[tuple[str, str]]:
 
 @contextmanager
 def _scenario_import() -> Iterator[None]:
-    """What one module of the application assigns to another while it is imported is not the scenario's doing."""
+    """Wrap an import by the scenario, and afterwards record the globals of the application's modules. Only changes
+    after that record count as assignments by the scenario; what one module assigns to another during the import does
+    not."""
     if _Scenario.import_depth == 0:
         assigned_by_scenario()
     _Scenario.import_depth += 1

@@ -70,7 +70,8 @@ class Lives:
         self._globals: dict[SimulatedProcess, ProcessGlobals] = {}
         self._last_process: SimulatedProcess | None = None
         self._fingerprints: dict[str, dict[str, object]] = {}
-        """For each service, the shared state as it was when its latest life began."""
+        """For each service, a summary of the Python objects that survive its restarts, taken when its latest process
+        started."""
 
     def before_turn(self, thread: SimulatedThread) -> None:
         """Prepare the interpreter for the turn of a thread."""
@@ -80,7 +81,8 @@ class Lives:
         self._escapes.before_turn()
 
     def start(self, service: str, life: str, program: Program, launch: Launch) -> VirtualProcess:
-        """Start a life of a service, or the scenario itself."""
+        """Start a new simulated process named `life` that runs `program`: a process of a service, or the scenario
+        itself."""
         if service == SCENARIO:
             assert not isinstance(program, list)
             main = partial(programs.call_of(program).run, None)
@@ -109,7 +111,8 @@ class Lives:
         return command
 
     def _function(self, program: Callable[[], object], life: str) -> tuple[object, partial[None]]:
-        """Return the function if all lives share it, or else None; and the main function of the life."""
+        """Prepare a service's function to run in the new process `life`. Returns the function if all processes share
+        it, or None if each imports its own copy; and the main function of the new process."""
         call = programs.call_of(program)
         if call.function is call_by_name:
             imports.add_application_package(str(call.arguments[0]).partition(":")[0])

@@ -83,7 +83,8 @@ class Network:
         self._host_names: dict[str, str] = {}
         """The host name for each value of `_ip_addresses`."""
         self._unserved: dict[tuple[str, Endpoint], str] = {}
-        """For each machine and address that led nowhere: the description of the escape."""
+        """For each simulated host and each address without a server that it has connected to: the error text with which
+        the run fails if nothing begins to serve there."""
 
     # Serving -----------------------------------------------------------------------------------------------------
 
@@ -142,7 +143,7 @@ class Network:
         return listening[turn % len(listening)]
 
     def check_all_served(self) -> None:
-        """Record an escape if the application has connected to an address that nothing has served."""
+        """Make the run fail if the application has connected to an address that nothing has served."""
         for machine, address in self._unserved:
             self._check_served(machine, address)
 

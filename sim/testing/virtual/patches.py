@@ -69,7 +69,8 @@ def before_imports() -> None:
 
 
 def after_imports(scenario: Callable[..., object]) -> None:
-    """Finish the state of the search process from which every run begins."""
+    """Finish the setup of the parent process, from which the run of each seed is forked, once the scenario has been
+    imported."""
     preloading.preload(scenario)
     randomness.end_imports()
 
@@ -104,14 +105,16 @@ def _replace(owner: object, **names: object) -> None:
 
 
 class _ForeignEventLoop:
-    """Stands for `select.epoll` and `select.kqueue`."""
+    """This class replaces `select.epoll` and `select.kqueue`. Creating one ends the run, because only asyncio's event
+    loop is simulated."""
 
     def __init__(self, *arguments: object, **options: object) -> None:
         raise Network.active.escapes.escaped("started an event loop that is not asyncio's, such as trio's")
 
 
 def _number(instance: object) -> int:
-    """Stands for the address of an object."""
+    """Return a serial number for an object, for hashing and ordering. Unlike its address, the number is the same in
+    every run of a seed."""
     number: int = vars(instance).get("_simulated_number") or vars(instance).setdefault(
         "_simulated_number", scheduler().number()
     )
@@ -142,12 +145,14 @@ def _is_alive(thread: Any) -> bool:
 
 
 def _threads() -> list[threading.Thread]:
-    """Python does not know the threads of a library in C."""
+    """Return the live threads of the calling simulated process. Threads that a C library started are left out, because
+    Python would not know them in a real process."""
     return [simulated.thread for simulated in current().process.threads if not (simulated.over or simulated.origin)]
 
 
 def _with_own_handlers(change: Callable[[logging.Logger, logging.Handler], None]) -> Callable[..., None]:
-    """Each life configures logging anew. With a shared list of handlers, its lines would appear once for each life."""
+    """Wrap a method that changes a logger's handlers, so that each simulated process has its own list of them. Each
+    restart of a service configures logging anew, so with a shared list its lines would appear once for each start."""
 
     def changed(logger: logging.Logger, hdlr: logging.Handler) -> None:
         thread = calling_thread()
@@ -159,7 +164,8 @@ def _with_own_handlers(change: Callable[[logging.Logger, logging.Handler], None]
 
 
 def _patch_aiokafka(aiokafka: Any) -> None:
-    """Its compiled batch builder reads the real clock, and it has sets of objects that are hashed by an address."""
+    """Make aiokafka deterministic. Its compiled batch builder reads the real clock, so it is given the simulated
+    timestamp. It also has sets of objects that are hashed by address, so these get serial numbers as hashes."""
     batches = aiokafka.producer.message_accumulator
     append = batches.BatchBuilder.append
 
@@ -172,12 +178,13 @@ def _patch_aiokafka(aiokafka: Any) -> None:
 
 
 def _patch_kafka_python(selector: Any) -> None:
-    """It orders its tasks by their addresses."""
+    """Make kafka-python deterministic: hash and order its tasks by serial numbers instead of their addresses."""
     _replace(selector.Task, __hash__=_number, __lt__=lambda task, other: _number(task) < _number(other))
 
 
 def _patch_prometheus_client(registry: Any) -> None:
-    """Each life defines its metrics again, which one registry would refuse as duplicates."""
+    """Give each simulated process its own contents of the default Prometheus registry. Each restart of a service
+    defines its metrics again, which a shared registry would refuse as duplicates."""
     for name in ("_collector_to_names", "_names_to_collectors"):
         process_globals.make_local(registry.REGISTRY, name, lambda collectors: {})
 

@@ -92,7 +92,8 @@ def _follow_file(file: str, package: str, folders: list[str], visited: set[str])
 
 
 def _import_library(name: str, member: str = "") -> None:
-    """An error is left to the life that imports the library, whose report shows it."""
+    """Import a module in advance, unless it belongs to the application. Errors are ignored here: the service that
+    imports the library meets them again, and the report of its run shows them."""
     with suppress(Exception):
         spec = importlib.util.find_spec(name.partition(".")[0])
         if spec is not None and not imports.is_application(spec):

@@ -26,7 +26,9 @@ class Slot(NamedTuple):
 
 
 class ProcessGlobals:
-    """These are the globals of one process. Their fields are up to date only while another process runs."""
+    """This class stores the interpreter state of one simulated process, such as its modules and working directory. Its
+    fields are up to date only while another process runs, because the running process's state is in the interpreter
+    itself."""
 
     def __init__(self) -> None:
         self.modules: dict[str, ModuleType | None] = {}
@@ -45,7 +47,7 @@ class ProcessGlobals:
 
 _slots: Final[list[Slot]] = []
 _declared: Final[set[tuple[int, str]]] = set()
-"""The address of the owner and the name of each slot."""
+"""The attributes that have their own value in each simulated process, each as the address of its owner and its name."""
 SCENARIO: Final = ProcessGlobals()
 """The globals that the scenario sees. The scenario is the user's test, which starts the simulated processes. It keeps
 the globals of the real Python process in which the simulation runs."""
@@ -105,7 +107,8 @@ def switch_to(incoming: ProcessGlobals) -> None:
 
 
 def _export_environment(old: dict[bytes, bytes], new: dict[bytes, bytes]) -> None:
-    """Libraries in C read the environment too."""
+    """Change the real process's environment from `old` to `new`, so that libraries in C see the variables of the
+    running simulated process too."""
     if old != new:
         for name in old.keys() - new.keys():
             os.unsetenv(name)

@@ -52,7 +52,8 @@ def call_of(function: Callable[..., object]) -> Call:
 
 
 def locate(function: Any, scenario_module: str) -> tuple[str, str] | None:
-    """Return the module of the application and the dotted name under which a life finds its own copy of a function.
+    """Return the module of the application and the dotted name under which a simulated process finds its own copy of a
+    function.
 
     The result is None for a function of the scenario's module, a closure, or a method of an object without a name.
     """
@@ -144,7 +145,8 @@ def run_as_process(main: Callable[[], object], is_command: bool) -> None:
 
 
 def _join_threads() -> None:
-    """The idle workers of a thread pool are not waited for: the interpreter would tell them to end."""
+    """Wait for the other non-daemon threads of the simulated process, as the interpreter does at exit. The workers of a
+    thread pool are not waited for: a real interpreter would tell the idle ones to end."""
     for other in current().process.threads[1:]:
         if not other.thread.daemon and other.thread not in thread_pools._threads_queues:
             other.thread.join()

@@ -52,7 +52,8 @@ def install() -> None:
 
 
 def end_imports() -> None:
-    """Give the search process real entropy again, for the names of its temporary files."""
+    """Restore real entropy in the parent process, from which the runs are forked, after the application was imported.
+    It needs entropy for the names of its temporary files."""
     _Sources.urandom = _real_urandom
 
 

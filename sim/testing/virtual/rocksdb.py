@@ -20,11 +20,12 @@ from odradek.sim.testing.virtual.escapes import THREADS, trusted
 from odradek.sim.testing.virtual.threads import calling_thread, scheduler
 
 _kills: Final[Counter[str]] = Counter()
-"""For the path of each database: how many lives have ended while they had it open."""
+"""For the path of each RocksDB database: how many simulated processes have ended while they had it open."""
 _instances: Final[dict[int, object]] = {}
 """The instances that lives have opened, by a number of the scheduler."""
 _stopped: Final[list[object]] = []
-"""The instances of dead lives. Closing one would delete the files that its successor has written."""
+"""The RocksDB instances of dead simulated processes, which are kept open. Closing one would delete the files that its
+successor has written."""
 
 
 class _StandIn(type):
@@ -75,7 +76,8 @@ def _stop(number: int, path: str) -> None:
 
 
 def _release_dropped_instances() -> None:
-    """An instance closes with its last reference, and allows no weak ones. `getrefcount` counts its own argument."""
+    """Forget the RocksDB instances that the application no longer refers to, so that they close. They allow no weak
+    references, so the reference count is tested: 2 stands for `_instances` and the argument of `getrefcount`."""
     for number in list(_instances):
         if sys.getrefcount(_instances[number]) == 2:
             del _instances[number]

@@ -44,11 +44,13 @@ class SharedGlobals:
         self._services: list[object] = []
         """The functions of which each life imports its own copy."""
         self._outdated = False
-        """Whether a life was added since the scenario was last examined. It is examined before that life runs."""
+        """Whether a simulated process was added since the last search for the globals that the scenario uses. The
+        search is repeated before that process runs."""
         self._run_once: dict[str, ModuleType] = {}
         """The modules whose import changes shared objects. A life copies their globals instead of running them."""
         self._names: set[Global] = set()
-        """The globals whose assignments are passed on."""
+        """The globals that the scenario uses. An assignment to one of them in one simulated process is copied to the
+        others."""
         self._values: dict[Global, object] = {}
         self._seen: dict[tuple[ProcessGlobals, Global], object] = {}
         """The value that each process had when it last got or passed on a global."""
@@ -59,7 +61,8 @@ class SharedGlobals:
         SourceFileLoader.exec_module = exec_module  # type: ignore[method-assign, assignment]
 
     def add_service(self, code: object, arguments: list[object], fresh: bool) -> None:
-        """Take note of a new life. `fresh` says whether it imports its own copy of `code`."""
+        """Register the function and the arguments of a service's new simulated process. `fresh` says whether that
+        process imports its own copy of `code`."""
         self._arguments += arguments
         (self._services if fresh else self._roots).append(code)
         self._outdated = True
@@ -88,7 +91,9 @@ class SharedGlobals:
                     self._seen.setdefault((process_globals.SCENARIO, key), value)
 
     def _share_whole_modules(self, usage: Usage, modules: dict[str, ModuleType]) -> None:
-        """Find the modules that must not run again. All that they hold is shared, which may add further modules."""
+        """Find the application modules that a restarted service must not execute again, because their import would
+        change objects that the scenario shares. All globals of such a module become shared, which may add further
+        modules."""
         found = True
         while found:
             found = False
@@ -117,7 +122,9 @@ class SharedGlobals:
                     vars(module)[key[1]] = self._seen[process, key] = value
 
     def _execute(self, loader: SourceFileLoader, module: ModuleType) -> None:
-        """Stands for `exec_module`. The shared values are in place while the module runs, because it may keep them."""
+        """Replace the loader's `exec_module`: execute an application module for a simulated process, with the globals
+        that it shares with the scenario. These values are in place while the module runs, because its code may store
+        references to them."""
         process = process_globals.active()
         module_name = module.__name__
         if module_name not in process.modules:
@@ -148,7 +155,8 @@ class SharedGlobals:
     # Warnings ----------------------------------------------------------------------------------------------------
 
     def fingerprints(self, code: object) -> dict[str, object]:
-        """Summarise the state that outlasts a life of this code, by name, to see later whether it has changed."""
+        """Summarise, by name, the Python objects that survive a restart of the service with this code, to see later
+        whether they have changed."""
         modules = imports.scenario_modules() | self._run_once
         state = {(module, name): value for module in modules for name, value in vars(modules[module]).items()}
         state |= self._values

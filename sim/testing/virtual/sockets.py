@@ -83,7 +83,7 @@ class SimulatedSocket:
         self._io_refs = 0
         """The number of open files from `makefile`, which has this name in the standard library."""
         self._close_pending = False
-        """Whether it closes with the last of these files."""
+        """Whether `close` was called, so that the socket closes when its last file from `makefile` does."""
 
     @classmethod
     def pair(cls, *kind: int) -> tuple["SimulatedSocket", "SimulatedSocket"]:
@@ -138,7 +138,8 @@ class SimulatedSocket:
             thread.wake()
 
     def _update_events(self) -> None:
-        """Selectors read `events` twenty times as often as it changes."""
+        """Recompute `events`, the socket's readiness for reading and writing. It is stored because selectors read it
+        twenty times as often as it changes."""
         ended = self._broken or self._bytes_received == self._end_of_stream or self.state is State.REFUSED
         readable = self._buffer or self._backlog or ended
         self.events = (READ if readable else 0) | (0 if self.state is State.CONNECTING else WRITE)
@@ -238,7 +239,8 @@ class SimulatedSocket:
         return self.send(b"".join(buffers))
 
     def sendto(self, data: Any, address: tuple[Any, ...] | str) -> int:
-        """A datagram is lost, as UDP allows. Its address must be known all the same."""
+        """Discard a datagram, as UDP allows, and return its length. The address is still looked up, so an address that
+        the scenario does not know fails the run."""
         self._network.route(self.process, _endpoint(address))
         return len(data)
 
@@ -262,7 +264,8 @@ class SimulatedSocket:
     # Closing -----------------------------------------------------------------------------------------------------
 
     def shutdown(self, how: int) -> None:
-        """Only a peer that is a socket learns of a shutdown. A node or a stand-in learns of the `close`."""
+        """Shut down one or both directions. The peer sees the end of the stream only if it is a `SimulatedSocket` too;
+        a broker or another server of the simulator notices only `close`."""
         if how != socket.SHUT_WR:
             self._peer_shut_down(self._bytes_received)
         peer = self._twin if self._conn is None else self._conn.pipes[not self._is_server].to
@@ -320,7 +323,7 @@ class SimulatedSocket:
         """Options have no effect on the simulated network."""
 
     def set_inheritable(self, inheritable: bool) -> None:
-        """A simulated process has no children."""
+        """Do nothing: a simulated process has no children that could inherit the socket."""
 
     def setblocking(self, blocking: bool) -> None:
         self._timeout_s = None if blocking else 0

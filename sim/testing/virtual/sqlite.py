@@ -69,7 +69,8 @@ class _Cursor(sqlite3.Cursor):
 class _Connection(sqlite3.Connection):
     busy_timeout_s = 5.0
     owner: object = None
-    """The only thread that may use it, if `check_same_thread` is set. SQLite's own check would forbid the kill."""
+    """The only thread that may use the connection, if `check_same_thread` is set. SQLite's own check is not used,
+    because it would forbid closing the connection from the thread that kills its process."""
 
     def when_unlocked(self, operation: Callable[[], T]) -> T:
         """Repeat an operation while the database is locked, up to the connection's timeout."""
@@ -85,7 +86,8 @@ class _Connection(sqlite3.Connection):
             time.sleep(BUSY_RETRY_S)
 
     def adopt_busy_timeout(self) -> None:
-        """After `PRAGMA busy_timeout`, SQLite would wait in real time."""
+        """Move a timeout that the application set with `PRAGMA busy_timeout` to `busy_timeout_s`, and reset SQLite's
+        own to 0. Otherwise SQLite would wait for a lock in real time."""
         cursor = sqlite3.Cursor(self)
         (timeout_ms,) = cursor.execute("PRAGMA busy_timeout").fetchone()
         if timeout_ms:
@@ -152,7 +154,8 @@ def _connect(database: Any, *arguments: Any, **options: Any) -> sqlite3.Connecti
 
 
 def _close(reference: "weakref.ref[_Connection]") -> None:
-    """SQLite keeps the locks of a closed connection for as long as one of its cursors has rows left."""
+    """Close a connection, if it still exists, and first all its cursors. SQLite keeps the locks of a closed connection
+    for as long as one of its cursors has rows left."""
     if (connection := reference()) is not None:
         for cursor in list(connection.cursors):
             with suppress(sqlite3.ProgrammingError):  # The application has closed the connection.
@@ -162,7 +165,8 @@ def _close(reference: "weakref.ref[_Connection]") -> None:
 
 @cache
 def _calculator() -> sqlite3.Connection:
-    """A connection that has SQLite's own functions."""
+    """Return an in-memory connection whose date and time functions are not replaced. The replacements use it to compute
+    their results."""
     connection: sqlite3.Connection = _real_connect(":memory:", check_same_thread=False)
     return connection
 

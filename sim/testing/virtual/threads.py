@@ -18,12 +18,13 @@ from odradek.sim.world import World
 
 SECOND: Final = 1_000_000_000
 TURN_NS: Final = 20_000
-"""The time from the cause of a wake-up to the thread's turn."""
+"""The simulated time between the cause of a thread's wake-up and the moment at which it runs."""
 FOREVER_S: Final = 1e6
 WATCH_S: Final = 0.25
-"""The real time between two looks at a thread that keeps the baton."""
+"""The real seconds between two inspections of an application thread that keeps running without blocking."""
 POLLS_PER_TURN: Final = 200
-"""A thread that polls this often without waiting gives up the baton, so that time passes."""
+"""After this many polls that do not wait, a thread is suspended, so that simulated time passes and other threads can
+run."""
 SHORT_WAIT_S: Final = 0.0001
 """A wait that is shorter than this counts as a poll."""
 SPIN_POLLS: Final = 2000
@@ -35,14 +36,16 @@ GLANCES_PER_TURN_MAX: Final = 100_000
 """A thread that reads a clock or takes a lock this often in one turn is taken to wait for something in a loop."""
 BUSY_WAIT_GLANCES: Final = 100
 BUSY_WAIT_S: Final = 0.01
-"""The time that passes for each further `BUSY_WAIT_GLANCES` of such a thread."""
+"""The simulated time for which a thread in a busy loop (see `GLANCES_PER_TURN_MAX`) is suspended after every
+`BUSY_WAIT_GLANCES` further clock reads or lock acquisitions."""
 
 real_lock: Final = _thread.allocate_lock
 start_real_thread: Final = _thread.start_new_thread
 
 
 class Scheduler:
-    """The scheduler passes the baton between the simulated world and the threads of the application."""
+    """The scheduler lets either the simulator or exactly one thread of the application run at a time. The right to run
+    is called the baton."""
 
     active: ClassVar["Scheduler | None"] = None
     """The one scheduler of this process."""
@@ -62,7 +65,8 @@ class Scheduler:
         self._numbers = 0
 
     def end_busy_wait(self) -> None:
-        """Let time pass for a thread beyond `GLANCES_PER_TURN_MAX`, unless it is inside an import or C code."""
+        """Suspend the calling thread for `BUSY_WAIT_S`, because it has read a clock or taken a lock
+        `GLANCES_PER_TURN_MAX` times without blocking. A thread inside an import or C code is not suspended."""
         thread = calling_thread()
         self.glances = 0
         if thread is not None and not thread.trusted and not thread.defers_interrupts:
@@ -83,20 +87,21 @@ def scheduler() -> Scheduler:
 
 
 def current() -> "SimulatedThread":
-    """The thread that holds the baton."""
+    """Return the application thread that is running. Only one runs at a time."""
     thread = scheduler().current
     assert thread is not None, "the world itself never blocks"
     return thread
 
 
 def calling_thread() -> "SimulatedThread | None":
-    """The thread of the application that calls this; None if the caller is the world or the search process."""
+    """Return the application thread that calls this, or None if the caller is the simulator itself or no run has
+    begun."""
     thread = None if Scheduler.active is None else Scheduler.active.current
     return thread if thread is not None and thread.ident == _thread.get_ident() else None
 
 
 class SimulatedProcess:
-    """One life of a service: threads that are paused and killed together."""
+    """A simulated process is one start of a service: a set of threads that are paused and killed together."""
 
     def __init__(self, name: str, machine: str, home: str = "") -> None:
         self.name = name
@@ -138,7 +143,8 @@ class SimulatedProcess:
 
 
 class SimulatedThread:
-    """It begins in its own turn.  `ended` gets the exception that ended it, or None."""
+    """This is a real thread of the application that runs only when the scheduler resumes it, even for its start. The
+    callback `ended` gets the exception that ended the thread, or None."""
 
     def __init__(
         self,
@@ -161,7 +167,8 @@ class SimulatedThread:
         self._ended = ended
         self._scheduler = scheduler()
         self._ticket = 0
-        """The number of its turns so far. A wake-up from before its last turn is void."""
+        """How often the scheduler has resumed this thread. A wake-up that was scheduled under a lower count is
+        ignored."""
         self._polls = 0
         """How often it has polled since its last real wait."""
         self._interrupts: list[Callable[[], object]] = []
@@ -170,7 +177,8 @@ class SimulatedThread:
         self.wake()
 
     def wake(self, after_ns: int = 0) -> None:
-        """Give it a turn, unless it gets one earlier."""
+        """Schedule this thread to be resumed `after_ns` from now. That has no effect if something else resumes it
+        earlier."""
         self._scheduler.world.after(after_ns + TURN_NS, "", partial(self._turn, self._ticket))
 
     def interrupt(self, handler: Callable[[], object]) -> None:
@@ -189,7 +197,8 @@ class SimulatedThread:
             self.block(0)
 
     def block(self, timeout_s: float | None) -> None:
-        """Give up the baton until a wake-up or the time-out.  The caller checks again for what it waits."""
+        """Suspend this thread until it is woken or the timeout passes. The caller must then test its condition
+        again."""
         if timeout_s is None or timeout_s >= SHORT_WAIT_S:
             self._polls = 0
         elif self._polls < SPIN_POLLS:

@@ -11,7 +11,8 @@ from odradek.sim.testing.virtual.sockets import SimulatedSocket
 
 
 def install() -> None:
-    """Replace the two ways in which a context begins a session."""
+    """Replace the methods with which an `ssl.SSLContext` creates an `SSLSocket` or an `SSLObject`, by ones that use no
+    TLS."""
     ssl.SSLContext.wrap_socket = _wrap_socket  # type: ignore[method-assign, assignment]
     ssl.SSLContext.wrap_bio = _wrap_bio  # type: ignore[method-assign, assignment]
 
@@ -24,7 +25,7 @@ class _Session:
     server_hostname: str | None
 
     def do_handshake(self, block: bool = False) -> None:
-        """There is nothing to negotiate."""
+        """Succeed at once: the simulated network carries plain text, so there is nothing to negotiate."""
 
     def getpeercert(self, binary_form: bool = False) -> Any:
         return b"" if binary_form else {"subjectAltName": (("DNS", self.server_hostname),)}
@@ -71,7 +72,7 @@ class _PlainObject(_Session):
         return self._outgoing.write(data)
 
     def unwrap(self) -> None:
-        """The session ends with its connection."""
+        """Do nothing: there is no TLS session to shut down before the connection closes."""
 
 
 def _wrap_socket(

@@ -19,10 +19,12 @@ from odradek.sim.testing.virtual.lives import SCENARIO
 LINE_CHARS_MAX: Final = 300
 OUTPUT_LINES_MAX: Final = 50_000
 DICT_ITEMS_MAX: Final = 200
-"""A dict is compared after each turn, so a larger one is not watched."""
+"""The size limit for a dict that is watched for changes. It is compared with a copy whenever a thread blocks, which
+would be too slow for a larger one."""
 ITEMS_SHOWN: Final = 12
 _open: Final = os.open
-"""A life closes the files that it opens through the replacement of this function."""
+"""The real `os.open`. Files that are opened through its replacement are closed when the running simulated process
+ends."""
 
 
 class FileTail:
@@ -66,7 +68,7 @@ class Watcher:
         self._shrunk: set[int] = set()
         """The lists and sets from which something was removed. Their lengths do not show every addition."""
         self._process = ""
-        """The name of the process that holds the baton; empty while the world does."""
+        """The name of the simulated process that is running; empty while the simulator itself runs."""
         observed.before_event = self._look
 
     def watch(self, values: Iterable[object]) -> None:

@@ -50,7 +50,8 @@ STALE_LOOKUPS_MAX: Final = 30
 
 
 class Conversation:
-    """A conversation follows all connections of one life of a service.  `topics` maps topic ids to names."""
+    """A conversation decodes the Kafka requests and responses on all connections of one service process into events.
+    `topics` maps topic ids to names."""
 
     def __init__(self, life: str, observed: Observed, topics: dict[bytes, str]) -> None:
         self._life = life
@@ -60,7 +61,7 @@ class Conversation:
         self._positions: dict[Partition, int] = {}
         self._in_transaction: dict[Partition, range] = {}
         self._unanswered: dict[Partition, str] = {}
-        """The partitions whose committed offset it asked for in vain, with the error."""
+        """The partitions for which the service's OffsetFetch failed, each with the error."""
         self._stale_lookups = 0
         self._without_commit: set[Partition] = set()
         """The partitions for which OffsetFetch found no offset, and which it has not fetched since."""
@@ -136,21 +137,28 @@ class Conversation:
                     self._add(WRITE_REFUSED, text, batches={partition: sent[partition]})
 
     def _fetch(self, request: Request, response: Any) -> None:
-        asked = {(self._name(t), one.partition): one.fetch_offset for t in request.body.topics for one in t.partitions}
-        self._positions |= asked
-        if guessed := [partition for partition in asked if partition in self._unanswered]:
-            error, at = self._unanswered[guessed[0]], {one: range(asked[one], asked[one]) for one in guessed}
+        requested = {
+            (self._name(t), wanted.partition): wanted.fetch_offset
+            for t in request.body.topics
+            for wanted in t.partitions
+        }
+        self._positions |= requested
+        if guessed := [partition for partition in requested if partition in self._unanswered]:
+            error, at = self._unanswered[guessed[0]], {key: range(requested[key], requested[key]) for key in guessed}
             text = f"took the error {error} of OffsetFetch for 'nothing committed', and began to read {spans(at)}"
             self._add(DEFECT, f"{_library(request)} {text}", at)
             self._unanswered.clear()
         delivered = {}
         batches = {}
         for topic in response.responses:
-            for one in topic.partitions:
-                partition, headers = (self._name(topic), one.partition_index), list(map(parse, batches_in(one.records)))
+            for partition_data in topic.partitions:
+                partition, headers = (
+                    (self._name(topic), partition_data.partition_index),
+                    list(map(parse, batches_in(partition_data.records))),
+                )
                 if any(not header.is_control for header in headers):
                     delivered[partition] = range(self._positions.get(partition, 0), headers[-1].next_offset)
-                    batches[partition] = bytes(one.records)
+                    batches[partition] = bytes(partition_data.records)
         if delivered:
             tag = "" if request.body.isolation_level else READ_UNCOMMITTED
             self._add(DELIVERY, f"received {spans(delivered)}", delivered, tag=tag, batches=batches)
@@ -158,24 +166,24 @@ class Conversation:
     def _list_offsets(self, request: Request, response: Any) -> None:
         timestamps = {(t.name, p.partition_index): p.timestamp for t in request.body.topics for p in t.partitions}
         for topic in response.topics:
-            for one in topic.partitions:
-                if not one.error_code and timestamps.get((topic.name, one.partition_index)) == LATEST:
-                    self._latest[topic.name, one.partition_index] = one.offset
-                self._stale_lookups += one.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
-                if self._stale_lookups == STALE_LOOKUPS_MAX and one.error_code:
-                    partition = (topic.name, one.partition_index)
+            for result in topic.partitions:
+                if not result.error_code and timestamps.get((topic.name, result.partition_index)) == LATEST:
+                    self._latest[topic.name, result.partition_index] = result.offset
+                self._stale_lookups += result.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+                if self._stale_lookups == STALE_LOOKUPS_MAX and result.error_code:
+                    partition = (topic.name, result.partition_index)
                     text = f"keeps asking the old leader of {named(partition)} for an offset, and not for new metadata"
                     self._add(DEFECT, f"{_library(request)} {text}", {partition: range(0)})
 
     def _offset_fetch(self, request: Request, response: Any) -> None:
-        body, answer = (request.body.groups or [request.body])[0], (response.groups or [response])[0]
+        body, group_response = (request.body.groups or [request.body])[0], (response.groups or [response])[0]
         self._group = body.group_id
         for topic in body.topics or ():
             for index in topic.partition_indexes:
                 self._unanswered.pop((self._name(topic), index), None)
-                if answer.error_code:
-                    self._unanswered[self._name(topic), index] = _error(answer.error_code)
-        for topic in answer.topics:
+                if group_response.error_code:
+                    self._unanswered[self._name(topic), index] = _error(group_response.error_code)
+        for topic in group_response.topics:
             for fetched in topic.partitions:
                 if fetched.committed_offset < 0 and not fetched.error_code:
                     self._without_commit.add((self._name(topic), fetched.partition_index))

@@ -71,14 +71,16 @@ class Group:
         self.joining = 0
         """The number of members that have a parked JoinGroup."""
         self.arrived = False
-        """Whether a new member has joined during the current period of the initial delay."""
+        """Whether a new member has joined during the current period of `group.initial.rebalance.delay.ms`, so that the
+        delay is extended."""
         self.delay_left: Instant | None = None
         """By how many nanoseconds the first rebalance may still be delayed; None outside such a delay (KIP-134)."""
         self.history = GroupHistory(history)
         self.memory_budget = memory_budget
         """The node's memory budget for groups, to which `weight` is charged."""
         self.weight = 0
-        """The bytes of all members and pending member ids, and of the group itself once it is in a table."""
+        """The estimated memory, in bytes, of all members and pending member ids. It includes the group's own memory
+        once the group is in its shard's table of groups."""
 
     def restore(self, value: GroupMetadataValue, now: WallMs) -> None:
         """Restore the last stored generation into a group that was just created."""
@@ -266,9 +268,10 @@ class Group:
         return self.topics() if self.state is GroupState.STABLE else None
 
     def age_from(self, committed: WallMs) -> WallMs:
-        """Return when the retention of an offset begins: at its commit, and not before the group became empty.
+        """Return the time from which the retention of an offset counts: its commit time `committed`, or the time at
+        which the group became empty if that is later.
 
-        Kafka ignores the time of the commit in an empty group, so there an offset that an operator has just reset can
+        Kafka counts only from when the group became empty, so in Kafka an offset that an operator has just reset can
         expire at once.
         """
         was_abandoned = self.protocol_type is not None and self.state is GroupState.EMPTY

@@ -108,9 +108,12 @@ def join(ctx: ShardContext, group: Group, attempt: Join) -> None:
 
 
 def _size_allows(ctx: ShardContext, group: Group, member_id: str) -> bool:
-    """Whether the group's maximum size allows this member (KIP-389).  During a rebalance, members are accepted in the
-    order in which they join.  Members that have not joined again still count towards `group_members_max`, because
-    static members stay; otherwise their number could grow with each rebalance."""
+    """Return whether the group's maximum size allows this member to join (KIP-389).
+
+    During a rebalance, the maximum counts only the members that have joined again, first come, first served. The hard
+    limit `group_members_max` counts all members, because static members stay without joining again, and their number
+    could otherwise grow with each rebalance.
+    """
     size_max = min(ctx.config.group_max_size, ctx.limits.group_members_max)
     member = group.members.get(member_id)
     if member is None and len(group.members) >= ctx.limits.group_members_max:
@@ -247,10 +250,11 @@ def _replace(ctx: ShardContext, group: Group, attempt: Join, member: GroupMember
 
 
 def _same_topics(group: Group, member: GroupMember, protocols: Protocols) -> bool:
-    """Whether a consumer still subscribes to the topics that its assignment was made for.
+    """Return whether a restarted static consumer subscribes to the same topics as before, so that it can keep its
+    assignment.
 
-    Kafka compares only the name of the protocol: a static consumer that restarts with other topics is not assigned
-    them.
+    Kafka compares only the name of the protocol, so in Kafka a static consumer that restarts with other topics does not
+    get their partitions.
     """
     if group.protocol_type != CONSUMER or group.protocol is None:
         return True

@@ -93,8 +93,8 @@ def fail_join(ctx: ShardContext, group: Group, member: GroupMember, code: ErrorC
 
 
 def try_complete(ctx: ShardContext, group: Group) -> None:
-    """Complete the rebalance if every member has joined.  The initial delay of an empty group always runs to its
-    end."""
+    """Complete the rebalance if every member has joined. A group that was empty still waits for the whole of
+    `group.initial.rebalance.delay.ms`."""
     if group.state is GroupState.PREPARING and group.delay_left is None and group.all_joined:
         complete(ctx, group)
 
@@ -143,7 +143,8 @@ def forget(ctx: ShardContext, group: Group, member: GroupMember) -> None:
 
 
 def report_moves(ctx: ShardContext, group: Group, member_id: str, old: bytes, new: bytes) -> None:
-    """Report how the assignment of a consumer has changed."""
+    """Record in the group's history which partitions a consumer loses and gains. `old` and `new` are its encoded
+    assignments."""
     if old == new or group.protocol_type != CONSUMER or len(old) + len(new) > MOVES_BYTES_MAX:
         return
     before, after = assigned_partitions(old), assigned_partitions(new)
@@ -153,7 +154,8 @@ def report_moves(ctx: ShardContext, group: Group, member_id: str, old: bytes, ne
 
 
 def report_revoking(ctx: ShardContext, group: Group, member: GroupMember) -> None:
-    """Report the partitions that a consumer no longer reads, now that it has joined again."""
+    """Record in the group's history the partitions that a consumer has given up: those that it was assigned, and that
+    its new JoinGroup does not list as owned."""
     if not member.assignment or group.protocol_type != CONSUMER:
         return
     metadata = member.metadata(group.protocol)

@@ -73,13 +73,14 @@ class ClassicRules(GroupRules[Group]):
             rebalance.sync_ended(ctx, group)
 
     def refused(self, ctx: ShardContext, group: Group, undo: Undo) -> None:
-        """The log rejected a batch: if the batch held the generation of a stable group, begin a rebalance."""
+        """Handle a batch that the log rejected. If it contained this group's generation and the group is already
+        stable, begin a rebalance, because that generation is not stored."""
         if group.state is GroupState.STABLE and any(name == GroupKey(group.id) for name, _ in undo):
             rebalance.prepare(ctx, group, "generation could not be stored")
 
     def retire(self, ctx: ShardContext, group: Group, resigning: bool) -> None:
-        """Fail the parked requests of a group that leaves the table.  Their clients retry: at another coordinator if
-        this one is `resigning`, otherwise in the group that replaces this one."""
+        """Fail the waiting JoinGroup and SyncGroup requests of a group that this shard drops from memory. Their clients
+        retry: at another coordinator if this one is `resigning`, otherwise in the group that replaces this one."""
         code = ErrorCode.NOT_COORDINATOR if resigning else ErrorCode.REBALANCE_IN_PROGRESS
         for member in group.members.values():
             if member.join is not None or member.sync is not None:

@@ -20,8 +20,8 @@ from odradek.core.types import TopicPartition, made
 
 PASSES_MAX: Final = 16
 BALANCING_WORK_MAX: Final = 200_000
-"""The bound on the work of balancing: another pass over the pools begins only while the earlier passes have examined at
-most this many subscribers."""
+"""The limit on the balancing work of the `uniform` assignor. It passes repeatedly over the sets of topics that have the
+same subscribers, and begins another pass only while it has examined at most this many subscribers in all."""
 
 
 class Subscriber(NamedTuple):
@@ -142,7 +142,8 @@ def _pools(members: Sequence[Subscriber], topics: Mapping[str, TopicShape]) -> l
 
 
 def _counted(owners: Sequence[int | None], loads: list[int]) -> dict[int, int]:
-    """Return how many units each member owns, and add these numbers to `loads`."""
+    """Return how many units (partitions, or sets of co-partitioned partitions) each member owns, and add these numbers
+    to `loads`. `owners` has the index of each unit's owner, or None."""
     counts: dict[int, int] = {}
     for owner in owners:
         if owner is not None:
@@ -152,8 +153,12 @@ def _counted(owners: Sequence[int | None], loads: list[int]) -> dict[int, int]:
 
 
 def _balance_quotas(subscribers: list[int], units: int, quotas: dict[int, int], loads: list[int]) -> bool:
-    """Give the free units of a pool to the subscribers with the least load, then move units from those with the most.
-    Returns whether anything changed."""
+    """Adjust `quotas`, the number of units that each subscriber gets from one set of topics. A unit is a partition, or
+    a set of co-partitioned partitions. Returns whether anything changed.
+
+    Units that no quota covers go to the subscribers with the lowest total in `loads`. Then units move from the
+    subscribers with the highest total to those with the lowest.
+    """
     free = units - sum(quotas.values())
     load_of = loads.__getitem__
     if not free and max(map(load_of, quotas), default=0) - min(map(load_of, subscribers)) < 2:
@@ -182,7 +187,8 @@ def _balance_quotas(subscribers: list[int], units: int, quotas: dict[int, int], 
 
 
 class PoolAssignment:
-    """The units of one pool while they are being assigned to members."""
+    """This is the assignment in progress for one pool, a set of topics with the same subscribers. It hands out units:
+    single partitions, or sets of co-partitioned partitions."""
 
     __slots__ = ("owners", "quota_left")
 
@@ -193,13 +199,15 @@ class PoolAssignment:
         """The index of the member that owns each unit; -1 while it has none."""
 
     def keep(self, unit: int, owner: int | None) -> None:
-        """Leave a unit with its previous owner, unless it is assigned already or that member's quota is used up."""
+        """Leave a unit (a partition, or a set of co-partitioned partitions) with its previous owner, unless the unit is
+        assigned already or that member has its full share."""
         if owner is not None and self.owners[unit] < 0 and self.quota_left.get(owner):
             self.owners[unit] = owner
             self.quota_left[owner] -= 1
 
     def give(self, unit: int, takers: deque[int]) -> None:
-        """Assign a unit to the first of `takers`, the members whose quotas are not used up."""
+        """Assign a unit (a partition, or a set of co-partitioned partitions) to the first member in `takers`. That
+        queue holds the members that still lack their full share, and the member leaves it once it has its share."""
         self.keep(unit, takers[0])
         if not self.quota_left[takers[0]]:
             takers.popleft()
@@ -212,7 +220,8 @@ class PoolAssignment:
 def _assign_units(
     members: Sequence[Subscriber], quotas: dict[int, int], previous: list[int | None], racks: list[Racks]
 ) -> list[int]:
-    """Return the owner of each unit of a pool. `previous` has the previous owners."""
+    """Return the index of the new owner of each unit (a partition, or a set of co-partitioned partitions) of topics
+    with the same subscribers. `quotas` says how many units each member gets, and `previous` has the previous owners."""
     assignment = PoolAssignment(quotas, len(previous))
     if racks and any(members[index].rack for index in quotas):
         _assign_in_racks(assignment, members, previous, racks)
@@ -227,7 +236,7 @@ def _assign_units(
 def _assign_in_racks(
     assignment: PoolAssignment, members: Sequence[Subscriber], previous: list[int | None], racks: list[Racks]
 ) -> None:
-    """Assign units to members in a rack that has one of their replicas, as far as the quotas allow."""
+    """Assign partitions to members whose rack has one of their replicas, as far as each member's share allows."""
     previous_counts = _counted(previous, [0] * len(members))
     gaining = frozenset(
         [
@@ -242,11 +251,11 @@ def _assign_in_racks(
             assignment.keep(unit, owner)
     takers: dict[str | None, deque[int]] = {}
     rack_quotas: dict[str | None, int] = {}
-    for index, room in assignment.quota_left.items():
-        if room:
+    for index, remaining_quota in assignment.quota_left.items():
+        if remaining_quota:
             rack = members[index].rack
             takers.setdefault(rack, deque()).append(index)
-            rack_quotas[rack] = rack_quotas.get(rack, 0) + room
+            rack_quotas[rack] = rack_quotas.get(rack, 0) + remaining_quota
     for unit in sorted(assignment.free(), key=lambda unit: sum(map(takers.__contains__, racks[unit]))):
         rack = max(racks[unit], key=lambda rack: rack_quotas.get(rack, 0), default=None)
         if rack is not None and rack_quotas.get(rack):

@@ -35,7 +35,8 @@ from odradek.core.wire.primitives import WireError
 
 
 def join(ctx: ShardContext, group: ConsumerGroup, joining: Join) -> None:
-    """Handle a JoinGroup: add a member, or let it take its next step. Raises `Refused`."""
+    """Handle a JoinGroup for a KIP-848 consumer group: add the classic member, or move it one step towards its target
+    assignment. Raises `Refused`."""
     request, instance_id = joining.request, joining.request.group_instance_id
     epochs.check_size(ctx, group, request.member_id, instance_id)
     if not _may_join(ctx, group, joining):

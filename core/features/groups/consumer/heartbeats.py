@@ -172,7 +172,8 @@ def _advance(
 
 
 def _respond(draft: Draft, group: ConsumerGroup, incoming: ConsumerHeartbeat, member: ConsumerMember) -> None:
-    """Bring the epoch and the target up to date, let the member take its next step, and write the draft."""
+    """Finish a heartbeat: update the group epoch and the target assignment, move the member one step towards its
+    target, and write the records collected in `draft` together with the response."""
     ctx = draft.ctx
     member.viewer = incoming.viewer
     if incoming.request.member_epoch == 0 and targets.hidden_topics(ctx.cluster, member):

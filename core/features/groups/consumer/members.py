@@ -91,7 +91,8 @@ class ConsumerMembership(ExclusiveMembership[ConsumerGroup, ConsumerMember, Cons
         return metadata.instance_id
 
     def _inheritance(self, predecessor: ConsumerMember, metadata: ConsumerGroupMemberMetadataValue) -> Inheritance:
-        """The successor gets the target and the partitions."""
+        """Return what a restarted static member inherits from its previous instance: the target assignment and the
+        assigned partitions."""
         assignment = schema.current_value(0, 0, schema.STABLE, dict.fromkeys(predecessor.assigned, 0), {})
         return Inheritance(schema.target_value(predecessor.target), assignment, keeps_assignment=True)
 
@@ -105,9 +106,10 @@ MEMBERSHIP: Final = ConsumerMembership()
 def _changes_topics(
     group: ConsumerGroup, old_metadata: ConsumerGroupMemberMetadataValue, metadata: ConsumerGroupMemberMetadataValue
 ) -> bool:
-    """Return whether a change of subscription begins an epoch now.
+    """Return whether a member's change of subscription must raise the group epoch now.
 
-    A new regular expression begins one only when it is resolved. Removing an expression does so at once (KAFKA-19891).
+    A change of the topic names does, and so does removing a regular expression (KAFKA-19891). A new expression does so
+    only once it has been matched against the topics.
     """
     old, new = old_metadata.subscribed_topic_regex or "", metadata.subscribed_topic_regex or ""
     return old_metadata.subscribed_topic_names != metadata.subscribed_topic_names or (
@@ -116,7 +118,8 @@ def _changes_topics(
 
 
 def _new_assignor(cluster: ClusterView, group: ConsumerGroup, old_vote: str | None, vote: str | None) -> str | None:
-    """The group's assignor, if it is another one now that a member requests `vote` in place of `old_vote`."""
+    """Return the group's new assignor if a member's change of its requested assignor, from `old_vote` to `vote`,
+    changes which one the group uses; otherwise None."""
     if vote == old_vote:
         return None
     old_votes = group.votes.copy()

@@ -95,10 +95,11 @@ def assignment_bytes(ctx: ShardContext, partitions: Iterable[TopicPartition], su
 
 
 def upgraded(ctx: ShardContext, group_id: str, old: AnyGroup | None) -> tuple[Draft, ConsumerGroup]:
-    """Return the draft of the records of a consumer group that replaces `old`, and that group. Raises `Refused`.
+    """Build the consumer group that replaces `old`, which is a classic group, an empty group or None. Returns its
+    unwritten records and the group. Raises `Refused`.
 
-    Nothing changes before `write`. The group has no hash of its topics, so `Membership.refresh` begins an epoch unless
-    the new member does.
+    Nothing changes until the caller passes both to `write`. The new group has no hash of its topics yet, so
+    `Membership.refresh` raises the group epoch, unless the joining member has already raised it.
     """
     if old is None:
         ctx.table.check_capacity(group_id)
@@ -187,7 +188,8 @@ def _read(
 
 
 def write(draft: Draft, group: ConsumerGroup, replies: list[tuple[Ticket, Any]]) -> None:
-    """Write a draft, and add its group to the table if the group is a new one from `upgraded`. Raises `Refused`."""
+    """Write the records in `draft`. If `group` was newly built by `upgraded`, also add it to the shard's groups and
+    start its members' timers. Raises `Refused`."""
     ctx = draft.ctx
     old = ctx.table.groups.get(group.id)
     if old is not None and old is not group and not draft.is_one_batch:
@@ -203,9 +205,10 @@ def write(draft: Draft, group: ConsumerGroup, replies: list[tuple[Ticket, Any]])
 
 
 def downgrade_if_due(ctx: ShardContext, group: ConsumerGroup) -> None:
-    """Convert a group that has only classic members left to a classic group, and begin a rebalance.
+    """Convert a consumer group that has only classic members left to a classic group, and begin a rebalance.
 
-    Its record names no leader, so that it also rebalances after a fail-over.
+    The stored record of the classic group names no leader. A coordinator that loads such a record after a fail-over
+    begins the rebalance again.
     """
     if not 0 < len(group.members) == group.classic_members or not allows(ctx, "downgrade"):
         return

@@ -21,7 +21,9 @@ from odradek.core.types import TopicPartition
 def reconcile(
     draft: Draft, group: ConsumerGroup, member: ConsumerMember, owned: Collection[TopicPartition] | None
 ) -> None:
-    """Take the member's next step. `owned` are the partitions that its request reports; None if it has no such list."""
+    """Move the member one step towards its target assignment: make it revoke partitions, or give it the target epoch
+    and the partitions that are free. `owned` are the partitions that its request reports; None if it has no such
+    list."""
     if _still_owns(owned, member.revoking):
         return
     wanted = wanted_by(draft.ctx, group, member)

@@ -108,8 +108,11 @@ class ConsumerGroupCurrentMemberAssignmentValue:
 
 @record(**_RECORD_FORMAT)
 class ConsumerGroupRegularExpressionValue:
-    """The topics that a regular expression matched. `version` is always 0, because every coordinator resolves the
-    expression again."""
+    """This record value lists the topics that a subscription's regular expression matched.
+
+    Kafka's field `version` is always written as 0. It is not needed here, because a coordinator that loads the group
+    matches the expression again.
+    """
 
     topics: tuple[str, ...] = array(string)
     version: int = int64()

@@ -35,7 +35,8 @@ def assign_if_due(draft: Draft, group: ConsumerGroup) -> None:
 
 
 def _fits_budget(draft: Draft, group: ConsumerGroup) -> bool:
-    """Return whether the memory budget allows the group's new partitions. Until it does, members keep theirs."""
+    """Return whether the node's memory budget for groups allows the partitions that a new target assignment would add.
+    While it does not, no new target is computed, and members keep their partitions."""
     ctx = draft.ctx
     budget = ctx.ledger.memory_budget
     if budget.has(PARTITION_BYTES * ctx.cluster.image.partition_count):
@@ -53,8 +54,8 @@ def assignor_of(cluster: ClusterView, votes: Counter[str]) -> str:
 def matched(cluster: ClusterView, group: ConsumerGroup, member: ConsumerMember) -> tuple[str, ...]:
     """Return the topics that a member subscribes to by its regular expression.
 
-    Until the expression is resolved with the member's permissions, these are the topics of its target that it may
-    describe. So the member neither loses partitions nor gets new topics meanwhile.
+    Until the expression has been matched with the member's ACLs, return instead the topics of the member's target
+    assignment that it may describe. So the member neither loses partitions nor gets new topics meanwhile.
     """
     if not member.regex:
         return ()

@@ -62,8 +62,9 @@ class ShareGroup(EpochGroup[ShareMember]):
         self.topic_names: dict[TopicId, str] = {}
         """The names of the topics in `initializing` and `initialized`, also of those that were deleted since."""
         self.read_from_start: dict[str, None] = {}
-        """The names of the topics whose next partitions begin at offset 0, whatever `share.auto.offset.reset` says:
-        the group was there before these partitions were."""
+        """The names of the topics whose partitions, when they next get share state, begin at offset 0 whatever
+        `share.auto.offset.reset` says. The group is older than these partitions, so it must skip none of their
+        records."""
         self.working = False
         """Whether a change at the share coordinators is in progress (see `provision.py`). It is not stored."""
         self.needs_state_check = False
@@ -113,7 +114,8 @@ class ShareGroup(EpochGroup[ShareMember]):
 
     @property
     def is_empty(self) -> bool:
-        """Whether nothing is left of the group but its id. State never expires, and is deleted before its group."""
+        """Whether the group has no members, and no partition with state at the share coordinators. That state never
+        expires, so it must be deleted before the group can be."""
         return not (self.members or self.initialized or self.initializing or self.deleting)
 
     def topics(self) -> tuple[str, ...]:

@@ -36,7 +36,9 @@ class ShareMembership(Membership[ShareGroup, ShareMember, schema.ShareGroupMembe
         return schema.ShareGroupMetadataValue(epoch=epoch, metadata_hash=t.cluster.digest(group.names))
 
     def _outside_change(self, draft: Draft, group: ShareGroup) -> str | None:
-        """Also list the subscribed partitions that need state."""
+        """Return "topics changed" if the subscribed topics have changed so that the group needs a new epoch; otherwise
+        None. After a change of the cluster metadata, also mark the subscribed partitions without share state as
+        initializing."""
         cluster = draft.ctx.cluster
         if group.checked == cluster.version:
             return None

@@ -36,7 +36,8 @@ if TYPE_CHECKING:
     from odradek.core.features.groups.ports import GroupServices
 
 _COMMITTED: Final = HeartbeatResponse()
-"""The response that a change gets from the shard when its records are committed. A failure has an error code."""
+"""The placeholder response with which the group's shard tells a `Provision` that its records are committed. If they
+fail, the shard sends a response with an error code instead."""
 
 NOT_DONE: Final = "the state of a share group was not changed"
 
@@ -177,7 +178,11 @@ class Provision:
         self.broker.hand_back(self, body, out)
 
     def on_response(self, body: HeartbeatResponse, now: Now, out: Out) -> None:
-        """Continue after the shard's response: send the requests after the first commit, and end after the second."""
+        """Continue the change after the group's shard has committed one of its two records, or end it if that failed.
+
+        After the record of the intent, send the requests to the share coordinators. After the record of their results,
+        end the change.
+        """
         if body.error_code or self.requests_sent:
             self._end(Refused(ErrorCode(body.error_code)) if body.error_code else None, now, out)
             return

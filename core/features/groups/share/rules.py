@@ -28,8 +28,9 @@ class ShareRules(EpochRules[ShareGroup]):
         return ShareGroup(group_id, ctx.limits.group_history)
 
     def loaded(self, ctx: ShardContext, group: ShareGroup) -> None:
-        """The previous coordinator may still have requests in flight to share coordinators, so the epoch counts as
-        used."""
+        """Start the members' sessions of a loaded share group, and mark its group epoch as already used for a state
+        epoch. The previous coordinator may have sent that epoch to share coordinators, in requests that are still in
+        flight."""
         group.used_state_epoch = group.epoch
         super().loaded(ctx, group)
 
@@ -41,7 +42,8 @@ class ShareRules(EpochRules[ShareGroup]):
     def check_commit(
         self, ctx: ShardContext, group: ShareGroup, request: OffsetCommitRequest, version: int, transactional: bool
     ) -> None:
-        """Reject an offset commit. As in Kafka, a share group does not exist for a consumer."""
+        """Reject every offset commit with GROUP_ID_NOT_FOUND, as Kafka does, because a share group has no committed
+        offsets."""
         raise Refused(ErrorCode.GROUP_ID_NOT_FOUND)
 
     def check_fetch(self, group: ShareGroup, request: OffsetFetchRequestGroup) -> None:

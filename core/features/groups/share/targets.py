@@ -21,10 +21,8 @@ PARTITION_BYTES: Final = 400
 """The estimated memory, in bytes, of one partition in the target assignment and in a member's current assignment."""
 
 AWAITED_TOPICS_MAX: Final = 256
-"""The most missing topics that a group remembers, to read them from their start when they are created.
-
-Those that its members subscribe to now are forgotten last.
-"""
+"""The maximum number of topics that do not exist and that a share group remembers, in order to read them from offset 0
+when they are created. Over the limit, the group first forgets topics that no member subscribes to now."""
 
 
 def put_states(
@@ -72,11 +70,11 @@ def put_states(
 
 
 def add_new_partitions(draft: Draft, group: ShareGroup) -> None:
-    """List the subscribed partitions that have no state as initializing.
+    """Mark the subscribed partitions that have no share state as initializing, in the group's record.
 
-    `share.auto.offset.reset` decides only about a topic that is older than the group's interest in it.  A partition
-    that is added to a topic of the group begins at offset 0 (KAFKA-20742), and so does a topic that is created while
-    the group subscribes to it.  Otherwise `latest` would skip all that is written there before the first fetch.
+    `share.auto.offset.reset` applies only to a topic that existed before the group subscribed to it. A partition that
+    is added to a topic of the group begins at offset 0 (KAFKA-20742), and so does a topic that is created while the
+    group subscribes to it. Otherwise `latest` would skip all that is written there before the first fetch.
     """
     initializing = dict(group.initializing)
     read_from_start = dict(group.read_from_start)

@@ -141,7 +141,8 @@ class TaskPlacement:
             yield len(chunk)
 
     def keep_standbys(self, tasks: Sequence[Task], copies: int) -> Sliced[None]:
-        """Assign standbys to members that have the task's state, unless they have their share of all tasks."""
+        """Assign standby tasks to members that already have the task's state, unless such a member already has its even
+        share of all tasks."""
         role_tasks, ordered = self.assignments, _by_partition(tasks)
         share = -(-(self.placed + copies * len(tasks)) // len(role_tasks))
         yield len(ordered)

@@ -37,7 +37,8 @@ class TopicCreation:
         """Whether it was logged, since the last success, that a member lacks the permission or the quota."""
 
     def begin(self, layout: TopicLayout, max_topics: int, now: Now) -> tuple[CreatableTopic, ...]:
-        """Return up to `max_topics` topics to create now. If there are any, a response or `failed` must follow."""
+        """Return up to `max_topics` missing internal topics to create now. If there are any, the caller must send the
+        request and report its result to this object, or call `failed`."""
         if not layout.missing or now.mono < self.not_before:
             return ()
         self.not_before = now.mono + CREATE_TIMEOUT_MS * MS
@@ -65,7 +66,8 @@ class TopicCreation:
         self.obstacle_logged = False
 
     def not_attempted(self, why: str, out: Out) -> None:
-        """Log that a member lacks the permission or the quota. That does not delay the attempt of another member."""
+        """Log that a member could not create the group's internal topics, because it lacks the permission or the quota.
+        Unlike a failed attempt this begins no pause, so another member may try at once."""
         if not self.obstacle_logged:
             out.note(NOT_CREATED, level="warning", group=self.group_id, why=why[:FAILURE_CHARS_MAX])
         self.obstacle_logged = True

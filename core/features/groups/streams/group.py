@@ -167,9 +167,9 @@ class StreamsGroup(EpochGroup[StreamsMember]):
                 holders[task].pop(member.id, None)
                 if not holders[task]:
                     del holders[task]
-        for duty in held:
-            role, task = duty
-            if duty not in held_before:
+        for held_task in held:
+            role, task = held_task
+            if held_task not in held_before:
                 holders.setdefault(task, {})[member.id] = None
             if role == ACTIVE:
                 owners[task] = member.id

@@ -145,10 +145,11 @@ def _join(ctx: ShardContext, incoming: StreamsHeartbeat) -> StreamsGroup:
 
 
 def _take_topology(draft: Draft, group: StreamsGroup, request: StreamsGroupHeartbeatRequest) -> None:
-    """Store the topology of the first member, and reject a different one unless its epoch is older.
+    """Store the topology of a joining member if the group has none yet, or has no members. Otherwise raise `Refused` if
+    it differs from the group's, unless its topology epoch is older.
 
-    Kafka 4.4 keeps the topology even in an empty group, so that an application can change there only by deleting its
-    group, and its offsets with it.
+    Kafka 4.4 keeps the topology even in an empty group, so in Kafka an application can change its topology only by
+    deleting its group, and its offsets with it.
     """
     assert request.topology is not None
     parts = tuple(sorted(request.topology.subtopologies, key=attrgetter("subtopology_id")))
@@ -182,7 +183,8 @@ def _advance(
 def _respond(
     draft: Draft, group: StreamsGroup, owned: RoleTasks | None, incoming: StreamsHeartbeat, member: StreamsMember
 ) -> None:
-    """Bring the epoch and the target up to date, let the member take its next step, and write the draft."""
+    """Finish a heartbeat: update the group epoch and the target assignment, move the member one step towards its
+    target, and write the records collected in `draft` together with the response."""
     ctx = draft.ctx
     request = incoming.request
     if request.task_offsets is not None or request.task_end_offsets is not None:

@@ -33,7 +33,9 @@ class StreamsMembership(ExclusiveMembership[StreamsGroup, StreamsMember, Streams
         member: StreamsMember,
         old_metadata: StreamsGroupMemberMetadataValue | None,
     ) -> None:
-        """As in Kafka, only a static member can change its address or its timeout without a new epoch."""
+        """Raise the group epoch because a member has joined or changed its metadata. As in Kafka, there is one
+        exception: a static member that changes only fields which do not affect the assignment, such as its address or
+        its timeout."""
         if old_metadata is None:
             self.begin_epoch(draft, group, "member joined", member=member.id)
         elif member.instance_id is None or _placement(old_metadata) != _placement(member.metadata):
@@ -62,7 +64,8 @@ class StreamsMembership(ExclusiveMembership[StreamsGroup, StreamsMember, Streams
         return metadata.instance_id
 
     def _inheritance(self, predecessor: StreamsMember, metadata: StreamsGroupMemberMetadataValue) -> Inheritance:
-        """The successor gets the target.  If both are in the same process, it also gets the tasks."""
+        """Return what a restarted static member takes over from its previous instance: the target assignment and, if
+        both have the same process id, also the assigned tasks."""
         same_process = predecessor.metadata.process_id == metadata.process_id
         assigned = dict.fromkeys(predecessor.assigned if same_process else (), 0)
         assignment = schema.current_value(0, 0, schema.STABLE, assigned, {})
@@ -80,7 +83,8 @@ def _placement(metadata: StreamsGroupMemberMetadataValue) -> tuple[Any, ...]:
 
 
 def settle_shutdown(group: StreamsGroup) -> None:
-    """Clear the request to shut down once no member runs, so static members can restart within their sessions."""
+    """Clear a member's request to shut down the whole application, once only static members that have left temporarily
+    remain. Otherwise those would be told to shut down again if they restarted before their sessions expire."""
     if group.shutdown_by is not None and all(member.epoch == epochs.PAUSED for member in group.members.values()):
         group.shutdown_by = None
 

@@ -26,10 +26,12 @@ from odradek.core.features.groups.streams.schema import (
 
 
 def reconcile(draft: Draft, group: StreamsGroup, member: StreamsMember, owned: Collection[RoleTask] | None) -> None:
-    """Take the member's next step. `owned` are the tasks that its heartbeat reports; None if it has no such lists.
+    """Move the member one step towards its target assignment. `owned` are the tasks that its heartbeat reports; None if
+    it has no such lists.
 
-    A task changes its role on a member without a pause, so its state stays open: a standby remains until the active
-    task is free, and an active task that is revoked is a standby at once.
+    A task changes its role on a member without a pause, so that its state stores stay open. A standby that is to become
+    active remains a standby until the active task is free. An active task that is to become a standby is one as soon as
+    its revocation begins.
     """
     if _still_owns(owned, member.revoking):
         return
@@ -46,11 +48,11 @@ def reconcile(draft: Draft, group: StreamsGroup, member: StreamsMember, owned: C
         kept |= {(STANDBY, task): 0 for _, task in revoking if (STANDBY, task) in target}
         set_assignment(draft, group, member, member.epoch, UNREVOKED, kept, revoking)
         return
-    for duty in [role_task for role_task in target if role_task not in kept]:
-        role, task = duty
-        if task not in group.holders or _is_free(group, member, duty):
+    for target_task in [role_task for role_task in target if role_task not in kept]:
+        role, task = target_task
+        if task not in group.holders or _is_free(group, member, target_task):
             kept.pop((STANDBY, task), None)
-            kept[duty] = group.target_epoch if role == ACTIVE else 0
+            kept[target_task] = group.target_epoch if role == ACTIVE else 0
     set_assignment(
         draft, group, member, group.target_epoch, STABLE if kept.keys() == target.keys() else UNRELEASED, kept, {}
     )
@@ -59,7 +61,11 @@ def reconcile(draft: Draft, group: StreamsGroup, member: StreamsMember, owned: C
 def _label(
     ctx: ShardContext, group: StreamsGroup, member: StreamsMember, owned: Collection[RoleTask], revoking: RoleTasks
 ) -> None:
-    """Trace the step for the specification, which has only active tasks, with the delays that other tasks cause."""
+    """Report this reconciliation step to the checker that compares the code with the TLA+ specification.
+
+    The specification models only active tasks. So the report also says whether the member still has to revoke a task
+    that is not active, and which of its target tasks another thread of its process holds.
+    """
     wanted = schema.active(member.target)
     waits = any(role_task[0] != ACTIVE and role_task in owned for role_task in revoking)
     locked = [task for task in wanted if _is_locked(group, member, task)]

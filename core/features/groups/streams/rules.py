@@ -35,8 +35,11 @@ class StreamsRules(EpochRules[StreamsGroup]):
         return StreamsGroup(group_id, ctx.limits.group_history)
 
     def loaded(self, ctx: ShardContext, group: StreamsGroup) -> None:
-        """The epoch of the endpoints is not stored.  It begins at a random value that no member is likely to have, so
-        that each gets the endpoints again."""
+        """Start the members' sessions of a loaded streams group, and choose a random `endpoints_epoch`, the version of
+        the endpoints for interactive queries.
+
+        That version is not stored. No member is likely to have the random value, so each is sent the endpoints again.
+        """
         group.endpoints_epoch = ctx.rng.getrandbits(30)
         super().loaded(ctx, group)
 

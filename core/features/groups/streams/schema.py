@@ -23,7 +23,8 @@ ACTIVE, STANDBY, WARMUP = ROLES = (0, 1, 2)
 
 STANDBYS: Final = "num.standby.replicas"
 TAGS: Final = "rack.aware.assignment.tags"
-"""The keys in `last_assignment_configs`."""
+"""The name of the setting that lists the client tags for rack-aware assignment. It and `STANDBYS` are the keys under
+which the record of a group epoch stores the assignor's settings, in `last_assignment_configs`."""
 
 Task = tuple[str, int]
 """A subtopology id, and the number of a partition of its input topics."""

@@ -27,10 +27,12 @@ TASK_BYTES: Final = 850
 """The estimated memory, in bytes, of one task in the target assignment and in a member's current assignment."""
 
 AT_ONCE_WORK: Final = 5_000
-"""The work that a heartbeat itself spends on computing a target. It is enough for several hundred tasks."""
+"""How much of a target assignment is computed while the heartbeat that needs it is handled, counted in tasks that the
+assignor examines. It is enough for a group of several hundred tasks; a timer computes the rest."""
 
 WORK_PER_RECORD: Final = 3
-"""This many units of the assignor's work cost as much as one unit of a `Budget`."""
+"""The conversion between two measures of work: this many tasks examined by the assignor count as one unit of the
+shard's work `Budget`, which is about the cost of one record."""
 
 ASSIGN: Final = "assign"
 """The kind of the timer that continues an unfinished computation of the target assignment."""
@@ -94,14 +96,17 @@ def keep_computing(ctx: ShardContext, group: StreamsGroup) -> None:
 
 
 def _is_current(group: StreamsGroup, job: TargetJob) -> bool:
-    """Return whether the job's epoch and members are current. A static member is replaced without a new epoch."""
+    """Return whether the unfinished computation `job` is still for the group's current epoch and members. The members
+    are compared too, because a static member is replaced without a new epoch."""
     return job.epoch_record is group.epoch_record and job.members.keys() == group.members.keys()
 
 
 def compute(draft: Draft, group: StreamsGroup, budget: Budget) -> bool:
-    """Continue the group's job, and return whether it has put the target into the draft.
+    """Continue the group's unfinished computation of its target assignment, as far as `budget` allows. Returns whether
+    it has finished and put the result into `draft`.
 
-    A job that is out of date is dropped: the next heartbeat begins another.
+    If the group's epoch or members have changed meanwhile, the computation is dropped, and the next heartbeat begins
+    another.
     """
     job, group.job = group.job, None
     if job is None or not _is_current(group, job):

@@ -36,7 +36,8 @@ class StatusCode(IntEnum):
     SHUTDOWN_APPLICATION = 4
     ASSIGNMENT_DELAYED = 5
     MISSING_CLIENT_TAGS = 6
-    """Clients of version 0 fail at this code (KAFKA-20744)."""
+    """The member lacks client tags that its group expects. Clients that use version 0 of StreamsGroupHeartbeat fail
+    when they get this code (KAFKA-20744)."""
 
 
 class TopicLayout(NamedTuple):
@@ -133,10 +134,10 @@ def _bad_flow(parts: Sequence[Subtopology]) -> str | None:
 
 
 def _propagated(parts: Sequence[Subtopology], sources: dict[str, int]) -> dict[str, int]:
-    """Return the partition counts of the topics that the source topics lead to.
+    """Return the partition counts of the topics downstream of the source topics, whose counts are in `sources`.
 
-    A repartition topic without a count of its own gets the largest one upstream. The largest counts spread first, so
-    each subtopology is visited once, also in a loop.
+    A repartition topic without a count of its own gets the highest count among the topics upstream of it. Higher counts
+    are propagated before lower ones, so each subtopology is visited only once, even if the topology has a cycle.
     """
     fixed = {
         topic.name: topic.partitions for part in parts for topic in part.repartition_source_topics if topic.partitions

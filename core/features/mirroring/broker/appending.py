@@ -30,8 +30,8 @@ if TYPE_CHECKING:
 STEP_WORK: Final = 15
 BATCH_WORK: Final = 8
 SEGMENT_WORK: Final = 200
-"""The units of work for beginning a segment file. They are counted because a client's batch headers alone can make
-every batch begin a file."""
+"""The units of work that an append is charged for each new segment file. Files are counted because a client can choose
+batch headers that make every batch begin a new one."""
 BYTES_PER_WORK: Final = 1000
 
 WITH_POSITION: Final = (ErrorCode.NONE, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.OFFSET_OUT_OF_RANGE)
@@ -57,7 +57,8 @@ class PartitionAppend:
         """The part of the request that concerns this partition."""
         self.result = w.MirrorPosition(partition_index=request.partition_index)
         self.leader: Leader | None = None
-        """The leader at the first step. The append fails if it changes."""
+        """The partition's leader object when this append began. The append takes several steps, and fails if the leader
+        changes between them."""
         assert not isinstance(request.records, tuple), "decoded records are one slice of their frame"
         self.batches = memoryview(request.records or b"")
         self.at = 0
@@ -176,10 +177,11 @@ class PartitionAppend:
         return AppendStep.DONE
 
     def _reaches(self, leader: Leader, offset: Offset, now: Now, out: Out) -> bool:
-        """Return whether this append may continue at `offset`.
+        """Return whether this append may go on with a batch whose base offset is `offset`.
 
-        A segment file holds 2^31 offsets, so one append covers at most that many. A longer gap is filled up to that
-        limit, and the mirror sends its batches again.
+        One append covers at most 2^31 offsets, which is what a segment file holds. If `offset` lies beyond that, this
+        method fills the gap up to the limit with empty batches and returns False. The mirror then sends its batches
+        again.
         """
         last = self.request.expected_end + FILLER_OFFSETS_MAX
         if offset < last:
@@ -189,7 +191,12 @@ class PartitionAppend:
         return False
 
     def _request_checkpoint(self, leader: Leader, header: Header, epoch: int | None, collides: bool, now: Now) -> None:
-        """Request the checkpoint that must be committed before this batch is appended."""
+        """Ask the controller to update the partition's mirror checkpoint, a metadata record, which must be committed
+        before this batch is appended.
+
+        The update records the batch's leader epoch at the source if that differs from `epoch`. With `collides`, it
+        records that this cluster may issue a producer id that was copied.
+        """
         mirrored = MIRRORING.of(self.broker)
         checkpoint, its_epoch = mirrored.checkpoint(leader), max(NO_EPOCH, header.leader_epoch)
         checkpoint.shares_ids |= collides

@@ -23,7 +23,8 @@ from odradek.core.wire.mirrors import OFFSET_MAX
 MAGIC_AT: Final = 16
 
 GAP_MAX: Final = 1 << 40
-"""The largest gap between offsets that is accepted. It takes 512 fillers, each with its own file and append."""
+"""The largest gap between the offsets of two mirrored batches that is accepted. Closing such a gap takes 512 empty
+filler batches, each with its own segment file and append."""
 
 
 def header_at(batches: memoryview, at: int) -> Header | None:
@@ -74,8 +75,9 @@ def _damaged(header: Header, why: str) -> Refused:
 
 
 def stage(leader: Leader, header: Header, batch: memoryview, now: Now, out: Out) -> None:
-    """Stage a validated batch for appending to a steady log, preceded by empty filler batches if it leaves a gap. Call
-    `Log.write_staged` after the last batch."""
+    """Queue a validated batch for appending to the leader's log, preceded by empty filler batches if it leaves a gap in
+    the offsets. No truncation of the log may be in progress (`Log.steady`). Call `Log.write_staged` after the last
+    batch."""
     log = leader.log
     if header.base_offset != log.end:
         if header.base_offset < log.end:
@@ -91,7 +93,8 @@ def stage(leader: Leader, header: Header, batch: memoryview, now: Now, out: Out)
 
 
 def fill(leader: Leader, end: Offset, now: Now, out: Out) -> None:
-    """Stage empty filler batches in a steady log until its log end offset is `end`."""
+    """Queue empty filler batches for appending to the leader's log, until its log end offset is `end`. No truncation of
+    the log may be in progress (`Log.steady`)."""
     log = leader.log
     while log.end < end:
         filler = thin.filler(log.end, min(end, log.end + thin.FILLER_OFFSETS_MAX), leader.epoch, purged=False)

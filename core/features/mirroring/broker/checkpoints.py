@@ -28,7 +28,11 @@ RETRY_MS: Final = 200
 
 
 class MirrorCheckpoints:
-    """The queue of uncommitted checkpoints, at most one for each partition. One request is in flight at a time."""
+    """This queue sends the checkpoints of mirrored partitions to the controller until they are committed. A checkpoint
+    is the state of a partition's mirroring that is stored in the cluster metadata.
+
+    Each partition has at most one checkpoint in the queue, and one request is in flight at a time.
+    """
 
     __slots__ = ("_broker", "_in_flight", "_unsent", "wanted")
 
@@ -64,7 +68,8 @@ class MirrorCheckpoints:
         self._broker.controllers.send_request(request, REQUEST_TIMEOUT_MS, self, now, out)
 
     def on_response(self, body: CheckpointMirrorsResponse, now: Now, out: Out) -> None:
-        """Schedule the next request after the controller's response. Only the metadata shows what was stored."""
+        """Schedule the next request after the controller's response. The response does not say which checkpoints were
+        stored: a checkpoint stays in the queue until the cluster metadata shows it."""
         self._in_flight = False
         self._schedule(now)
 

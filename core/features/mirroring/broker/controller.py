@@ -68,7 +68,8 @@ class MirrorDecision:
         self.generation = self.first_generation = 0 if cluster is None else cluster.generation
 
     def attempt(self, change: w.MirrorChange) -> Refused | None:
-        """Decide one change, unless it creates a topic. Returns the error if the change is rejected."""
+        """Decide one entry of the AlterMirrors request, and return the error if it is rejected. An entry whose topic
+        must be created is left for `create`."""
         topic = self.image.topics.get(change.name)
         try:
             if change.operation == w.ATTACH:
@@ -191,8 +192,8 @@ class MirrorDecision:
         self._change(topic.name, _in_state(known, w.PROMOTING))
 
     def _elect_again(self, topic: TopicImage, numbers: list[int]) -> None:
-        """Bump the leader epochs of the partitions `numbers`, so that every replica takes its role again and no earlier
-        append is acknowledged."""
+        """Bump the leader epochs of the partitions `numbers`. Every replica then becomes leader or follower anew, and
+        no append from before the bump is acknowledged."""
         if self.elections and self.elections + len(numbers) > self.view.limits.partitions_per_request:
             raise Refused(ErrorCode.THROTTLING_QUOTA_EXCEEDED, "Too many partitions in one request: send it again.")
         self.elections += len(numbers)
@@ -267,7 +268,12 @@ def _check_resets(stored: MirrorPartitionRecord, requested: w.MirrorStart) -> No
 
 
 def checkpoint(view: View, request: w.CheckpointMirrorsRequest) -> Decision[w.CheckpointMirrorsResponse]:
-    """Decide CheckpointMirrors: store the checkpoints that are current, and open the topics that are sealed now."""
+    """Decide a CheckpointMirrors request, in which leaders report the state of mirrored partitions. Store the entries
+    that are not out of date.
+
+    A topic that is being promoted is opened to producers once all its partitions are sealed, that is, their leaders
+    have reported that the copied logs are final.
+    """
     image = view.image
     if len(request.partitions) > w.PARTITIONS_MAX:
         raise Refused(ErrorCode.INVALID_REQUEST)

@@ -116,7 +116,8 @@ class MirrorAppendCall:
         self.lost(index, ErrorCode.NONE, out)
 
     def lost(self, index: int, code: ErrorCode, out: Out) -> None:
-        """Record the result of one partition, which may also be a success. Responds if it was the last."""
+        """End the wait number `index`, in which one partition's append waited for its commit, with the error `code`.
+        `reached` calls this too, with NONE for success. If no other partition is unfinished, send the response."""
         pending = self.awaited.pop(index, None)
         if pending is None:
             return

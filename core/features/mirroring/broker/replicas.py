@@ -68,8 +68,8 @@ class MirroredReplicas:
         self.refused_topics = RefusedTopics()
         self._reports: dict[TopicPartition, MirrorReport] = {}
         self._seals: dict[TopicPartition, LogSeal] = {}
-        """The logs that are not sealed yet, in the order in which they are advanced. The first `_left` of them belong
-        to the current round."""
+        """The logs of topics in promotion that are not yet sealed (made final, with no open transaction), in the order
+        in which `expire` works on them. The first `_left` of them have yet to get their turn in the current round."""
         self._left = 0
         self._pause_ms = PAUSE_MS_FIRST
 
@@ -90,8 +90,12 @@ class MirroredReplicas:
             log.reset(stored.start_offset, now, out)
 
     def assigned(self, replica: Leader | Follower, now: Now) -> None:
-        """Update the checkpoint and the seal of a replica that has got its role, or whose mirror's metadata has
-        changed."""
+        """Handle a replica of a mirrored topic that has become leader or follower, or whose mirror metadata has
+        changed.
+
+        A leader drops an unsent or uncommitted checkpoint that is out of date. If the topic is being promoted, it
+        begins to seal its log, that is, to make it final. A follower drops the state that only a leader needs.
+        """
         partition, stored = replica.partition, self.stored(replica.partition)
         state = self._broker.metadata.image.mirrors.topics[partition.topic_id].state
         if isinstance(replica, Follower):
@@ -117,7 +121,8 @@ class MirroredReplicas:
         self._seals.pop(partition, None)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Advance up to SEALS_PER_STEP seals. The pause after a round grows while no log is sealed."""
+        """Continue to seal up to `SEALS_PER_STEP` logs, that is, to make them final for the promotion of their topics.
+        After a round over all logs comes a pause, which doubles up to a limit while no log gets sealed."""
         self._left = self._left or len(self._seals)
         for partition in list(islice(self._seals, min(self._left, SEALS_PER_STEP))):
             seal = self._seals.pop(partition)
@@ -190,10 +195,12 @@ class MirroredReplicas:
 
 
 def _predates_reset(log: Log, stored: MirrorPartitionRecord, leader_epoch: int) -> bool:
-    """Return whether a log is from before the last reset of its partition.
+    """Return whether a mirrored log is from before the last reset of its partition, when the mirror began to copy it
+    anew.
 
-    An empty log has no epochs that show this, and retention may have emptied a newer log, which must not go back. A
-    damaged log is replicated again, or judged after its repair.
+    Normally the log's last leader epoch shows this. An empty log has no epoch, so its offsets are compared with the
+    start offset of the reset. Retention may have emptied a newer log, whose offsets must not go back. For a damaged log
+    the result is False: it is replicated again, or judged after its repair.
     """
     if log.quarantined or log.closed:
         return False

@@ -23,7 +23,9 @@ ABORTS_PER_STEP: Final = 20
 
 
 class LogSeal:
-    """The sealing of one log by one leader in one epoch."""
+    """This is the work of one leader, in one leader epoch, to seal a mirrored log: to make it final before its topic is
+    opened to producers. A sealed log has no open transaction, is synced, and is the same on every replica that may be
+    elected."""
 
     __slots__ = ("_forgotten_in", "_shares_ids", "leader")
 
@@ -32,8 +34,9 @@ class LogSeal:
         self._shares_ids = shares_ids
         """Whether a copied producer id may also be issued by this cluster."""
         self._forgotten_in = -1
-        """The generation of the log in which the marker for all producers was written. It is written again in a new
-        generation, because a full disk may undo an append."""
+        """The value of `Log.generation` when this leader wrote the special marker that makes replicas forget all copied
+        producers; -1 before that. The marker is written again if the generation has changed, because a full disk may
+        have undone the append."""
 
     def advance(self, committer: Committer, now: Now, out: Out) -> bool:
         """Take the next steps of sealing: abort open transactions, forget copied producers, and request a sync. Returns

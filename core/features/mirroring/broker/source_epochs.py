@@ -17,7 +17,8 @@ from odradek.core.wire.mirrors import SourceEpoch
 
 
 def _find(stored: Sequence[StoredEpoch], leader_epoch: int, offset: Offset) -> int:
-    """The index of the entry for a batch of this leader epoch at this offset, or -1."""
+    """Return the index of the entry in `stored` that gives the source cluster's leader epoch for the batch with this
+    local leader epoch and offset; -1 if there is none."""
     for index in reversed(range(len(stored))):
         if stored[index].leader_epoch <= leader_epoch and stored[index].first_offset <= offset:
             return index

@@ -26,8 +26,9 @@ LANE = "promotion"
 RETRY_MS = 200
 NAMED_MAX = 5
 CATCH_UP_MS = 5000
-"""For how long a promotion must see a difference that no mirror removes before it gives up. The two clusters are not
-read at the same instant, and a leader may just have changed, so one sighting proves nothing."""
+"""How long a promotion keeps retrying, in milliseconds, when source and target differ in a way that further mirroring
+would not remove. One sighting proves nothing, because the two clusters are not read at the same instant, and a leader
+may just have changed."""
 
 ROUND_WAIT_MS = 8000
 """For how long `Verification` waits for the next round of a running mirror, which has one every 5 s."""
@@ -75,7 +76,8 @@ class ComparingMachine(ScriptMachine):
         """The status of each partition at the target, as last read. A partition whose leader did not respond is
         absent."""
         self._first_reports: dict[NamedPartition, int] = {}
-        """The time of the mirror's last report about each partition, when this machine first saw the partition."""
+        """For each partition, the time of the mirror's latest progress report as it was when this comparison first read
+        the partition. A later time shows that a mirror is running."""
 
     def partitions_of(self, name: str) -> list[NamedPartition]:
         return [NamedPartition(name, number) for number in range(self.topics[name].num_partitions)]
@@ -215,8 +217,12 @@ class ComparingMachine(ScriptMachine):
         return found
 
     def _compacted_copies(self, name: str) -> Iterator[Difference]:
-        """Report the partitions that the target has compacted, of a topic that the source does not compact. If the
-        source once did, it may have removed the same records, and only reading them shows that."""
+        """Yield a difference if the target has compacted partitions of the topic `name`, which the source does not
+        compact.
+
+        The copy may then lack records that the source has. It need not: the source may have compacted the topic
+        earlier, and removed the same records. Only reading the records can tell.
+        """
         statuses = {partition: self.statuses[partition] for partition in self.partitions_of(name)}
         if compacted := [key for key, status in statuses.items() if status.compacted_end > status.log_start_offset]:
             text = (

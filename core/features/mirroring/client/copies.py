@@ -115,7 +115,8 @@ class PartitionCopy:
         self.partition = NamedPartition(topic.name, number)
         self.running = False
         self.generation = 0
-        """A number that grows whenever the responses that are still outstanding must be ignored."""
+        """A counter that is raised to invalidate this partition's requests in flight: a response to a request that was
+        sent under an older value is ignored."""
         self.source_node = self.target_node = NO_LEADER
         self.leader_epoch = NO_EPOCH
 
@@ -133,7 +134,8 @@ class PartitionCopy:
         self.in_fetch_response = False
         """Whether a fetch response has included this partition since the copy began to run."""
         self.current_ms: WallMs = NO_TIMESTAMP
-        """The last time at which the source had nothing that the copy lacks now, or at which the copy was empty."""
+        """The latest time up to which the copy is known to be complete: it now has every record that the source had
+        then. A time at which the copy was empty counts too."""
         self.was_complete = False
         """Whether the copy has reached the end of its source at least once in this process."""
         self._goal: tuple[Offset, WallMs] | None = None
@@ -150,7 +152,8 @@ class PartitionCopy:
         self.problem = ""
         self.problem_since: Instant = 0
         self.halted = False
-        """Whether the problem is permanent, because the copy and its source differ."""
+        """Whether copying this partition has stopped for good, because the copy and its source have different
+        records."""
         self.failures = 0
         self.retry_at: Instant = 0
 
@@ -190,10 +193,11 @@ class PartitionCopy:
             self._goal = self.source_end, fetch_sent_ms
 
     def misses_deletions(self, now_ms: WallMs) -> bool:
-        """Whether a gap in the offsets that is fetched now may have held a tombstone or a marker for records of the
-        copy.
+        """Return whether the copy is so far behind that the source may have compacted away a tombstone or a transaction
+        marker for records that the copy has. A gap in the fetched offsets may then hide one.
 
-        The source keeps those for `delete.retention.ms`; a tenth of that time is left for clocks that differ.
+        The source keeps tombstones and markers for `delete.retention.ms`. Only nine tenths of that time are trusted,
+        because clocks differ.
         """
         kept_ms = self.topic.tombstones_ms
         return kept_ms is not None and not self.is_empty and now_ms - self.current_ms >= kept_ms - kept_ms // 10
@@ -209,8 +213,9 @@ class PartitionCopy:
         return done
 
     def send_again(self, end: Offset) -> int:
-        """Queue the pieces in flight again, because the target's leader took only the batches before `end` and will
-        refuse the later appends. Returns how many bytes of the first piece it took."""
+        """Queue all batches in flight for sending again, from the offset `end` on. The target's leader took only the
+        batches before `end`, and will refuse the later appends. Returns how many bytes of the oldest `CopyPiece` (run
+        of batches) it took."""
         self.generation += 1
         head = self.in_flight.popleft()
         taken = span_of(head.data, end).begin

@@ -21,8 +21,8 @@ from odradek.core.wire.fetch import (
 )
 
 BY_NAME = 12
-"""The last version of Fetch that identifies topics by name. Later versions use topic ids, and so cannot read a topic
-that was recreated."""
+"""The last version of Fetch that identifies topics by name, which the mirror uses for a source without topic ids. Later
+versions name a topic by its id, so they cannot read another topic that was created under the same name."""
 
 WAIT_MS = 500
 BEGIN, EPOCH_MAX = 0, 2**31 - 1
@@ -46,7 +46,8 @@ class SourceFeed:
         """The copy, fetch offset and leader epoch last sent for each partition, by topic name and by topic id."""
 
     def add(self, copy: PartitionCopy) -> None:
-        """Add a copy. The session begins anew, so that the broker reports in full on a partition that returns."""
+        """Add a partition's copy to this fetch session. The session begins anew, so that the source's broker reports
+        all offsets of the partition even if it was in the session before."""
         self.members[copy] = None
         self.reset_session()
 

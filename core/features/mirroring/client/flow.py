@@ -38,7 +38,8 @@ from odradek.core.wire.mirrors import (
 REQUEST_BYTES_MAX = 4 << 20
 APPENDS_IN_FLIGHT = 3
 BYTES_PER_MS_MIN = 1
-"""The speed of the slowest link for which the timeout of an append is extended."""
+"""The speed of the slowest network link that the mirror allows for, in bytes per millisecond. The timeout of an append
+is extended by at most the time that its bytes take at this speed."""
 
 COMMIT_WAIT_MS = TIMEOUT_MS - 5000
 LINGER_MS = 20
@@ -94,9 +95,9 @@ def _fetched(
         sum([len(_records(partition)) for topic in response.responses for partition in topic.partitions])
     )
     behind = False
-    for copy, row in feed.current_partitions(response):
-        _take(state, feed, copy, row, frame)
-        behind = behind or copy.position < row.high_watermark
+    for copy, partition_data in feed.current_partitions(response):
+        _take(state, feed, copy, partition_data, frame)
+        behind = behind or copy.position < partition_data.high_watermark
     feed.last_successful_sent_ms = feed.last_sent_ms
     if frame.pieces:
         state.held_bytes += frame.size

@@ -49,15 +49,18 @@ class GroupMark(NamedTuple):
     offset: Offset
     metadata: str = ""
     epoch: int = NO_EPOCH
-    """The leader epoch.  The mirror writes none, so an offset that has one was used by a consumer."""
+    """The leader epoch that was committed with the offset. The mirror commits offsets without one, so at the target an
+    offset with an epoch was committed by a consumer."""
     lag: int = -1
     """In a share group, how many records from `offset` on are not finished; -1 if that is not known."""
 
 
 def next_offset(mark: GroupMark, end: Offset) -> Offset:
-    """Return the offset at which a group continues, in a log that had reached `end` before `mark` was read.
+    """Return the offset at which a group continues in a partition. `mark` is its position as read from the cluster, and
+    `end` an offset that the log had reached before that read.
 
-    Kafka stores the start offset of a share group one write late, but a lag of 0 shows that all records are finished.
+    Kafka's stored start offset of a share group can be one write behind. If the reported lag is 0, all records are
+    finished, so the group continues at `end` or later.
     """
     return max(mark.offset, end) if mark.lag == 0 else mark.offset
 
@@ -125,8 +128,8 @@ def _read_commits(cluster: SeenCluster, node: int, groups: Mapping[str, SeenGrou
         requests = [cluster.at(node, LANE, body, lowest=lowest, highest=STABLE) for body in bodies]
         results.update(zip(names, (yield from send_requests(requests)), strict=True))
     failures = {name: why for name, result in results.items() if (why := response_error(result))}
-    for name, row in results.items():
-        for topic in () if name in failures else row.topics:
+    for name, group_response in results.items():
+        for topic in () if name in failures else group_response.topics:
             for entry in topic.partitions:
                 partition = NamedPartition(topic.name, entry.partition_index)
                 if entry.error_code == ErrorCode.UNSTABLE_OFFSET_COMMIT:
@@ -143,14 +146,14 @@ def _read_starts(cluster: SeenCluster, node: int, groups: Mapping[str, SeenGroup
     if why := response_error(response):
         return dict.fromkeys(groups, why)
     failures = {group.group_id: why for group in response.groups if (why := response_error(group))}
-    for row in response.groups:
-        for topic in row.topics if row.group_id in groups else ():
+    for described in response.groups:
+        for topic in described.topics if described.group_id in groups else ():
             for entry in topic.partitions:
                 if not entry.error_code and entry.start_offset >= 0:
                     partition = NamedPartition(topic.topic_name, entry.partition_index)
-                    groups[row.group_id].marks[partition] = GroupMark(entry.start_offset, lag=entry.lag)
+                    groups[described.group_id].marks[partition] = GroupMark(entry.start_offset, lag=entry.lag)
                 elif entry.error_code and entry.error_code not in NOT_SEEN:
-                    failures[row.group_id] = error_text(entry.error_code, entry.error_message)
+                    failures[described.group_id] = error_text(entry.error_code, entry.error_message)
     return failures
 
 
@@ -253,7 +256,8 @@ def _write_request(
 
 
 def _outcome(response: Any, share: bool) -> tuple[int, str]:
-    """The first error of a response, and its text."""
+    """Return the first error code in a response to a write of group offsets, and its text. `share` says that the group
+    is a share group."""
     if why := response_error(response):
         return getattr(response, "error_code", 0), why
     topics = response.responses if share else response.topics

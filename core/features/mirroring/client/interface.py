@@ -41,7 +41,8 @@ class ScriptRequest:
     address: Address | None
     """The address of the broker; None if `node` is `ANY`."""
     lane: str
-    """Each combination of side, node and lane has its own connection."""
+    """The name of a class of requests that share a connection and are sent in order. There is one connection for each
+    combination of cluster (source or target), broker and lane."""
     body: Any
     lowest: int = 0
     highest: int | None = None
@@ -136,7 +137,8 @@ class ScriptMachine:
         return out
 
     def decide(self) -> None:
-        """Do the work of each step that is not in a script. Subclasses override this."""
+        """Do the work that is due in every call of `step` and belongs to none of the scripts (generators that yield
+        requests). Subclasses override this."""
 
     def on_response(self, request: ScriptRequest, response: Any, now: Now) -> None:
         """Pass the response to the script or callback that waits for it. The machine keeps slices of the response's
@@ -158,7 +160,8 @@ class ScriptMachine:
         return key in self._scripts
 
     def start(self, key: Hashable, script: Script[None]) -> None:
-        """Begin a script in the next step."""
+        """Register `script`, a generator that yields requests or pauses, under `key`. It begins to run in the next call
+        of `step`."""
         assert key not in self._scripts, key
         running = self._scripts[key] = _RunningScript(key, script)
         self._pauses[running] = self.now.mono

@@ -50,7 +50,8 @@ def keep_joining(state: MirrorState) -> Script[None]:
 
 
 def _unchanged(state: MirrorState, generations: Generations) -> list[PartitionCopy]:
-    """The copies that are still idle, and that no other script has changed while this script waited."""
+    """Return the partition copies in `generations` that are still idle, and still have the `generation` noted there.
+    The others were changed by another part of the mirror while the caller waited for responses."""
     return [copy for copy, generation in generations.items() if copy.generation == generation and copy in state.idle]
 
 

@@ -66,22 +66,35 @@ def read_logs(
     listed = [{(t.name, it.partition_index): it for t in body.topics for it in t.partitions} for body in responses[:3]]
     parts = {(t.topic, it.partition): it for body in responses[3:] for t in body.topics for it in t.partitions}
     logs: dict[NamedPartition, SourceLog | str] = {}
-    for place, (end, epoch) in ends.items():
-        results, part = [some[place] for some in listed if place in some], parts.get(place)
+    for topic_partition, (end, epoch) in ends.items():
+        results, part = (
+            [some[topic_partition] for some in listed if topic_partition in some],
+            parts.get(topic_partition),
+        )
         code = next((result.error_code for result in (*results, part) if result is not None and result.error_code), 0)
         if code or len(results) < len(listed):
-            logs[place] = f"the source: {error_text(code) if code else 'its response does not name the partition'}"
-        elif epoch > epochs[place] != NO_EPOCH:
-            logs[place] = f"the copy has records of leader epoch {epoch}, and the source is at {epochs[place]}"
+            logs[topic_partition] = (
+                f"the source: {error_text(code) if code else 'its response does not name the partition'}"
+            )
+        elif epoch > epochs[topic_partition] != NO_EPOCH:
+            logs[topic_partition] = (
+                f"the copy has records of leader epoch {epoch}, and the source is at {epochs[topic_partition]}"
+            )
         else:
             start, stable, high_watermark = (result.offset for result in results)
-            logs[place] = SourceLog(start, stable, high_watermark, _divergence_offset(part, end, epoch, start))
+            logs[topic_partition] = SourceLog(
+                start, stable, high_watermark, _divergence_offset(part, end, epoch, start)
+            )
     return logs
 
 
 def _divergence_offset(part: wire.EpochEndOffset | None, end: Offset, epoch: int, start: Offset) -> Offset:
-    """The offset at which source and copy diverge, or -1. Nothing is known about an epoch that ended before the log
-    start."""
+    """Return the offset at which source and copy diverge, according to the source's OffsetForLeaderEpoch result `part`;
+    -1 if no divergence is known.
+
+    `end` and `epoch` are the copy's end offset and last leader epoch. If the copy ends at or before `start`, the
+    source's log start, the source can no longer tell, and the result is -1.
+    """
     if part is None or part.end_offset < 0 or end <= start:
         return NO_OFFSET
     return min(part.end_offset, end - 1) if part.end_offset < end or part.leader_epoch < epoch else NO_OFFSET

@@ -81,7 +81,8 @@ class Promotion(ComparingMachine):
         self._obstacle_since: Instant = 0
         self._started_at: Instant = 0
         self._quiet_reason = QUIET
-        """What to report during the quiet time: the last change of the source, if one was seen."""
+        """The text that the user is shown while the promotion waits for the source to stay unchanged for `quiet_ms`. It
+        names the last change of the source, if one was seen."""
         self.earlier: list[str] = []
         """The names of the topics that had been promoted before this promotion."""
         self.warnings: list[str] = []
@@ -134,12 +135,18 @@ class Promotion(ComparingMachine):
         for some in batched([] if self.failure else names, TOPICS_AT_ONCE):
             self.may_have_begun = True
             request = wire.AlterMirrorsRequest(topics=tuple(map(self._change, some)))
-            for row in (yield from send_request(self.target.anywhere(LANE, request))).topics:
-                if row.error_code:
-                    raise RetriableMirrorError(f"topic {row.name}: {error_text(row.error_code, row.error_message)}")
+            for result in (yield from send_request(self.target.anywhere(LANE, request))).topics:
+                if result.error_code:
+                    raise RetriableMirrorError(
+                        f"topic {result.name}: {error_text(result.error_code, result.error_message)}"
+                    )
 
     def _change(self, name: str) -> wire.MirrorChange:
-        """The change that promotes a topic. A planned promotion is valid only for the logs that were compared."""
+        """Build the AlterMirrors entry that promotes the topic `name`.
+
+        Unless the promotion is forced, the entry names the mirror's generation and each partition's count of resets. So
+        it is valid only for the very logs that were compared with the source.
+        """
         change = wire.MirrorChange(name=name, operation=wire.PROMOTE)
         if not self.plan.force:
             statuses = [self.statuses[partition] for partition in self.partitions_of(name)]
@@ -176,11 +183,11 @@ class Promotion(ComparingMachine):
         self.moved_groups = [name for name in self.groups if f"group {name}" not in elsewhere]
 
     def _accepts(self, differences: list[Difference]) -> bool:
-        """Whether the differences allow the promotion. Returns False after it has set `failure`, and raises
-        `RetriableMirrorError` for a difference that may still go away.
+        """Return True if these differences between source and target allow the promotion. Raises `RetriableMirrorError`
+        for a difference that may still go away. For a lasting one, sets `failure` and returns False.
 
-        Even a difference that no mirror removes is retried for a moment: a new leader of the source may not know its
-        whole log yet.
+        Even a difference that further mirroring would not remove is retried for a moment, because a new leader of the
+        source may not know its whole log yet.
         """
         obstacles = [difference for difference in differences if difference.kind is not DifferenceKind.NOT_COPIED]
         if not obstacles:
@@ -222,7 +229,8 @@ class Promotion(ComparingMachine):
         raise RetriableMirrorError(self._quiet_reason)
 
     def _check_mirror_runs(self, names: list[str]) -> Script[list[str]]:
-        """Wait for the next report about each topic, for two intervals at most.  Returns a warning if none comes."""
+        """Check that a mirror is still running, by waiting for its next progress report about each of these topics, for
+        at most two report intervals. Returns a warning that names the topics without a report, if any."""
         wait_ms = 2 * report_interval_ms(len(self.statuses))
         while True:
             unreported = set(self.unreported())

@@ -133,7 +133,7 @@ def change_values(cluster: SeenCluster, lane: str, changes: Mapping[str, Mapping
         if why := response_error(response):
             failures |= {resource.resource_name: why for resource in some}
             continue
-        for row in response.responses:
-            if row.error_code:
-                failures[row.resource_name] = error_text(row.error_code, row.error_message)
+        for result in response.responses:
+            if result.error_code:
+                failures[result.resource_name] = error_text(result.error_code, result.error_message)
     return failures

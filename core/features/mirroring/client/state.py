@@ -21,7 +21,8 @@ TOPICS, JOINS = "topics", "joins"
 """Keys of scripts."""
 
 SETTINGS_EVERY = 6
-"""The number of intervals between two comparisons of a topic's settings at the source and the target."""
+"""How often the mirror compares a topic's settings at the source and the target, as a multiple of
+`MirrorPlan.interval_ms`."""
 
 SETTINGS_AGE_MS_MIN = 10_000
 NOTICES_MAX = 1000
@@ -83,7 +84,8 @@ class MirrorState(ScriptMachine):
         self.source, self.target = SeenCluster(Side.SOURCE), SeenCluster(Side.TARGET)
         self.topics: dict[str, TopicCopy] = {}
         self.refused_topics: dict[str, str] = {}
-        """Why each of these topics could not be created in the last round."""
+        """The topics that the mirror could not create at the target in its last check of the topics, each with the
+        reason."""
         self.idle: dict[PartitionCopy, None] = {}
         """The copies that wait for `joining` to find their position."""
         self.feeds: dict[int, SourceFeed] = {}
@@ -115,7 +117,8 @@ class MirrorState(ScriptMachine):
         return copy.topic.problem or (copy.problem if lasting else "")
 
     def knows_settings(self, topic: TopicCopy) -> bool:
-        """Whether the settings of a topic were read recently. After a long outage the source may compact it."""
+        """Return whether the mirror has read the topic's settings at the source recently enough to rely on them. During
+        a long outage they may have changed, so that the source now compacts the topic."""
         age_ms_max = max(SETTINGS_AGE_MS_MIN, 2 * SETTINGS_EVERY * self.plan.interval_ms)
         return topic.settings_at is not None and self.now.mono - topic.settings_at <= age_ms_max * MS
 

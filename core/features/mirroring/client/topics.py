@@ -102,7 +102,7 @@ class TopicFollower:
         self._refused: dict[str, str] = {}
         """Why topics could not be created in this round."""
         self._untiered: set[str] = set()
-        """Topics that the target has refused as tiered ones: it may have no bucket."""
+        """The topics that the target refused to create with tiered storage, perhaps because it has no object store."""
 
     def follow(self) -> Script[None]:
         state = self._state
@@ -177,7 +177,8 @@ class TopicFollower:
         return is_chosen(self._state.plan.topics, name, self._state.source.topics.get(name))
 
     def _unattached(self, described: Described) -> list[str]:
-        """Return the topics that this mirror must attach to get a generation: new ones, and copies that an earlier
+        """Return the topics that this mirror process must still attach, that is, claim at the target with a new
+        generation that fences earlier mirrors. These are topics that the target lacks, and copies that an earlier
         process has left."""
         state = self._state
         missing = [name for name in state.source.topics if name not in described and name not in state.target.topics]

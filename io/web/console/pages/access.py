@@ -1,4 +1,5 @@
-"""The pages of users, ACLs and quotas.  A cluster without them gets a sentence, not an error."""
+"""These pages list users, ACLs and quotas. If the cluster lacks such a feature, its page explains that in a sentence
+and shows no error."""
 
 from collections.abc import Callable, Iterable
 from enum import IntEnum
@@ -40,7 +41,7 @@ def acls(visit: Visit) -> Response:
 
 
 def acl_cells(acl: Acl) -> tuple[str, ...]:
-    """An entry in the words of `ACL_COLUMNS`."""
+    """Return the table cells of one ACL, in the order of `ACL_COLUMNS`."""
     prefixed = " with the prefix" if acl.pattern_type == PatternType.PREFIXED else ""
     name = f"“{acl.name}”" if " " in acl.name else acl.name
     resource = f"{word(ResourceType, acl.resource_type)}{prefixed} {name}"
@@ -65,7 +66,8 @@ def _page(
     empty: tuple[str, str],
     acls: dict[tuple[str, ...], Acl] | None = None,
 ) -> Response:
-    """`acls` has the entry of each row, if the rows can be edited."""
+    """Render a page with the table of users, ACLs or quotas that `read` fetches. `empty` is the title and the text to
+    show if there are no rows. `acls` maps each row to its ACL, if the rows can be edited."""
     try:
         with visit.client() as client:
             rows = sorted(read(client))
@@ -76,11 +78,12 @@ def _page(
 
 
 def unavailable(error: ClientError) -> tuple[str, str]:
-    """The title and the text in place of a table.  Raises the error if it is a failure."""
+    """Return the title and the text to show in place of a table, if `error` means that the cluster lacks the feature or
+    does not permit it. Any other error is raised again."""
     if not is_unavailable(error):
         raise error
     return "Not available on this cluster", sentence(error)
 
 
 def word(kind: type[IntEnum], code: int) -> str:
-    return next((one.name.lower().replace("_", " ") for one in kind if one == code), f"code {code}")
+    return next((member.name.lower().replace("_", " ") for member in kind if member == code), f"code {code}")

@@ -34,7 +34,7 @@ from odradek.io.web.console.visit import Visit
 
 
 def _choices(*members: IntEnum) -> dict[str, str]:
-    return {str(one.value): word(type(one), one).capitalize() for one in members if one.name != "ANY"}
+    return {str(member.value): word(type(member), member).capitalize() for member in members if member.name != "ANY"}
 
 
 CHOICES = {
@@ -86,7 +86,8 @@ def _named(visit: Visit) -> Acl:
 
 
 def _spread(client: Client, acl: Acl, shows: Callable[[list[Acl]], bool]) -> None:
-    """Wait until a broker shows the change.  The change itself may have taken the right to look."""
+    """Wait briefly until a broker lists the created or deleted ACL as `shows` expects. Errors are ignored, because the
+    change itself may have removed the console's permission to list ACLs."""
     with suppress(ClientError):
         for pause in SPREAD_PAUSES_S:
             if shows(list_acls(client, AclFilter(*acl))):

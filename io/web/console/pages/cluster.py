@@ -15,9 +15,9 @@ SHOWN = 5
 def overview(visit: Visit) -> Response:
     health = visit.health()
     snapshot = visit.snapshot()
-    topics = [one for one in snapshot.topics.values() if not one.internal]
+    topics = [topic for topic in snapshot.topics.values() if not topic.internal]
     disks = [disk for node in snapshot.nodes for disk in node.disks]
-    behind = [one for one in snapshot.groups.values() if one.lag or one.rebalancing]
+    behind = [group for group in snapshot.groups.values() if group.lag or group.rebalancing]
     return visit.render(
         "overview",
         snapshot=snapshot,
@@ -25,9 +25,9 @@ def overview(visit: Visit) -> Response:
         history=visit.backend.watch.history,
         topics=topics,
         stored=total(disk.size for disk in disks),
-        fullest=max((one for one in disks if one.used is not None), key=lambda one: one.used or 0, default=None),
-        largest=nlargest(SHOWN, topics, key=lambda one: one.size or 0),
-        behind=nlargest(SHOWN, behind, key=lambda one: (one.status or one.detail.status, one.lag or 0)),
+        fullest=max((disk for disk in disks if disk.used is not None), key=lambda disk: disk.used or 0, default=None),
+        largest=nlargest(SHOWN, topics, key=lambda topic: topic.size or 0),
+        behind=nlargest(SHOWN, behind, key=lambda group: (group.status or group.detail.status, group.lag or 0)),
     )
 
 
@@ -40,5 +40,7 @@ def nodes(visit: Visit) -> Response:
 def broker(visit: Visit) -> Response:
     name = str(visit.number("id", 0, INT32_MAX))
     with visit.client() as client:
-        rows = describe_configs(client, BROKER, (name,))[name]
-    return visit.render("broker", name=name, table=listing(visit, sorted(rows, key=lambda one: one.default)))
+        settings = describe_configs(client, BROKER, (name,))[name]
+    return visit.render(
+        "broker", name=name, table=listing(visit, sorted(settings, key=lambda setting: setting.default))
+    )

@@ -40,8 +40,8 @@ def listed(visit: Visit) -> Response:
 
 def single(visit: Visit) -> Response:
     group = _row(visit)
-    table = listing(visit, group.detail.partitions.values(), ("place", "lag", "seconds"), lambda one: str(one.place))
-    readers = Counter(place for member in group.detail.group.members for place in member.assigned or ())
+    table = listing(visit, group.detail.partitions.values(), ("place", "lag", "seconds"), lambda lag: str(lag.place))
+    readers = Counter(partition for member in group.detail.group.members for partition in member.assigned or ())
     history = _history(visit, group)
     if summary := history.get("summary"):
         group = group.with_rebalancing(summary.warning)
@@ -51,8 +51,9 @@ def single(visit: Visit) -> Response:
 
 
 def _history(visit: Visit, group: GroupRow) -> dict[str, Any]:
-    """The rest of the page comes from the snapshot, so it is shown without a history too.  A refresh asks the cluster
-    nothing."""
+    """Fetch the history of a group from the cluster, and return it as values for the page's template. A failure becomes
+    a sentence, because the rest of the page comes from the cached snapshot and can still be shown. An automatic refresh
+    of the page fetches nothing."""
     if visit.automatic:
         return {"history": None}
     try:
@@ -60,8 +61,8 @@ def _history(visit: Visit, group: GroupRow) -> dict[str, Any]:
             found = explain_group(client, group.name)
     except ClientError as error:
         return {"history": sentence(error), "standstills": []}
-    stopped = [one for one in found.partitions if one.cause]
-    stopped.sort(key=lambda one: -max(one.still_ms or 0, one.longest_ms))
+    stopped = [partition for partition in found.partitions if partition.cause]
+    stopped.sort(key=lambda partition: -max(partition.still_ms or 0, partition.longest_ms))
     return {"history": found, "summary": summarize(found), "standstills": stopped, "shown_max": HISTORY_ROWS}
 
 
@@ -85,18 +86,22 @@ def reset(visit: Visit) -> Response:
 
 
 def _preview(visit: Visit, client: Client, group: GroupRow) -> Response:
-    wish = _wish(visit)
+    target = _wish(visit)
     only = visit.number("partition", 0, INT32_MAX, -1)
-    old = {place: one.offset for place, one in group_state(client, group.name).positions.items()}
+    old = {partition: position.offset for partition, position in group_state(client, group.name).positions.items()}
     names = [visit.text("topic")] if visit.text("topic") else [topic for topic, _ in by_topic(group.detail.partitions)]
     every = [
-        TopicPartition(topic.name, one.number) for topic in client.topics(names).values() for one in topic.partitions
+        TopicPartition(topic.name, info.number) for topic in client.topics(names).values() for info in topic.partitions
     ]
-    places = [one for one in every if only in (-1, one.partition) and (wish.kind != SHIFT or one in old)]
-    if not places:
+    partitions = [
+        partition
+        for partition in every
+        if only in (-1, partition.partition) and (target.kind != SHIFT or partition in old)
+    ]
+    if not partitions:
         raise Rejected(f"The group has no offsets{'' if only < 0 else f' in partition {only}'}.")
-    new = new_offsets(client, wish, places, old).offsets
-    offsets = " ".join(f"{place.topic}:{place.partition}:{offset}" for place, offset in new.items())
+    new = new_offsets(client, target, partitions, old).offsets
+    offsets = " ".join(f"{partition.topic}:{partition.partition}:{offset}" for partition, offset in new.items())
     return visit.render("preview_offsets", group=group, old=old, new=new, offsets=offsets)
 
 

@@ -71,7 +71,8 @@ def browse(visit: Visit) -> Response:
 
 
 def tail(visit: Visit) -> Response:
-    """The newest messages after the cursor.  If more arrived than a page takes, the older ones are skipped."""
+    """Render one update of the live tail: the newest messages after the offsets that the browser has already seen. If
+    more arrived than fit on a page, the older ones are left out."""
     topic = topic_of(visit)
     plan = _plan(visit, topic)
     seen = _positions(visit)
@@ -146,7 +147,8 @@ def message_of(visit: Visit, topic: Topic, lens: Lens) -> tuple[Message, range]:
 
 
 def _marked(visit: Visit, topic: Topic, plan: Plan, ranges: Ranges) -> Found:
-    """Read one page of messages, and mark each with the outcome of its transaction."""
+    """Read one page of messages, and mark each message whose transaction was aborted, is still open, or has an unknown
+    result."""
     if visit.text("isolation") == "committed":
         return find(plan.read, ranges, plan.search)
     outcomes = Outcomes(topic.name)
@@ -186,10 +188,10 @@ def _plan(visit: Visit, topic: Topic) -> Plan:
     return Plan(read, search, whole, ahead, [partition.number for partition in chosen if partition.leader < 0], start)
 
 
-def _logs(client: Client, places: list[TopicPartition], committed: bool) -> dict[int, range]:
-    starts = offsets_at(client, dict.fromkeys(places, EARLIEST))
-    ends = offsets_at(client, dict.fromkeys(places, LATEST), committed=committed)
-    return {partition.partition: range(starts[partition], ends[partition]) for partition in places}
+def _logs(client: Client, partitions: list[TopicPartition], committed: bool) -> dict[int, range]:
+    starts = offsets_at(client, dict.fromkeys(partitions, EARLIEST))
+    ends = offsets_at(client, dict.fromkeys(partitions, LATEST), committed=committed)
+    return {partition.partition: range(starts[partition], ends[partition]) for partition in partitions}
 
 
 def _from(ranges: Ranges, positions: Mapping[int, int], backward: bool) -> dict[int, range]:
@@ -221,7 +223,9 @@ def _positions(visit: Visit, name: str = "cursor") -> dict[int, int]:
 
 
 def _lens(visit: Visit, topic: Topic) -> Lens:
-    """With masks, no decoder can be chosen: one such as hex would show what the masks hide."""
+    """Return the `Lens` that decodes and masks the topic's records as the URL's parameters request. If the console
+    masks secret fields, the visitor's choice of decoders is ignored, because a decoder such as hex would show those
+    fields."""
     names = [visit.choice(f"{part}_decoder", DECODERS) for part in ("key", "value")]
     decode = page_decoder(visit.backend.decoder, topic.name, Decoders() if visit.options.masks else Decoders(*names))
     return Lens(visit.options.masks, visit.choice("view", VIEWS), decode)

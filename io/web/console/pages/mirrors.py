@@ -1,4 +1,5 @@
-"""The page of mirrored topics, those that stand still first; with `mirrored`, the partitions of one."""
+"""This page lists the mirrored topics, beginning with those whose mirroring makes no progress. If the URL's parameter
+`mirrored` names a topic, it lists that topic's partitions."""
 
 from starlette.responses import Response
 
@@ -17,7 +18,7 @@ def listed(visit: Visit) -> Response:
     if name:
         table = listing(visit, sorted(rows, key=lambda row: ORDER.index(row.state)), name=lambda row: str(row.place))
     else:
-        table = listing(visit, sorted(topics, key=lambda one: ORDER.index(one.state)))
+        table = listing(visit, sorted(topics, key=lambda topic: ORDER.index(topic.state)))
     return visit.render(
         "mirrors",
         snapshot=snapshot,

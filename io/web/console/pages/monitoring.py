@@ -1,4 +1,5 @@
-"""Lag and health for programs: Prometheus, and clients of Burrow.  The lag is that of the snapshot."""
+"""These endpoints serve consumer lag and cluster health to programs: Prometheus, and clients of Burrow. The lag comes
+from the console's latest snapshot of the cluster."""
 
 from starlette.responses import JSONResponse, Response
 

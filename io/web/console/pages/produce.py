@@ -135,7 +135,8 @@ def _encoded(
 
 
 def _decoded(visit: Visit, part: Part) -> Decoded | None:
-    """None if the data names no schema, or if its JSON does not show all of it."""
+    """Decode a key or value with the schema that it names, so that the form can show it as JSON. Return None if it
+    names no schema, cannot be decoded, or if the JSON would not show all of the data."""
     with suppress(Undecodable):
         decoded = visit.backend.decoder.detect(part) if visit.backend.decoder else None
         if decoded is not None and all(loss.shows_bytes for loss in decoded.losses):
@@ -205,7 +206,9 @@ def _copy(visit: Visit, topic: Topic) -> dict[str, str]:
 
 
 def _editable(content: Content, changed: str) -> tuple[str, str]:
-    """Encoding and text.  `changed` are the characters that a browser changes in this kind of field."""
+    """Return the encoding ("null", "base64" or "text") and the text with which a form field shows a key, value or
+    header. `changed` are the characters that a browser would alter in this kind of field, so data that has one is shown
+    in base64."""
     if content.data is None:
         return "null", ""
     if content.kind in ("binary", "empty") or any(character in content.text for character in changed):

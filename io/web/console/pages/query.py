@@ -49,19 +49,19 @@ def query(visit: Visit) -> Response:
     values = {"installed": True, "topics": topics, "columns": _columns(visit), **limits, **functions}
     text = visit.text("sql").strip()
     try:
-        answer = _answer(visit, text) if text else None
+        result = _answer(visit, text) if text else None
     except FAILURES as error:
         return visit.render("query", failure=error, answer=None, **values)
-    return visit.render("query", failure=None, answer=answer, formulas=_csv(answer)[1] if answer else 0, **values)
+    return visit.render("query", failure=None, answer=result, formulas=_csv(result)[1] if result else 0, **values)
 
 
 def download(visit: Visit) -> Response:
     """Run the query again, and return its rows as CSV. The name of the file says if the result has more rows."""
     if not _is_installed():
         raise Rejected("Queries need the extra “sql”: pip install 'odradek[sql]'", 501)
-    answer = _answer(visit, visit.required("sql").strip())
-    name = f"query-first-{len(answer.rows)}-rows.csv" if answer.truncated else "query.csv"
-    data = ("\ufeff" + _csv(answer)[0]).encode(errors="backslashreplace")  # Excel needs the mark to read UTF-8.
+    result = _answer(visit, visit.required("sql").strip())
+    name = f"query-first-{len(result.rows)}-rows.csv" if result.truncated else "query.csv"
+    data = ("\ufeff" + _csv(result)[0]).encode(errors="backslashreplace")  # Excel needs the mark to read UTF-8.
     return Response(data, media_type="text/csv", headers={"Content-Disposition": f'attachment; filename="{name}"'})
 
 
@@ -81,11 +81,11 @@ def _columns(visit: Visit) -> list[tuple[str, str]] | str:
     return sorted(columns, key=lambda column: column[0].startswith("_"))
 
 
-def _csv(answer: "Answer") -> tuple[str, int]:
+def _csv(result: "Answer") -> tuple[str, int]:
     """The text of the CSV file, and the number of its cells that are guarded against being run as a formula."""
     printer = CsvRows()
-    rows = [[None if value is None else _text(value) for value in row] for row in answer.rows]
-    text = printer.text([answer.columns, *rows])
+    rows = [[None if value is None else _text(value) for value in row] for row in result.rows]
+    text = printer.text([result.columns, *rows])
     return text, printer.guarded
 
 

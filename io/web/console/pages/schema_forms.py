@@ -18,11 +18,11 @@ REFERENCE = re.compile(r"([^=]+)=(.+):([0-9]{1,9})")
 
 
 def register(visit: Visit) -> Response:
-    """For a subject that exists, the form starts with its latest version."""
+    """Serve the form that registers a schema. For a subject that exists, the form is filled with its latest version."""
     registry = registry_of(visit)
     if visit.text("subject") and not visit.posted:
         latest = registry.version(visit.text("subject")).source
-        references = "\n".join(f"{one.name}={one.subject}:{one.version}" for one in latest.references)
+        references = "\n".join(f"{ref.name}={ref.subject}:{ref.version}" for ref in latest.references)
         visit.given |= {"kind": latest.kind, "schema": pretty(latest), "references": references}
 
     def act() -> Response:

@@ -17,7 +17,8 @@ KINDS = {"AVRO": "Avro", "JSON": "JSON Schema", "PROTOBUF": "Protobuf"}
 COMPARED_LINES_MAX = 10_000
 COMPARED_PAIRS_MAX = 10_000_000
 AT_ONCE_MAX = 1000
-"""With more subjects, fetching all their schemas takes longer than a request for each row of a page."""
+"""The most subjects for which the list fetches all schemas at once. With more, that takes longer than one request for
+each row of the page."""
 
 GUID = re.compile(r"[0-9a-f-]{36}")
 
@@ -26,7 +27,7 @@ def listed(visit: Visit) -> Response:
     registry = registry_of(visit)
     subjects = sorted(registry.subjects())
     table = listing(visit, subjects, name=str)
-    known = {one.subject: one for one in registry.latest()} if len(subjects) <= AT_ONCE_MAX else {}
+    known = {version.subject: version for version in registry.latest()} if len(subjects) <= AT_ONCE_MAX else {}
     rows = [known.get(subject) or registry.version(subject) for subject in table.rows]
     return visit.render("schemas", table=table._replace(rows=rows), kinds=KINDS)
 
@@ -58,7 +59,9 @@ def single(visit: Visit) -> Response:
 
 
 class BoundedMatcher(SequenceMatcher[str]):
-    """Lines that repeat make the search cubic.  After `COMPARED_PAIRS_MAX`, the rest shows as removed and added."""
+    """A `SequenceMatcher` with a limit on its work, because repeated lines make its search take cubic time. After
+    `COMPARED_PAIRS_MAX` pairs of lines it finds no more matches, so the diff shows the remaining lines as removed and
+    added."""
 
     def __init__(self, before: list[str], after: list[str]) -> None:
         super().__init__(None, before, after)
@@ -75,7 +78,8 @@ class BoundedMatcher(SequenceMatcher[str]):
 
 
 def _changes(old: Source, new: Source) -> list[tuple[str, str]]:
-    """Each line after `-`, `+` or a blank.  A comma at the end of a line is no change."""
+    """Return the diff of two schemas as (mark, line), where the mark is `-`, `+` or a blank. Lines that differ only in
+    a trailing comma count as equal."""
     before, after = _lines(old), _lines(new)
     if max(len(before), len(after)) > COMPARED_LINES_MAX:
         raise Rejected(f"Schemas with more than {COMPARED_LINES_MAX:,} lines are not compared.")
@@ -89,7 +93,7 @@ def _changes(old: Source, new: Source) -> list[tuple[str, str]]:
 
 
 def _lines(source: Source) -> list[str]:
-    references = [f"// {one.name}: {one.subject}, version {one.version}" for one in source.references]
+    references = [f"// {ref.name}: {ref.subject}, version {ref.version}" for ref in source.references]
     return references + pretty(source).splitlines()
 
 

@@ -20,7 +20,8 @@ from odradek.io.web.console.visit import Visit
 PARTITIONS_MAX = 100_000
 REPLICAS_MAX = 32_767
 SPREAD_PAUSES_S = (0.02, 0.05, 0.1, 0.3, 0.5, 1.0)
-"""A broker learns of a change a moment after the controller has accepted it."""
+"""The pauses between checks whether a broker shows a change yet. A broker learns of a change a moment after the
+controller has accepted it."""
 
 
 def create(visit: Visit) -> Response:
@@ -45,7 +46,9 @@ def _pair(line: str) -> tuple[str, str]:
 
 
 def change(visit: Visit) -> Response:
-    """The broker validates the value for the review; the confirmation holds only while the old value does."""
+    """Serve the form that changes one setting of a topic, in two steps. First the broker only validates the value, and
+    the visitor reviews it. The visitor's confirmation then applies it, unless the setting has changed since the
+    review."""
     topic = topic_of(visit)
     old = _setting(visit, topic.name)
     visit.given.setdefault("value", old.value or "")
@@ -73,7 +76,11 @@ def change(visit: Visit) -> Response:
 def _setting(visit: Visit, topic: str) -> ConfigEntry:
     name = visit.required("setting")
     with visit.client() as client:
-        found = [one for one in describe_configs(client, TOPIC, (topic,), synonyms=True)[topic] if one.name == name]
+        found = [
+            setting
+            for setting in describe_configs(client, TOPIC, (topic,), synonyms=True)[topic]
+            if setting.name == name
+        ]
     if not found:
         raise Rejected(f"Topic {topic} has no setting “{name[:80]}”.", 404)
     return found[0]
@@ -109,21 +116,24 @@ def delete(visit: Visit) -> Response:
 
 
 def purge(visit: Visit) -> Response:
-    """If only some partitions were purged, that is logged as a change, and the notice says so."""
+    """Serve the form that deletes all records of a topic or of one partition. If that succeeds for only some
+    partitions, it is still logged as a change, and the notice to the visitor says for how many."""
     topic = topic_of(visit)
 
     def act() -> Response:
         only = visit.number("partition", 0, len(topic.partitions) - 1, -1)
         visit.confirm(topic.name)
-        places = [TopicPartition(topic.name, one.number) for one in topic.partitions if only in (-1, one.number)]
+        partitions = [TopicPartition(topic.name, info.number) for info in topic.partitions if only in (-1, info.number)]
         with visit.client() as client:
-            errors = delete_records(client, dict.fromkeys(places, LATEST)).errors
-        if len(errors) == len(places):
-            raise errors[places[0]]
+            errors = delete_records(client, dict.fromkeys(partitions, LATEST)).errors
+        if len(errors) == len(partitions):
+            raise errors[partitions[0]]
         notice = f"Purged topic {topic.name}." if only < 0 else f"Purged partition {only} of {topic.name}."
         if errors:
-            purged = len(places) - len(errors)
-            notice = f"Purged only {purged} of {len(places)} partitions of {topic.name}: {next(iter(errors.values()))}"
+            purged = len(partitions) - len(errors)
+            notice = (
+                f"Purged only {purged} of {len(partitions)} partitions of {topic.name}: {next(iter(errors.values()))}"
+            )
         return visit.done(notice, url("partitions", topic=topic.name), lambda new: True)
 
     return visit.form("purge_topic", act, topic=topic, row=visit.snapshot().topics.get(topic.name))

@@ -27,8 +27,8 @@ def listed(visit: Visit) -> Response:
 
 def partitions(visit: Visit) -> Response:
     snapshot, topic = _row(visit)
-    table = listing(visit, topic.partitions, name=lambda one: str(one.number))
-    nodes = sorted({node for one in table.rows for node in one.replicas})
+    table = listing(visit, topic.partitions, name=lambda partition: str(partition.number))
+    nodes = sorted({node for partition in table.rows for node in partition.replicas})
     down = {node.id for node in snapshot.nodes if node.up is False}
     return visit.render("partitions", snapshot=snapshot, topic=topic, table=table, nodes=nodes, down=down)
 
@@ -43,7 +43,7 @@ def settings(visit: Visit) -> Response:
     topic = topic_of(visit)
     with visit.client() as client:
         rows = describe_configs(client, TOPIC, (topic.name,))[topic.name]
-    rows.sort(key=lambda one: (not one.own, one.default))
+    rows.sort(key=lambda setting: (not setting.own, setting.default))
     return visit.render("settings", topic=topic, table=listing(visit, rows))
 
 

@@ -23,9 +23,9 @@ def listed(visit: Visit) -> Response:
         except ClientError as error:
             rows, empty, errors = [], unavailable(error), []
         table = listing(
-            visit, sorted(rows, key=lambda one: one.state != ONGOING), name=lambda one: one.transactional_id
+            visit, sorted(rows, key=lambda txn: txn.state != ONGOING), name=lambda txn: txn.transactional_id
         )
-        for name in (one.transactional_id for one in table.rows if one.state == ONGOING):
+        for name in (txn.transactional_id for txn in table.rows if txn.state == ONGOING):
             try:
                 ongoing[name] = describe_transaction(client, name)
             except ClientError as error:

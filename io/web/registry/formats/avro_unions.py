@@ -19,7 +19,8 @@ JSON_TYPES |= {"int": "integer", "long": "integer", "float": "fraction", "double
 
 
 def shown(union: AvroType, index: int, value: Any) -> Any:
-    """The JSON for `value`, which was read with the branch at `index`."""
+    """Return the JSON for a union's `value`, which was read with the branch at `index`. That is the value alone, or
+    {"BranchName": value} if an encoder would otherwise choose another branch."""
     if value is None or _is_optional(union):
         return value
     name = branch_name(union.parts[index])
@@ -33,7 +34,8 @@ def shown(union: AvroType, index: int, value: Any) -> Any:
 
 
 def branch_of(union: AvroType, form: Any) -> tuple[int, Any]:
-    """The index of the branch and the bare value, for a result of `shown`."""
+    """Return the index of the branch and the plain value for the JSON `form` of a union's value, which may be wrapped
+    as {"BranchName": value}. This is the inverse of `shown`."""
     if _is_optional(union):
         return int((union.parts[0].kind == "null") != (form is None)), form
     candidates = [(index, inner) for index, inner in attempts(union, form) if _may_take(union.parts[index], inner)]
@@ -44,7 +46,8 @@ def branch_of(union: AvroType, form: Any) -> tuple[int, Any]:
 
 
 def may_be_named(union: AvroType, index: int) -> bool:
-    """False if `shown` returns all values of a branch bare. It needs no value, so a compiled reader can ask once."""
+    """Whether `shown` might wrap a value of the union's branch at `index` as {"BranchName": value}. This depends only
+    on the schema, so a compiled reader can check it once for all values."""
     branch = union.parts[index]
     if branch.kind == "null" or _is_optional(union):
         return False
@@ -57,12 +60,14 @@ def may_be_named(union: AvroType, index: int) -> bool:
 
 
 def _is_optional(union: AvroType) -> bool:
-    """Whether the union is null and one other type, as most unions are. Its values are never named."""
+    """Whether the union is null and one other type, as most unions are. The JSON of its values never needs the name of
+    the branch."""
     return len(union.parts) == 2 and "null" in (union.parts[0].kind, union.parts[1].kind)
 
 
 def _overlap(taker: AvroType, branch: AvroType) -> bool:
-    """Whether the encoder might write a value of `branch` as a `taker`."""
+    """Whether the JSON of a value of the union's branch `branch` might also fit the branch `taker`, so that the encoder
+    could choose the wrong one."""
     if taker.kind == branch.kind == "record":
         return _takes_names(taker, {field.name for field in branch.fields})
     taken, given = (JSON_TYPES.get(part.kind, "string") for part in (taker, branch))
@@ -72,7 +77,8 @@ def _overlap(taker: AvroType, branch: AvroType) -> bool:
 
 
 def _may_take(branch: AvroType, value: Any) -> bool:
-    """A quick test that spares most attempts to encode a value with a branch."""
+    """Return False if the value clearly does not fit this branch of a union. This quick test avoids most trial
+    encodings."""
     if branch.kind == "record":
         return isinstance(value, dict) and _takes_names(branch, set(value))
     return (branch.kind == "map", branch.kind == "array") == (isinstance(value, dict), isinstance(value, list))

@@ -57,10 +57,12 @@ def branch_name(branch: AvroType) -> str:
 
 
 def attempts(union: AvroType, value: Any, default: bool = False) -> list[tuple[int, Any]]:
-    """The branches that are tried for a value, in order: the index of each, and the value that it must fit.
+    """Return the branches of a union that the encoder tries for a value, in order, each as its index and the value that
+    it must fit.
 
-    The bare value comes first. Then comes the branch that the value names, as in {"string": "a"}. For the default of a
-    field, the specification prescribes the order of the declaration."""
+    The value is first tried as it is. Then, if it names a branch, as in {"string": "a"}, its content is tried with that
+    branch. For the default of a field, the specification prescribes the order of the declaration.
+    """
     spend(len(union.parts))
     branches = list(enumerate(union.parts))
     if not default:
@@ -122,7 +124,7 @@ class ValueWriter:
                 raise Misfit((*path, field.name), "it is missing, and has no default")
 
     def _union(self, declared: AvroType, value: Any, path: Path, default: bool) -> None:
-        """Write the first of the `attempts` that fits."""
+        """Encode the value of a union with the first branch that it fits, in the order that `attempts` gives."""
         start, losses_before = self.stream.tell(), len(self.losses)
         misfits = []
         for index, inner in attempts(declared, value, default):

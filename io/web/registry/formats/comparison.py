@@ -64,8 +64,8 @@ class Comparison(Generic[T]):
         self._broken: dict[tuple[T, T], list[Finding]] = {}
         """The findings of each pair that is incompatible."""
         self._relied_on: dict[tuple[T, T], bool] = {}
-        """The pairs that are compatible or still being compared. The value is True if another comparison has relied on
-        the pair."""
+        """The (reader, writer) pairs of types that are compatible, or are assumed to be while they are being compared.
+        The value is True if the comparison of another pair has used that result."""
 
     def at(self, path: str, reader: T, writer: T) -> list[Finding]:
         """Compare a pair and return its findings, with `path` before their own paths."""

@@ -26,8 +26,8 @@ class Form(NamedTuple):
     """The description of the form in error messages."""
     fits: Callable[[Any], bool]
     holds: str = ""
-    """Whether the value contains schemas: "one" if it is a schema, "many" if it is an array or object of schemas, and
-    "either" if it is a schema or an array of them."""
+    """Whether the keyword's value contains schemas: "one" if it is a schema, "many" if it is an array or object of
+    schemas, "either" if it is a schema or an array of them, and empty if it contains none."""
 
 
 def _is_schema(value: Any) -> bool:

@@ -86,8 +86,9 @@ class JsonRules:
     # -- allOf, anyOf, oneOf
 
     def _any(self, pairs: list[tuple[Shape, Shape]], otherwise: Finding) -> list[Finding]:
-        """Return no findings if any pair is compatible. Otherwise return the findings of the closest pair whose shapes
-        have the same kind, or `otherwise` if there is no such pair."""
+        """Check that at least one (reader, writer) pair of subschemas is compatible, and return no findings if so.
+        Otherwise, among the pairs whose two sides have the same `kind`, return the shortest list of findings, or
+        `otherwise` if there is no such pair."""
         if not all(self.compare.at("", *pair) for pair in pairs):
             return []
         alike = [self.compare.at("", *pair) for pair in pairs if pair[0].kind == pair[1].kind]
@@ -229,8 +230,8 @@ def _constant(word: str) -> str:
 
 
 def _narrowing(word: str, wanted: Any, given: Any) -> str:
-    """Return the name that Confluent's registry gives to the finding that the limit of the keyword `word` was
-    narrowed."""
+    """Return the name of the error that Confluent's registry reports if the reader's limit `wanted` for the keyword
+    `word`, such as `maxLength`, is stricter than the writer's limit `given`."""
     if given is False:
         change = "ADDED"
     elif word in ("pattern", "multipleOf"):
@@ -260,8 +261,8 @@ def _values(shape: Shape) -> set[str]:
 
 
 def _below(shape: Shape, n: int, findings: list[Finding]) -> list[Finding]:
-    """Prefix the paths of the findings with branch `n` of the shape. The prefix is added only if the schema's text has
-    that branch as a subschema of its own."""
+    """Return the findings about branch `n` of an `allOf`, `anyOf` or `oneOf`, with a prefix such as `/anyOf/2` before
+    their paths. The prefix is added only if the schema's text has that branch as a subschema of its own."""
     step = f"/{shape.kind}/{n}" if shape.kind in shape.json and shape.parts[n].json is not shape.json else ""
     return [finding._replace(path=step + finding.path) for finding in findings]
 
@@ -279,7 +280,8 @@ def _dependencies(shape: Shape) -> dict[tuple[str, bool], Any]:
 
 
 def _items(shape: Shape) -> tuple[Shape, list[Any], Shape]:
-    """The shape of all items, the schemas of a tuple, and the shape of the items after the tuple."""
+    """Return the three constraints of an array schema on its items: the one for all items, the list of schemas for the
+    first positions (a tuple), and the one for the items after those positions."""
     items = shape.json.get("items", True)
     if isinstance(items, list):
         return ANYTHING, items, _first(shape, "additionalItems", "unevaluatedItems")

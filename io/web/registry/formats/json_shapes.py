@@ -39,7 +39,7 @@ class Shape:
     parts: list["Shape"] = Factory(list)
 
     def inner(self, json: Any) -> "Shape":
-        """The shape of a schema inside this one."""
+        """Convert `json`, a subschema inside this schema, to a `Shape`: the form in which compatibility is checked."""
         assert self.shapes is not None
         return self.shapes.of(json)
 
@@ -51,8 +51,8 @@ ANYTHING, NOTHING = Shape("anything"), Shape("nothing")
 
 
 class Shapes:
-    """The converter and cache of the shapes of one schema, for one check. Keywords beside a `$ref` count since draft
-    2019-09."""
+    """This class converts one JSON Schema and its subschemas to `Shape`s, the form in which compatibility is checked,
+    and caches them for one check. Since draft 2019-09, the keywords beside a `$ref` are not ignored."""
 
     def __init__(self, documents: Documents) -> None:
         self.modern = documents.draft > 7
@@ -60,7 +60,7 @@ class Shapes:
         self._known: dict[int, Shape] = {}
 
     def of(self, json: Any) -> Shape:
-        """The shape of the schema, or of one inside it."""
+        """Convert the schema, or one of its subschemas, to a `Shape`: the form in which compatibility is checked."""
         if isinstance(json, bool):
             return ANYTHING if json else NOTHING
         if id(json) not in self._known:

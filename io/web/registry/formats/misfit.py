@@ -22,8 +22,10 @@ class Misfit(Exception):
         self.why = why
 
     def __str__(self) -> str:
-        place = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in self.path).removeprefix(".")
-        return f"field {brief(place, 200)}: " * bool(self.path) + brief(self.why, 300)
+        field_path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in self.path).removeprefix(
+            "."
+        )
+        return f"field {brief(field_path, 200)}: " * bool(self.path) + brief(self.why, 300)
 
 
 def quoted(value: Any) -> str:

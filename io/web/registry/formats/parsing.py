@@ -27,8 +27,9 @@ class Parsed(Protocol):
     text: str
     """The canonical text, which is stored."""
     displaced: tuple[str, ...]
-    """For Protobuf only: the name and position of each message that follows the entry message of a map (see
-    `proto_positions.py`)."""
+    """For Protobuf only: the name and position of each message that comes after a map's entry message (the nested type
+    that holds one key and value). Records name their type by position, and such a position depends on whether entry
+    messages are counted (see `proto_positions.py`)."""
     compiled: bool
     """For Protobuf only: whether the schema was given as a descriptor from protoc."""
 
@@ -46,13 +47,16 @@ class Parsed(Protocol):
         """For Protobuf only: a text that is equal for schemas with the same `identity` or the same normalized text."""
 
     def former_text(self, normalize: bool) -> str:
-        """The text that releases up to 0.2.0 stored for it."""
+        """Return the canonical text that Odradek's releases up to 0.2.0 stored for this schema. The registry looks it
+        up so that the schema keeps the id that it got then."""
 
     def level_3_text(self, normalize: bool) -> str:
-        """The text that release 0.3.0 stored for it."""
+        """Return the canonical text that Odradek 0.3.0 stored for this schema. The registry looks it up so that the
+        schema keeps the id that it got then."""
 
     def tags(self) -> set[tuple[str, str]]:
-        """The tags that are written in the schema, each as (location, tag). Rules select fields by these tags."""
+        """Return the tags that are written in the schema, each as (location, tag). The rules of Confluent's data
+        contracts select fields by these tags."""
 
     def top_fields(self) -> set[str]:
         """Return the names of the fields of the schema's outermost types."""

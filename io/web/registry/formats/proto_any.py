@@ -18,7 +18,8 @@ STAND_IN = "/(bytes of an unknown type)"
 
 
 class StandInPool:
-    """The descriptors of a schema, as far as the runtime's conversion of JSON uses them, and the stand-in type."""
+    """A descriptor pool for the Protobuf runtime's conversion to and from JSON. It has the types of a schema, and also
+    the stand-in: a `BytesValue` that wraps the bytes of an `Any` whose type the schema lacks."""
 
     def __init__(self, pool: Any) -> None:
         self._pool = pool
@@ -36,7 +37,8 @@ def packed_type(pool: Any, url: str) -> Any:
 
 
 def wrap_unknown(message: Any, pool: Any) -> None:
-    """Change each `Any` of an unknown type in the message into its stand-in."""
+    """Wrap the bytes of each `Any` in the message whose type the schema lacks in a `BytesValue`, so that the Protobuf
+    runtime can convert it to JSON."""
 
     def wrap(packed: Any) -> None:
         packed.type_url += STAND_IN
@@ -46,8 +48,8 @@ def wrap_unknown(message: Any, pool: Any) -> None:
 
 
 def unwrap_unknown(message: Any, pool: Any) -> None:
-    """Change each stand-in in the message back into the `Any` that it stands for. Each other `Any` is packed again
-    with its maps in order, so that one value always has the same bytes."""
+    """Undo `wrap_unknown`: take the bytes of each `Any` of an unknown type out of their `BytesValue` wrapper. Each
+    other `Any` is packed again with its maps in order, so that one value always has the same bytes."""
 
     def unwrap(packed: Any) -> None:
         packed.type_url = packed.type_url.removesuffix(STAND_IN)

@@ -53,14 +53,16 @@ def add_written(element: Any, name: str, value: str) -> None:
 
 
 def written(element: Any) -> list[tuple[str, str]]:
-    """Return the (name, value) of each written option of an element."""
+    """Return the (name, value) of each option of an element that is kept in `uninterpreted_option`, with the text that
+    a .proto file has for it."""
     if not element.HasField("options"):
         return []
     return [(option.name[0].name_part, option.aggregate_value) for option in element.options.uninterpreted_option]
 
 
 def set_options(file: FileDescriptorProto, pool: Any) -> None:
-    """Convert written options to fields: the standard ones, and the extensions that a descriptor pool has."""
+    """Convert the options that are kept as text in `uninterpreted_option` to fields of the descriptor's options
+    messages. This covers the standard options, and the extensions that `pool` has."""
     for scope, element in elements(file):
         if options := written(element):
             element.options.ClearField("uninterpreted_option")
@@ -75,7 +77,8 @@ def set_options(file: FileDescriptorProto, pool: Any) -> None:
 
 
 def write_options(file: FileDescriptorProto, pool: Any) -> None:
-    """Convert the options that are set as fields to written options. This is the inverse of `set_options`."""
+    """Convert the options that are fields of the descriptor's options messages to their .proto text, in
+    `uninterpreted_option`. This is the inverse of `set_options`."""
     for _, element in elements(file):
         if not element.HasField("options"):
             continue

@@ -31,7 +31,8 @@ def declare_entries(file: FileDescriptorProto) -> None:
 
 
 def displaced(file: FileDescriptorProto) -> tuple[str, ...]:
-    """Return the name and position of each message that follows the entry message of a map."""
+    """Return the name and position of each message that comes after a map's entry message (the nested type that holds
+    one key and value). Such a position depends on whether a client counts entry messages."""
     positions = []
     for scope, element in elements(file):
         after_entry = False

@@ -64,7 +64,8 @@ class InnerMessages:
         self._waiting = deque(message for message in messages if message.name not in entries)
 
     def before(self, fields: Iterable[Field]) -> list[DescriptorProto]:
-        """Take the messages that must be declared before the groups among these fields."""
+        """Remove and return the nested messages that must be printed before the proto2 groups among `fields`. A group
+        declares a message too, and all messages must keep their order."""
         messages = []
         count = sum(field.name in self.implied and field.type == Field.TYPE_GROUP for field in fields)
         while count and self._waiting:

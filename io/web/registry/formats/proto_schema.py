@@ -71,8 +71,9 @@ class ProtoSchema:
         parser = None if BASE64.fullmatch(text) else ProtoParser(text, protoc_order)
         file = parser.read() if parser else _read(text)
         self.compiled = file.name not in ("", OWN_NAME)
-        """True if the schema was given as a descriptor from protoc. A client that sends such a descriptor counts the
-        entry messages of maps in its positions, also when it normalizes."""
+        """True if the schema was given as a descriptor from protoc, and not as text. A record names its message type by
+        index, and a client that sends such a descriptor counts the entry messages of maps in that index, even if it
+        requests normalization."""
         self._import(file)
         if parser is None:
             file = parse_proto(self._text_of_descriptor(file))
@@ -111,8 +112,8 @@ class ProtoSchema:
         return ProtoPrinter(self._uniform, sort=normalize).text()
 
     def former_text(self, normalize: bool) -> str:
-        """Return the text that earlier releases stored for this schema. The result does not reproduce that text if a
-        message is declared before a map."""
+        """Return the text that Odradek's releases up to 0.2.0 stored for this schema. The result differs from that text
+        if a nested message is declared before a map field."""
         file = self._uniform if normalize else parse_proto(self.text)
         for _, element in () if normalize else elements(file):
             if isinstance(element, DescriptorProto) and element.options.map_entry:

@@ -98,8 +98,9 @@ class Wire:
         return (number >> 1) ^ -(number & 1)
 
     def charge(self, message: Any, end: int, path: tuple[str, ...]) -> None:
-        """Spend what the message that begins here will cost. `message` is None for an unknown group, and `path` has the
-        names of the fields that lead to it."""
+        """Scan the encoded message from the current position to `end`, and charge the work of decoding it to the
+        request's budget. `message` is its descriptor, or None for an unknown group. `path` has the names of the fields
+        that lead to it."""
         if len(path) > DEPTH_MAX:
             raise ValueError("its messages are nested too deeply")
         spend(self._cost(message))
@@ -160,7 +161,8 @@ class Wire:
         return field
 
     def _cost(self, declared: Any) -> int:
-        """The steps for showing one value of a message or an enum."""
+        """Return the work, in steps of the request's budget, of converting one value of this message or enum type to
+        JSON."""
         if declared is None:
             return 0
         if declared not in self._costs:

@@ -33,15 +33,16 @@ STEP = re.compile(r"Failed to parse (\w+) field: ")
 
 
 class MessageTypes:
-    """The message types of one schema. They are like the branches of a union: a value is written as the first type if
-    that has all its fields, or else as the only outer type that has them. "@type" in a value names any other type."""
+    """The message types of one Protobuf schema, with the rule that selects one for a JSON value. A value is written as
+    the schema's first type if that has all its fields, or else as the only top-level type that has them. "@type" in a
+    value names any other type."""
 
     def __init__(self, schema: ProtoSchema) -> None:
         self._schema = schema
 
     @once
     def classes(self) -> dict[Positions, Any]:
-        """The class of each type, outer types first."""
+        """The Python class of each message type by its position in the schema, top-level types before nested ones."""
         return {tuple(positions): kind for positions, kind in _messages(self._schema)}
 
     @once
@@ -61,7 +62,9 @@ class MessageTypes:
         raise Misfit((), f"it has no message type {quoted(name)}")
 
     def inferred(self, value: dict[str, Any]) -> Positions | None:
-        """The type of a value that names none, or None if its fields do not tell."""
+        """Return the position of the message type for a JSON value without "@type": the schema's first type if that has
+        all the value's fields, or else the only top-level type that has them. Return None if no type or several types
+        have them."""
         names = {name for name in value if not name.startswith("[")}  # An extension is in brackets.
         if names <= self._field_names[FIRST]:
             return FIRST
@@ -70,7 +73,8 @@ class MessageTypes:
         return candidates[0] if len(candidates) == 1 else None
 
     def shown(self, positions: Positions, value: Any) -> Any:
-        """The decoded value of a type, with "@type" if an encoder would take it for another outer type."""
+        """Return the decoded `value` of the message type at `positions`. "@type" is added if an encoder would otherwise
+        infer another top-level type from the value's fields."""
         if positions == FIRST or has_own_json(descriptor := self.classes[positions].DESCRIPTOR):
             return value
         inferred = self.inferred(value)

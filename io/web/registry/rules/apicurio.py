@@ -169,7 +169,8 @@ def artifacts(call: Call) -> Document:
 
 
 def _version_page(call: Call, artifact: Artifact, found: list[Stored]) -> Document:
-    """Return a page of versions. Apicurio's global ids grow with each version, so all orders are that by version."""
+    """Return the requested page of an artifact's versions. They are sorted by version number whatever `orderby` says,
+    because Apicurio's global ids grow with each version, so all its sort keys give that order."""
     _choice(call, "orderby", "globalId", "version", "createdOn", "modifiedOn")
     ordered = sorted(found, key=lambda stored: stored.version)
     return _page(call, "versions", ordered, partial(_version_metadata, artifact))
@@ -270,7 +271,8 @@ def _artifact(call: Call) -> Artifact:
 
 
 def _subject(call: Call, artifact: Artifact) -> str:
-    """Return the subject of an artifact whose ids the response will have."""
+    """Return the subject under which an Apicurio artifact is stored, following an alias. Raises `RegistryError` if that
+    subject is not in the default context, because Apicurio's API has only the schema ids of that context."""
     subject = call.unaliased(artifact.subject())
     if context_of(subject) != DEFAULT:
         why = "Apicurio's API has only the ids of the default context"
@@ -293,7 +295,8 @@ def _version_metadata(artifact: Artifact, stored: Stored) -> Document:
 
 
 def _artifact_metadata(artifact: Artifact, first: Stored, last: Stored) -> Document:
-    """Describe an artifact. A version that is being stored has no time yet: its record's timestamp will be its time."""
+    """Return Apicurio's metadata of an artifact, with the times of its `first` and `last` version. A time is left out
+    if the version is still being stored, because it will be the timestamp of the version's record in the topic."""
     metadata = artifact.fields() | {"artifactType": last.content.source.kind, "owner": "", "modifiedBy": ""}
     for name, stored in (("createdOn", first), ("modifiedOn", last)):
         if stored.timestamp_ms is not None:

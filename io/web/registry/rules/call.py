@@ -46,15 +46,16 @@ class Call:
         """The variable parts of the path, by name."""
         self.query = query
         self.around: Around = nullcontext
-        """A context manager that is entered around each job of `computed`."""
+        """A context manager that `computed` enters around each piece of work on schemas. The caller uses it to release
+        the state's lock meanwhile, or to limit that work."""
         self._body = body
         self._results: dict[Hashable, Any] = {}
 
     def computed(self, key: Hashable, job: Callable[[], T]) -> T:
-        """Return the result of a job that works on schemas. The job runs once for its key, however often the request is
-        decided.
+        """Return the result of `job`, a piece of work on schemas. The result is cached under `key`, so the job runs
+        once even if the request's handler is run several times.
 
-        The job must not read the state, which may change while it runs. Raises `InvalidSchema`.
+        The job must not read the registry's state, which may change while it runs. Raises `InvalidSchema`.
         """
         spend()
         if key not in self._results:
@@ -105,7 +106,8 @@ class Call:
         return qualified(alias, context_of(subject)) if alias else subject
 
     def namesakes(self, subject: str) -> list[str]:
-        """Return the subjects in which a read looks. A subject without a context may be in any context."""
+        """Return the subjects that a read of `subject` searches, in order. The first is `subject` itself. If it has no
+        context prefix, the subjects of that name in the other contexts follow."""
         others = sorted(self.state.contexts) if context_of(subject) == DEFAULT else []
         return [subject, *(qualified(subject, context) for context in others)]
 

@@ -55,8 +55,8 @@ class Candidate:
         config."""
 
     def spellings(self) -> list[Content]:
-        """Return the contents under which this schema may already have an id. The spellings of earlier releases come
-        first, so that a schema keeps the id that they gave it."""
+        """Return the forms in which this schema may already be stored with an id. The canonical texts that earlier
+        releases wrote for it come before the current text, so that a schema keeps the id that they gave it."""
         texts = []
         if self._call.state.protoc_order and not self._parsed.displaced:
             texts.append(self._computed("former", partial(self._parsed.former_text, self._normalize)))
@@ -80,8 +80,9 @@ class Candidate:
         return None
 
     def may_share_id(self, stored: Stored) -> bool:
-        """Return whether this schema may have the id of `stored`, a version with one of its `spellings`. It may not if
-        that text is served with other positions of its Protobuf messages."""
+        """Return whether this schema may reuse the id of `stored`, a version with one of the texts from `spellings`. It
+        may not if the registry serves that version with its Protobuf messages at other positions, because records name
+        their type by position."""
         state, own_text = self._call.state, self.content.source.text
         earlier_spelling = self._normalize and not self._parsed.compiled and stored.content.source.text != own_text
         try:
@@ -151,8 +152,9 @@ class Candidate:
         ]
 
     def _respells(self, stored: Stored, broadly: bool = False) -> bool:
-        """Whether the version is this schema, with the positions by which the client will name Protobuf messages.
-        With `broadly`, the schemas are compared by `Fingerprint.broad_identity`."""
+        """Whether `stored` is this schema, perhaps in another spelling, and has its Protobuf messages at the positions
+        by which the client's records will name them. With `broadly`, the schemas are compared by
+        `Fingerprint.broad_identity`."""
         try:
             theirs = self._fingerprint(stored)
         except InvalidSchema:

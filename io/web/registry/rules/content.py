@@ -135,8 +135,8 @@ def _table(document: Any, name: str) -> dict[str, str]:
 
 
 def _hashed(value: Any, keyed: bool = False) -> Iterator[str]:
-    """Yield the texts that enter the hash. The names of the outermost fields are not hashed; the keys of the objects
-    inside them are."""
+    """Yield the texts of a schema's metadata or rule set that enter the hash for its guid. The names of the outermost
+    fields are not hashed; the keys of the objects inside them are."""
     if isinstance(value, dict):
         for key, item in value.items():
             yield key * keyed

@@ -1,6 +1,7 @@
-"""The requests that delete: first softly, which hides a version, then permanently.
+"""This module handles the requests that delete schema versions: first softly, which hides a version, then permanently.
 
-Invariant: no reference loses its target, and the topic keeps the highest id of a context when it loses the schema.
+Invariant: a version that another schema refers to is not deleted. When the schema with the highest id of a context is
+deleted, the topic keeps that id, so that it is not assigned again.
 """
 
 from odradek.io.web.registry.errors import Code, RegistryError, brief
@@ -28,14 +29,14 @@ def delete_subject(call: Call) -> Change:
     if permanent and live:
         raise RegistryError(Code.SUBJECT_NOT_DELETED, f"Subject '{brief(subject)}' {SOFT_FIRST}")
     if permanent:
-        return Change(erasure(state, stored) + _settings_removal(state, subject), [one.version for one in stored])
+        return Change(erasure(state, stored) + _settings_removal(state, subject), [schema.version for schema in stored])
     if not live:
         raise RegistryError(Code.SUBJECT_DELETED, f"Subject '{brief(subject)}' {PERMANENT}")
     _check_unreferenced(state, live, deleted=False)
 
     # Compaction keeps one such record for a subject, so it must cover all that an earlier one covered.
     entry = subject_entry("DELETE_SUBJECT", subject, {"version": stored[-1].version})
-    return Change([entry], [one.version for one in live])
+    return Change([entry], [schema.version for schema in live])
 
 
 def delete_version(call: Call) -> Change:

@@ -41,8 +41,8 @@ class Fingerprint(NamedTuple):
     broad_identity: bytes
     """With `normalize`, a hash that is also equal for all schemas that have the same normalized text."""
     positions: bytes
-    """A hash of the positions of the Protobuf messages that follow the entry message of a map. It is empty if there are
-    none."""
+    """A hash of the positions of the Protobuf messages that come after a map's entry message, or empty if there are
+    none. Records name their type by position, and these positions can differ between two spellings of one schema."""
 
 
 class Library:
@@ -54,7 +54,8 @@ class Library:
         """The constant responses of the paths under /v1/metadata."""
         self._parse = lru_cache(PARSED_MAX)(parse)
         self.fingerprint = lru_cache(FINGERPRINTS_MAX)(self._fingerprint_of)
-        """Returns the cached fingerprint of a unit. It does not read the state."""
+        """Returns, from a cache, the hashes by which a schema with resolved references (a `Unit`) is compared with
+        others. It does not read the registry's state."""
 
     def unit(self, source: Source, subject: str) -> Unit:
         """Resolve the references of a schema that a request gives for `subject`. Raises `InvalidSchema`."""
@@ -66,7 +67,8 @@ class Library:
         return unit._replace(protoc_order=self.state.in_protoc_order(stored))
 
     def parsed(self, unit: Unit) -> Parsed:
-        """Parse a unit, through the cache if it is small. This does not read the state. Raises `InvalidSchema`."""
+        """Parse a schema whose references are resolved. Small schemas are cached. This does not read the registry's
+        state. Raises `InvalidSchema`."""
         small = len(unit.text) + sum(len(other) for _, other in unit.imports) <= CACHED_CHARS_MAX
         return self._parse(*unit) if small else parse(*unit)
 

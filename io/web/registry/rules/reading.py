@@ -33,8 +33,10 @@ def versions(call: Call) -> list[int]:
     only, signed = call.flag("deletedOnly"), call.flag("deletedAsNegative")
     also = only or call.flag("deleted")
     call.existing(call.subject, also)
-    found = [one for one in call.state.versions(call.subject, also or signed) if signed or one.deleted or not only]
-    return call.page([-one.version if signed and one.deleted else one.version for one in found])
+    found = [
+        stored for stored in call.state.versions(call.subject, also or signed) if signed or stored.deleted or not only
+    ]
+    return call.page([-stored.version if signed and stored.deleted else stored.version for stored in found])
 
 
 def version(call: Call) -> Document:
@@ -78,7 +80,7 @@ def schemas(call: Call) -> list[Document]:
 def by_id(call: Call) -> Document:
     check_no_tag_search(call)
     name = split(_asked_subject(call))[1]
-    stored = max(_uses(call), key=lambda one: (split(one.subject)[1] == name, not one.deleted, one.version))
+    stored = max(_uses(call), key=lambda schema: (split(schema.subject)[1] == name, not schema.deleted, schema.version))
     fields = _schema_only(call, stored)
     if name and split(stored.subject)[1] == name:
         fields = {"subject": stored.subject, "version": stored.version, **fields}
@@ -147,7 +149,7 @@ def _with_guid(call: Call) -> list[Stored]:
 
 
 def _schema_only(call: Call, stored: Stored) -> Document:
-    return {name: one for name, one in call.shown(stored).items() if name not in ("subject", "version", "id")}
+    return {name: value for name, value in call.shown(stored).items() if name not in ("subject", "version", "id")}
 
 
 def _visible(call: Call, found: list[Stored]) -> list[Stored]:

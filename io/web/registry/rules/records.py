@@ -52,7 +52,9 @@ class Stored(NamedTuple):
     """True if the version is soft-deleted: it is hidden, but its id still resolves."""
     timestamp_ms: int | None = None
     maps_last: bool = False
-    """Set in a topic with `State.protoc_order`, on the schemas to which that order does not apply."""
+    """True if this Protobuf schema is served with the entry messages of its maps after its declared messages. It is set
+    only in a topic that an earlier release has written to (`State.protoc_order`), whose other schemas are served in
+    protoc's order."""
 
     def fields(self) -> Document:
         """Return this version as the JSON object by which the API describes a schema."""
@@ -98,8 +100,9 @@ def highest_id_entry(context: str, highest: int) -> Entry:
 
 
 def writer_entry(producer_id: int, protoc_order: bool = False) -> Entry:
-    """Return the record that announces that an instance writes with this producer id. It carries `State.protoc_order`
-    forward, because the earlier announcements are removed."""
+    """Return the record by which a registry instance announces that it writes to the topic with this producer id. The
+    record repeats the flag `State.protoc_order`, which would otherwise be lost when the earlier announcements are
+    removed."""
     return Entry(key_of("NOOP", **{WRITER: str(producer_id)}), encoded({PROTOC_ORDER: protoc_order}))
 
 

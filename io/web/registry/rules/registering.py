@@ -70,7 +70,9 @@ def store(call: Call, registration: Registration) -> tuple[list[Entry], Stored]:
     if registration.propagate_tags and candidate.live:
         check_tags_kept(call, call.library.unit(given.source, subject), candidate.live[-1])
     live = candidate.live[-1:] if version == LATEST else candidate.live
-    possible = [one for one in live if schema_id in (None, one.id) and (version < 1 or version == one.version)]
+    possible = [
+        schema for schema in live if schema_id in (None, schema.id) and (version < 1 or version == schema.version)
+    ]
     if known := candidate.among(possible):
         return [], known
     call.check_writable(subject)
@@ -121,7 +123,7 @@ def check(call: Call) -> Document:
     versions = call.state.versions(call.subject)
     if "version" in call.path:
         number = call.version_number()
-        versions = versions[-1:] if number == LATEST else [one for one in versions if one.version == number]
+        versions = versions[-1:] if number == LATEST else [stored for stored in versions if stored.version == number]
         if not versions and number != LATEST:
             raise no_version(number)
     try:
@@ -143,8 +145,8 @@ def _admitted(call: Call, candidate: Candidate, registration: Registration, vers
         raise RegistryError(Code.INCOMPATIBLE, f"{text}, details: [{', '.join(reasons)}]")
     context = context_of(subject)
     for content in candidate.spellings():
-        same = [one for one in state.with_digest(content.digest()) if context_of(one.subject) == context]
-        if ids := {one.id for one in same if one.content == content and candidate.may_share_id(one)}:
+        same = [stored for stored in state.with_digest(content.digest()) if context_of(stored.subject) == context]
+        if ids := {stored.id for stored in same if stored.content == content and candidate.may_share_id(stored)}:
             return Stored(subject, version, max(ids), content)
     return Stored(subject, version, state.highest_ids.get(context, 0) + 1, candidate.content)
 

@@ -27,18 +27,18 @@ def config(call: Call) -> Document:
 
 
 def set_config(call: Call) -> Change:
-    asked = dict(call.body)
-    if "compatibility" in asked:
-        asked[LEVEL] = asked.pop("compatibility")
-    merged = config_of(call.state.configs.get(call.scope, {}) | asked)
+    requested = dict(call.body)
+    if "compatibility" in requested:
+        requested[LEVEL] = requested.pop("compatibility")
+    merged = config_of(call.state.configs.get(call.scope, {}) | requested)
     check_rules(merged.get("defaultRuleSet"))
     check_rules(merged.get("overrideRuleSet"))
     check_name(call.scope)
     call.check_writable(call.scope)
     check_config_request(call.body)
 
-    answer = {"compatibility" if name == LEVEL else name: value for name, value in merged.items()}
-    return Change([subject_entry("CONFIG", call.scope, merged)], answer)
+    response = {"compatibility" if name == LEVEL else name: value for name, value in merged.items()}
+    return Change([subject_entry("CONFIG", call.scope, merged)], response)
 
 
 def delete_config(call: Call) -> Change:

@@ -54,7 +54,8 @@ class State:
         self.contexts: dict[str, bool] = {}
         self.highest_ids: dict[str, int] = {}
         self.writers: dict[int, bool] = {}
-        """The producer ids that are announced and not fenced, oldest first."""
+        """The producer ids with which registry instances have announced in the topic that they write to it, oldest
+        first. An id is removed when a later leader fences it."""
         self.protoc_order = False
         """True if an earlier release has written to the topic. That release served the entry message of a `map<>` at
         the position where protoc has it. Records depend on those positions, so the schemas without `maps_last` are
@@ -65,7 +66,8 @@ class State:
         self._by_content_hash: Index[bytes] = {}
         self._by_target: Index[SubjectVersion] = {}
         self._spellings: dict[bytes, dict[bytes, None]] = {}
-        """For each key as this registry writes it, the other spellings of that key that the topic has."""
+        """For each record key as this registry writes it: the keys in the topic that mean the same but have other
+        bytes, as other registries write them. A deletion needs a tombstone for each."""
 
     def apply(self, key: bytes | None, value: bytes | None, timestamp_ms: int) -> str | None:
         """Apply the next record of the topic. A record that cannot be used is skipped, and the reason is returned."""
@@ -105,8 +107,8 @@ class State:
         return [stored for subject in names for stored in self.versions(subject, deleted=True)]
 
     def config(self, subject: str) -> Document:
-        """Return the config that holds for a subject: that of the nearest scope that has one. A subject's own config
-        inherits the settings in `INHERITED` from the registry's config."""
+        """Return the config that applies to a subject: its own, or else that of its context or of the whole registry. A
+        subject's own config inherits the settings in `INHERITED` from the registry's config."""
         above = self.configs.get("", {}) if subject in self.configs else {}
         inherited = {name: above[name] for name in INHERITED if name in above}
         return {LEVEL: self.level} | inherited | _nearest(self.configs, subject, {})
