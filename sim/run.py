@@ -1,8 +1,9 @@
 """This module performs one simulated run: it builds the world from a plan, runs it, and returns the outcome.
 
 A run has two phases. In the safety phase, clients work while faults strike, and checkers examine every step. Then the
-faults end and the liveness phase begins: every client must finish, and the cluster must settle. Last, final readers
-read the logs, and the history checker examines everything that the clients saw.
+faults end and the liveness phase begins: every client must finish, and the cluster must settle (every partition has a
+leader, and all live replicas are in sync). Last, final readers read the logs, and the history checker examines
+everything that the clients saw.
 
 Invariant: the outcome is a function of the plan, except for the measured time `tied_ns`.
 """

@@ -123,7 +123,7 @@ class TimeLookup:
         if probe.is_index:
             reader.learn(self._log, probe, data, out)
             if probe.generation == self._log.generation and not (self._base >= 0 and self._is_replaced()):
-                self._next_segment()  # Use the index now: another reader may evict it before the next turn.
+                self._next_segment()  # Use the index now: another reader may evict it before the search goes on.
             return
         if self._log.quarantined:
             self._end(None)

@@ -402,8 +402,8 @@ class MetadataLog:
             )
 
     def _snapshot(self, now: Now, out: Out) -> None:
-        """Write a snapshot of the image, so that the log before it can be deleted.  A large image is encoded in
-        turns, from a copy."""
+        """Write a snapshot of the image, so that the log before it can be deleted.  A large image is encoded from a
+        copy, over several turns (a turn is all steps with the same time, which share a budget of work)."""
         assert self.raft is not None
         snapshot = SnapshotId(self.applied, self.log.epochs.at(self.applied - 1))
         voters, level = self.raft.history.at(self.applied)

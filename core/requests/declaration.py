@@ -103,6 +103,8 @@ class BoundedBy(NamedTuple):
 
 CONSTANT_WORK: Final = BoundedBy("it concerns one thing")
 OWN_TURNS: Final = BoundedBy("the handler works in turns")
+"""The handler itself spreads its work over turns (a turn is all steps with the same time, which share a budget of
+work)."""
 REQUEST_SIZE: Final = BoundedBy("the size of the request")
 CLUSTER_SIZE: Final = BoundedBy("the number of nodes")
 

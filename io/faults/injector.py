@@ -63,8 +63,11 @@ class Injector:
         }
 
     def _passes(self, handler: Handler, call: Call, now: Now, out: Out) -> bool:
-        """Apply the faults in the order in which they were added.  Returns whether the request, or the rest of it, is
-        to be served now."""
+        """Apply the injected faults that match the request `call`, in the order in which they were added.
+
+        Returns True if the request is to go to its `handler` now. If a fault has rejected only some of its topics or
+        partitions, the handler gets the others. Returns False if a fault has rejected the whole request, or delays it.
+        """
         candidates = self._candidates(call)
         if call.api_key == FETCH and any(fault.topic or fault.error for fault in candidates.values()):
             if call.body.session_epoch > 0:  # Only a fetch without a session names all its partitions (KIP-227).

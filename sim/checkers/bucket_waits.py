@@ -16,7 +16,8 @@ from odradek.sim.world.host import Host
 
 READING_MS: Final = 10_000
 """The extra time that a replica gets for discarding uploaded records. It covers work in which it downloads none of
-them: the tiering work of other partitions, reading manifests and indexes, and the rest of this partition's own turn."""
+them: the tiering work of other partitions, reading manifests and indexes, and the rest of this partition's own tiering
+work."""
 
 
 def is_explained(host: Host, log: Log, end: Offset, waited: Instant, allowed: Instant) -> bool:

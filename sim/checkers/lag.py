@@ -34,7 +34,11 @@ class Lags:
         """The time before which no log can exceed its bound unless it changes."""
 
     def stepped(self, host: Host, store: Store, changes: Changes) -> None:
-        """Check the logs that the step may have changed, or all logs if a flush deadline may have passed."""
+        """Check that records have become durable in time, after the node on `host` has handled one event (a step).
+
+        As a rule only the logs that the step may have changed (`changes`) are checked. All logs of `store` are checked
+        once the time `due` has passed, because a record of an unchanged log may then be overdue.
+        """
         full = store.committer.fullness.full
         if host.mono > self.due or full:
             logs, self.due = store.logs, 0 if full else NEVER * MS

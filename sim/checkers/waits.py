@@ -1,6 +1,7 @@
 """This checker verifies that after a node dies, each continuously written partition soon acknowledges a record again.
 
-It only reads. A death is checked only if the cluster had settled before it.
+It only reads. A death is checked only if the cluster had settled before it (every partition has a leader, and all live
+replicas are in sync).
 """
 
 from collections.abc import Callable

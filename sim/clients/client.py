@@ -28,8 +28,8 @@ from odradek.sim.world.randomness import between
 
 FINAL_OPS: Final = 15
 SETTLED_TIMEOUT_MS: Final = 30_000
-"""A cluster that has settled must respond to every request within this time, which is the default of
-`request.timeout.ms`."""
+"""A cluster that has settled after the faults (every partition has a leader, and all live replicas are in sync) must
+respond to every request within this time, which is the default of `request.timeout.ms`."""
 QUICK_RETRIES: Final = 20
 BACKOFF_MAX: Final = 32
 """The largest factor by which a client with back-off lengthens its delay before a retry. The delay doubles with each
@@ -109,8 +109,9 @@ class Client:
         self.final = False
         """Whether the liveness phase has begun, in which a few more operations follow without faults."""
         self.settled = False
-        """Whether the cluster has settled. A timeout is then a violation, so that a retry cannot hide that a node has
-        lost a request."""
+        """Whether the faults are over and the cluster has settled (every partition has a leader, and all live replicas
+        are in sync). A request that times out then fails the run. Otherwise a successful retry could hide that a node
+        has lost the request."""
         self.backs_off = False
         self.retries = 0
         self.furthest: dict[object, int] = {}

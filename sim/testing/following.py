@@ -2,8 +2,11 @@
 
 No message says for which record a service inserted a row, called an API or wrote another record. But such an action
 nearly always repeats a value that identifies the record, such as the id of an order. So records and actions are split
-into words, and for each target of actions (a topic, a table, a route, a ledger) this module looks for the one field of
-the actions and the one field of a topic's records that agree. A target without such a link is not followed.
+into words, and for each target of actions this module looks for the one field of the actions and the one field of a
+topic's records that agree. A target without such a link is not followed.
+
+A target is what an action writes to: a topic, a database table, a route (the method and URL of an HTTP call, without
+the ids in its path), or a ledger (a list that the scenario gives to its services in place of a database).
 
 Invariant: a link exists only if nearly all actions on the target carry the id of a record that was received before.
 """
@@ -31,12 +34,15 @@ WORD: Final = re.compile(r"(?<![\w$])\w+(?:-\w+)*")
 WORDS_MAX: Final = 40
 TEXT_BYTES_MAX: Final = 600
 WHOLE_VALUE: Final = "(value)"
+"""The name of an extra field of each record, which holds the value (its first `TEXT_BYTES_MAX` bytes) unsplit. It can
+identify a record in which no single word is unique."""
 SAMPLE: Final = 200
 """The most writes to one topic, table or route that are examined to decide which topic's records cause them."""
 AGREEMENT: Final = 0.95
 """The share of the writes to a topic, table or route that must carry the id of a record received earlier, for that
 record's topic to count as their cause."""
 LINKED_RECORDS_MIN: Final = 3
+"""The fewest different records that the writes to a target must name for a link. Fewer may agree by chance."""
 
 Field = int | str
 """The key by which a word of a record or a write is identified: its position in the text, or the word before it, such
@@ -51,13 +57,20 @@ class Action:
     position: int
     """The index of this action's event in the run's list of events."""
     who: str
+    """The name of the service process that made the attempt, such as `billing-2#1`."""
     target: str
+    """The name of the topic, table, route or ledger that it wrote to."""
     description: str
+    """What the process did, in the words of a report, such as "sent it to paid-0"."""
     fields: dict[Field, str]
+    """The words of what was written, by field."""
     took_effect: bool | None
     """Whether the write or change took effect; None for a write to a topic whose result the producer never learned."""
     idempotency_key: str = ""
+    """The idempotency key of an HTTP call; empty if it has none."""
     may_be_idempotent: bool = False
+    """Whether repeating the action may be harmless, as with an SQL UPDATE or an HTTP PUT. A report then gives a
+    repetition only as a possible cause of the failure."""
     written: "Followed | None" = None
     """The record, if the target is a topic. The remaining fields are only for such actions."""
     header: Header | None = None
@@ -69,7 +82,8 @@ class Action:
 
 @attrs.define(eq=False)
 class Followed:
-    """This is a record with all that happened to it. Records of a topic with the same key and value are one."""
+    """This is a record with all that happened to it. All records of a topic that have the same key and value count as
+    copies of one record, and share one `Followed`."""
 
     topic: str
     key: bytes | None
@@ -111,6 +125,8 @@ def fields_of(text: str) -> dict[Field, str]:
     words = WORD.findall(text)[:WORDS_MAX]
     fields: dict[Field, str] = dict(enumerate(words))
     for before, word in pairwise(words):
+        # A word is also stored under the name that precedes it. If a name occurs twice, its first word stays, unless
+        # that has only letters and the later one does not: the later one is then more likely an id.
         if before.isidentifier() and (before not in fields or (fields[before].isalpha() and not word.isalpha())):
             fields[before] = word
     return fields
@@ -126,7 +142,7 @@ class History:
         self.at: dict[Location, Followed] = {}
         """The record at each offset that the scenario has read or a service has received."""
         self.actions: dict[str, list[Action]] = {}
-        """All actions by target. The target of a write is the name of its topic."""
+        """All actions, by the name of the topic, table, route or ledger that they wrote to."""
         self.links: dict[str, Link] = {}
         self._positions: dict[tuple[str, str], list[int]] = {}
         """The indexes of the run's events, by the name of the service process and the kind of event."""
@@ -141,6 +157,7 @@ class History:
             self._link(target, actions, identifying)
         for topic, known in self.topics.items():
             linked = [link.record_field for link in self.links.values() if link.topic == topic]
+            # If no link shows which field is the id, any unique field may be. The first two serve as a guess.
             for field in linked or list(identifying[topic])[:2]:
                 for record in known.values():
                     if field in record.fields:
@@ -148,7 +165,8 @@ class History:
 
     def of_life(self, life: str, kinds: tuple[str, ...], after: int, before: int | None = None) -> Iterator[int]:
         """Yield the indexes of the events of these `kinds` that the service process `life` had between the event
-        indexes `after` and `before`."""
+        indexes `after` and `before`. A life is one process of a service, from its start to its end; each restart begins
+        a life with a new name."""
         end = len(self.events) if before is None else before
         by_kind = (self._positions.get((life, kind), []) for kind in kinds)
         return merge(*(_between(positions, after, end) for positions in by_kind))
@@ -164,12 +182,14 @@ class History:
         partition, offset = record.deliveries[delivery][0]
         for position in self.of_life(self.events[delivery].who, kinds, delivery):
             committed = self.events[position].offsets.get(partition)
+            # An event stores a committed offset as an empty range, whose `start` is that offset.
             if committed is not None and committed.start > offset:
                 return position
         return None
 
     def was_read_after(self, topic: str, position: int) -> bool:
-        """Whether the scenario has read the topic after this event."""
+        """Whether the scenario (the user's test function) has read the topic after the event with the index
+        `position`."""
         reads = [log.position for partition, log in self.logs.items() if partition[0] == topic]
         return bool(reads) and min(reads) > position
 
@@ -212,6 +232,8 @@ class History:
         log = self.logs.get(location[0])
         if location not in self.at:
             self.at[location] = record
+            # `log.position` is the number of events before the scenario last read the partition's committed records.
+            # If that read came after this delivery and lacked the record, its transaction counts as aborted.
             is_aborted = header.is_transactional and log is not None and log.position > position
             (record.aborted_copies if is_aborted else record.copies).append(location)
         # A fetch with read_committed also returns aborted records, and the client drops them.
@@ -224,6 +246,8 @@ class History:
         if send is not None:
             send.response, send.location = position, location
             if location is not None:  # A refused write may be in the log all the same, for example after a timeout.
+                # An acknowledged write counts as done, unless the scenario has read the topic since, and has not found
+                # the record at that offset.
                 send.took_effect = location in record.copies or not self.was_read_after(record.topic, position)
 
     def _link(
@@ -253,8 +277,8 @@ class History:
 
     def _agreeing(self, actions: list[Action], field: Field, by_word: dict[str, Followed], is_direct: bool) -> int:
         """Score `field` as the part of these writes (`actions`) that holds the id of an input record. Returns how many
-        records, received earlier, the writes name in that field; 0 if they are too few, or too many writes name
-        none."""
+        records, received earlier, the writes name in that field; 0 if these records are fewer than `LINKED_RECORDS_MIN`
+        or than a quarter of the writes, or if the share of the writes that name such a record is below `AGREEMENT`."""
         named: set[Followed] = set()
         misses = 0
         for action in actions:

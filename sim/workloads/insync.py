@@ -52,7 +52,8 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def attach(run: "Run") -> None:
-    """Register the programs. The responses of a leader are checked only when the cluster has settled."""
+    """Register the programs. The responses of a leader are checked only when the cluster has settled after the faults
+    (every partition has a leader, and all live replicas are in sync)."""
     acked: dict[int, str] = {}
     run.programs |= {WRITER: lambda client: writer(client, acked), TUNER: tuner}
     run.last_programs[:0] = [

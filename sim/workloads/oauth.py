@@ -1,4 +1,5 @@
-"""The workload `oauth` extends `logins` with one client that logs in with OAUTHBEARER when the cluster has settled.
+"""The workload `oauth` extends `logins` with one client that logs in with OAUTHBEARER when the cluster has settled
+after the faults (every partition has a leader, and all live replicas are in sync).
 
 It passes the issuer's keys directly to the node, so the way in which a driver fetches keys is not simulated.
 

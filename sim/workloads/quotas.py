@@ -1,5 +1,5 @@
-"""The workload `quotas` has one client that sets quotas when the cluster has settled, and exceeds them as several users
-and client ids.
+"""The workload `quotas` has one client that sets quotas when the cluster has settled after the faults (every partition
+has a leader, and all live replicas are in sync), and exceeds them as several users and client ids.
 
 The client sees one node's clock, and which connections that node reads. It computes the expected delays independently
 of the node.

@@ -59,7 +59,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 def attach(run: "Run") -> None:
     """Register the consumer and the scenes. That a leader must redirect a consumer is checked only when the cluster has
-    settled."""
+    settled after the faults (every partition has a leader, and all live replicas are in sync)."""
     racks = Racks(run)
     run.programs[KIND] = racks.consumer
     run.last_programs[:0] = scene_programs(run.hosts, {"directed": racks.directed, "spread": racks.spread})

@@ -1,7 +1,7 @@
 """The workload `throttles` throttles replication while replicas move and catch up (KIP-73).
 
 During the faults it only changes the throttles, and the other checkers judge the run. Rates are checked when the
-cluster has settled.
+cluster has settled after the faults (every partition has a leader, and all live replicas are in sync).
 
 Invariant: a throttled replica copies no faster than the rate (`ThrottleHolds`). It copies at about that rate, without
 delay once it is in sync, and freely when the throttle is lifted (`ThrottleYields`).

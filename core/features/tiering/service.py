@@ -261,7 +261,8 @@ class Tiering:
     # Time --------------------------------------------------------------------------------------------------------
 
     def expire(self, now: Now, out: Out) -> None:
-        """Begin the periodic check, which visits every tiered replica and may take several turns."""
+        """Begin the periodic check, which visits every tiered replica and may take several turns (a turn is all steps
+        with the same time, which share a budget of work)."""
         broker = self.broker
         config, image = broker.config, broker.metadata.image
         if not broker.ready:

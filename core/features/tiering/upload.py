@@ -177,8 +177,8 @@ class TierUpload:
     arrived = expire = schedule
 
     def advance(self, now: Now, out: Out) -> bool:
-        """Work until the upload must wait or is over. Returns False if the turn's budget runs out first (see
-        `Task`)."""
+        """Work until the upload must wait or is over. Returns False if the budget of the turn (all steps with the same
+        time, which share a budget of work) runs out first; see `Task`."""
         turns = self.led.tiering.broker.scheduler
         try:
             while self.is_current and self._in_flight is None:

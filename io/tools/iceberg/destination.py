@@ -2,7 +2,7 @@
 
 Invariant: a data file and the offsets after its records enter the table in one commit, which the catalog accepts only
 if the table's current snapshot is still the one from which the offsets were read. So each record is in the table once,
-whichever exports run or are killed.
+even if several exports write to the table at the same time, or an export is killed at any moment.
 
 pyiceberg's `Transaction` is not used: after a conflict it appends the same file to the newer snapshot, which would
 duplicate the records that the other writer has committed.
@@ -94,7 +94,8 @@ class Destination:
         self._check()
 
     def columns(self) -> Columns:
-        """The table's columns, in an object that the caller may evolve."""
+        """Return the table's columns in a new object. The caller may add columns to it or widen their types
+        (`Columns.evolve`); the table changes only when the object is passed to `commit`."""
         return Columns(self._table.metadata)
 
     def offsets(self) -> dict[int, int]:
@@ -137,7 +138,10 @@ class Destination:
         self.refresh()
         if self._table.snapshot_by_id(append.snapshot_id) is not None:
             return append.snapshot_id
-        # If other writers have made so many commits that this one may have expired, its data file may be in use.
+        # The table lacks our snapshot. Either the commit failed, or it succeeded and other writers have since expired
+        # the snapshot, while newer ones still use its data file. The latter is possible only if even the oldest
+        # remaining snapshot is newer than ours. So our files are deleted only if the catalog has reported a conflict
+        # and our snapshot cannot have expired.
         history = snapshots.history(self._table.metadata)
         may_have_expired = bool(history) and (history[-1].sequence_number or 0) > append.sequence_number
         if isinstance(error, CommitFailedException) and not may_have_expired:
@@ -181,6 +185,7 @@ class Destination:
         retention = {} if main is None else main.model_dump(exclude={"snapshot_id", "snapshot_ref_type"})
         branch = {"ref-name": MAIN_BRANCH, "type": SnapshotRefType.BRANCH, "snapshot-id": snapshot.snapshot_id}
         properties = {key: text for key, text in snapshots.DEFAULT_PROPERTIES.items() if key not in metadata.properties}
+        # `PROPERTY` is the table property `odradek.columns`, which records the field that each column belongs to.
         properties |= progress | {SOURCE: json.dumps(self._source._asdict()), PROPERTY: columns.property_text()}
         updates += [
             update.AddSnapshotUpdate(snapshot=snapshot),

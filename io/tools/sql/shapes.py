@@ -237,7 +237,11 @@ def is_struct(names: Iterable[str]) -> bool:
 
 
 def _converted(value: str, shape: Shape, depth: int) -> str:
-    """The expression `value` with its base64 decoded."""
+    """Return an SQL expression that is like the SQL expression `value`, but has bytes wherever `shape` has a BLOB.
+
+    JSON holds bytes as base64 text, which the result decodes, also inside of lists, maps and structs. `depth` is the
+    number of enclosing lists and maps; it gives the variable of each nested lambda its own name.
+    """
     item = f"item{depth}"
     if isinstance(shape, ListOf | MapOf):
         if (inner := _converted(item, shape[0], depth + 1)) == item:

@@ -1,6 +1,10 @@
-"""This module finds the installed servers, and gives each server of a run a private directory.
+"""This module finds the installed database servers (PostgreSQL and Redis), and gives each one a private directory.
 
-Invariant: every file lies in the directory of the run or in that of the search, which are removed even after a kill.
+A run executes a scenario with one seed, and starts its own servers. The search is the process that performs all runs of
+one `simulate` call. It has a temporary directory, in which each run has a subdirectory, called `run_home` here.
+
+Invariant: every file lies in the directory of the run or in that of the search, so none is left behind. `simulate`
+removes these directories when it ends. If its process is killed, a watchdog process (`warden.py`) removes them.
 """
 
 import fcntl
@@ -50,8 +54,8 @@ def _find(names: list[str], what: str, advice: str, more_directories: list[str])
 
 
 def made_once(run_home: str, name: str, make: Callable[[Path], object]) -> Path:
-    """Return the path of a file or directory that the runs of all seeds of one `simulate` call share. The first run
-    creates it with `make(path)`."""
+    """Return the path of a file or directory that the runs of all seeds of one `simulate` call share. It lies beside
+    `run_home`, the directory of the calling run. The first run creates it with `make(path)`."""
     path = Path(run_home).with_name(name)
     with open(f"{path}.lock", "a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -98,7 +102,8 @@ class ServerDirectory:
 
     def add_lockstep_library(self, run_home: str) -> None:
         """Copy the compiled `lockstep.c` to the path `lockstep_library`. That library is preloaded into the database
-        server to run it on simulated time. Raises ServerError if it cannot be compiled."""
+        server to run it on simulated time. `run_home` is the directory of the current run. Raises ServerError if the
+        library cannot be compiled."""
         shutil.copy(made_once(run_home, "lockstep.so", _compile_lockstep_library), self.lockstep_library)
         self.hand_over(self.lockstep_library)
 
@@ -108,7 +113,8 @@ class ServerDirectory:
             os.chown(path, self._user.pw_uid, self._user.pw_gid)
 
     def start(self, command: list[str], environment: dict[str, str], *descriptors: int) -> "subprocess.Popen[bytes]":
-        """Start a program as the server's user, with its output in the log. It inherits no variable."""
+        """Start a program as the server's user, with its output in the log. It inherits none of this process's
+        environment variables: it gets only `environment`, a default PATH and TZ=UTC."""
         identity: dict[str, Any] = {}
         if self._user is not None:
             identity = {"user": self._user.pw_uid, "group": self._user.pw_gid, "extra_groups": []}

@@ -1,6 +1,12 @@
 """This module decides whether a build of confluent-kafka can be simulated, and redirects its imports.
 
-Invariant: after `Build.redirect`, each function that the library imports is replaced, harmless, or a trap.
+The imports are the C functions that librdkafka and the extension module take from other shared libraries, such as
+`poll` from libc. A library calls each through a slot: a word of its memory that holds the function's address. To
+redirect an import is to write another address into its slot.
+
+Invariant: after `Build.redirect`, each import is replaced by a simulated version, or is harmless (it uses no clock,
+randomness, thread or network; see `harmless.py`), or leads to a trap: a function that ends the run with an error when
+it is called. Only weak imports, which the library can do without, are never trapped.
 """
 
 import ctypes
@@ -22,7 +28,11 @@ ESSENTIAL_IMPORTS: Final = ("clock_gettime", "gettimeofday", "pthread_self", "so
 
 
 class Build:
-    """A build is the loaded extension module with its librdkafka. Raises UnsupportedBuild, and changes nothing."""
+    """A build is confluent-kafka's loaded C extension module, together with the librdkafka that it uses.
+
+    The constructor only inspects them, and raises UnsupportedBuild if they cannot be simulated. Nothing is changed
+    until `redirect` is called.
+    """
 
     def __init__(self, extension: ModuleType) -> None:
         functions = ctypes.PyDLL(extension.__file__)
@@ -38,16 +48,20 @@ class Build:
         if set_generator is None:
             raise UnsupportedBuild(f"{description} is an unknown build, without the OpenSSL and the symbols of a wheel")
         self._set_generator = set_generator
+        """The function of librdkafka's built-in OpenSSL that installs another random number generator."""
         self._libraries = (library, SharedLibrary(functions.PyInit_cimpl))
         self._client_name = ctypes.PYFUNCTYPE(c_char_p, c_void_p)(("rd_kafka_name", functions))
         log = c_function(self._log, None, c_void_p, c_int, c_char_p, c_char_p)
         self._replacements = REPLACEMENTS | {"rd_kafka_log_print": log}
 
     def redirect(self) -> None:
-        """Put the library on simulated time, for the rest of this process. It must have no running thread."""
+        """Put the library on simulated time, for the rest of this process. No thread of librdkafka may be running when
+        this method is called."""
         for library in self._libraries:
             for slot in library.slots:
                 target = self._replacements.get(slot.function)
+                # A weak symbol is optional: the library calls it only if its slot is not zero. A trap in the slot would
+                # make a missing function look available.
                 if target is None and slot.imported and not slot.weak and not is_harmless(slot.function):
                     target = trap(slot.function)
                 if target is not None:

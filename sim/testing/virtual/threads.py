@@ -1,6 +1,7 @@
 """This module runs the threads of an application on simulated time.
 
-They are real threads, but only one runs at a time. The right to run is called the baton.
+They are real threads, but only one runs at a time. The right to run is called the baton. A thread's turn lasts from
+when it gets the baton until it blocks.
 
 Invariant: the world and the application never run at the same time, and a thread loses the baton only where it blocks.
 A thread of a killed process never gets the baton again, so none of its `finally` blocks run.
@@ -61,7 +62,8 @@ class Scheduler:
         self.baton = real_lock()
         self.baton.acquire()
         self.glances = 0
-        """How often a clock was read or a lock was taken since the latest turn began."""
+        """How often the running thread has read a clock or taken a lock in its turn, that is, since it last began to
+        run. Simulated time stands still during a turn, so a high count reveals a loop that waits without blocking."""
         self._numbers = 0
 
     def end_busy_wait(self) -> None:
