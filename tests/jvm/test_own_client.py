@@ -172,6 +172,7 @@ def test_the_registry_and_every_page_of_the_console(kafka, behind):
             "subject": "own-value",
             "name": TOPIC,
             "principal": "User:own",
+            "sql": "select 1",
         }
 
         def page(path, **more):

@@ -85,7 +85,9 @@ class Side:
     def _pass_mark(self, mark):
         entity = {"entity_type": "client-id", "entity_name": BARRIER, "match": BARRIER}
         change = {"key": "consumer_byte_rate", "value": mark}
-        self.request("AlterClientQuotas", 1, entries=[{"entity": [entity], "ops": [change]}])
+        # Kafka's controller may deny the change while it is still applying the deletion of a story's ACLs.
+        entries = [{"entity": [entity], "ops": [change]}]
+        self.wait_for(lambda answer: set(error_codes(answer)) <= {"NONE"}, "AlterClientQuotas", 1, entries=entries)
         self.wait_for(lambda answer: str(mark) in str(answer), "DescribeClientQuotas", 1, components=[entity])
 
     def wait_for(self, condition, api, version, **values):
