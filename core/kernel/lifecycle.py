@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from odradek.core import events as ev
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import JOINING_QUORUM, READY
+from odradek.core.cluster.catch_up import CatchUp
 from odradek.core.cluster.controller_registration import ControllerRegistration
 from odradek.core.cluster.registration import BrokerRegistration, registration
 from odradek.core.config.node import BROKER_ROLE
@@ -64,6 +65,7 @@ class Life:
         "_identity",
         "_opening_logs",
         "_rng",
+        "catch_up",
         "clean",
         "cleaner",
         "halted",
@@ -87,6 +89,8 @@ class Life:
         """The registration as a broker; None before the node joins, and on a node that is only a controller."""
         self._controller_registration: ControllerRegistration | None = None
         """The registration of a node that is only a controller."""
+        self.catch_up = CatchUp(NodeId(broker.config.node_id))
+        """Whether this process has caught up with the cluster.  The node serves clients before it has."""
         self.scrub = Scrub(broker)
         self.cleaner: Cleaner | None = None
         """The log cleaner; None until a topic is compacted."""
@@ -223,6 +227,19 @@ class Life:
         broker = self._broker
         self.stage = Stage.SERVING
         out.note(READY, cluster_id=broker.cluster_id, node_id=broker.config.node_id, clean=self.clean)
+        self.image_changed()
+
+    def image_changed(self) -> None:
+        """Check whether a node that has started has now caught up with the cluster (see `Publisher`)."""
+        if not self.catch_up.done and self.stage is Stage.SERVING and self._is_member_in_image():
+            self.catch_up.update(self._broker.metadata.image)
+
+    def _is_member_in_image(self) -> bool:
+        """Whether the metadata image has the registration of this process, and does not show it as fenced."""
+        if self._controller_registration is not None:
+            return self._controller_registration.is_in_image
+        own = self._broker.metadata.image.brokers.get(NodeId(self._broker.config.node_id))
+        return own is not None and own.incarnation == self.incarnation and not own.fenced
 
     def publish(self, records: tuple[Metadata, ...], now: Now, out: Out) -> None:
         """Apply committed metadata records (see `Publisher`). A stopping broker applies them too, because it must not

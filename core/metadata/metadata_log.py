@@ -99,6 +99,10 @@ class Publisher(Protocol):
     def replaced(self, now: Now, out: Out) -> None:
         """Act on the whole image, which has just been replaced with the content of a snapshot."""
 
+    def image_changed(self) -> None:
+        """The image now has all records that are known to be committed.  This follows `replaced`, and the last of
+        several calls of `publish`."""
+
     def controller_known(self, now: Now, out: Out) -> None:
         """An active controller is known: this node or another."""
 
@@ -372,6 +376,7 @@ class MetadataLog:
             self.applied = batch.end
             if batch.records:
                 self._publisher.publish(batch.records, now, out)
+        self._publisher.image_changed()
         self.advice.review(self.image, out)
         self.waiting.committed(self.applied, now, out)
         self.raft.applied(self.applied, now, out)
@@ -456,6 +461,7 @@ class MetadataLog:
         self.applied = fact.id.end
         self.snapshot_at = self.log.size
         self._publisher.replaced(now, out)
+        self._publisher.image_changed()
 
     # Deciding ----------------------------------------------------------------------------------------------------
 

@@ -1,5 +1,8 @@
 """This module decides whether a node is ready to serve, and gives the reason if it is not.
 
+After a start, a node is ready only when it has caught up (`cluster/catch_up.py`), because a rolling restart then goes
+on to stop the next node.
+
 A broker that has lost the quorum stays ready: it still serves the partitions that it leads, and a load balancer must
 not remove all brokers because the controllers are down.
 """
@@ -17,7 +20,10 @@ def why_not_ready(node: ObservedNode) -> str:
         return str(stage.value)
     if stage is Stage.SERVING and BROKER_ROLE in broker.config.process_roles:
         own = broker.metadata.image.brokers.get(NodeId(broker.config.node_id))
-        return "the controller has fenced this broker" if own is None or own.fenced else ""
-    if not broker.metadata.has_quorum_leader:
+        if own is None or own.fenced:
+            return "the controller has fenced this broker"
+    elif not broker.metadata.has_quorum_leader:
         return "no controller leads the cluster"
-    return "registering with the controller" if stage is Stage.JOINING else ""
+    elif stage is Stage.JOINING:
+        return "registering with the controller"
+    return node.life.catch_up.why_not_done(broker.metadata.image)

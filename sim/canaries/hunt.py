@@ -16,6 +16,7 @@ import attrs
 from odradek.sim.canaries.clusters import CLUSTER_CANARIES
 from odradek.sim.canaries.compaction import COMPACTION_CANARIES
 from odradek.sim.canaries.consumer_groups import CONSUMER_GROUP_CANARIES
+from odradek.sim.canaries.guard_rails import GUARD_RAIL_CANARIES
 from odradek.sim.canaries.mirror import MIRROR_CANARIES
 from odradek.sim.canaries.misbehaviour import MISBEHAVIOUR_CANARIES
 from odradek.sim.canaries.planted import SINGLE_NODE_CANARIES, TIED, Canary, planted
@@ -38,6 +39,7 @@ CANARIES: Final = (
     *TXN_CANARIES,
     *CONSUMER_GROUP_CANARIES,
     *MISBEHAVIOUR_CANARIES,
+    *GUARD_RAIL_CANARIES,
     *MIRROR_CANARIES,
     *SHARE_CANARIES,
 )

@@ -11,6 +11,7 @@ from odradek.sim.checkers.amnesia import Amnesia
 from odradek.sim.checkers.in_sync import InSync
 from odradek.sim.checkers.invariants import Marks
 from odradek.sim.checkers.quorum import Quorum
+from odradek.sim.checkers.readiness import Readiness
 from odradek.sim.checkers.standstill import Standstill
 from odradek.sim.checkers.superset import Superset
 from odradek.sim.world import World
@@ -31,6 +32,7 @@ class ClusterChecks:
         self.quorum = Quorum(world)
         self.standstill = Standstill()
         self.in_sync = InSync()
+        self.readiness = Readiness(world)
 
     def began(self, host: Host) -> None:
         """Notify each checker that a process has started."""
@@ -39,6 +41,7 @@ class ClusterChecks:
         self.agreement.began(host)
         self.quorum.began(host)
         self.standstill.began(host)
+        self.readiness.began(host)
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         """Run the checks after a step of a node. They end once a node has lost data that it could not notice."""
@@ -65,6 +68,7 @@ class ClusterChecks:
             self.standstill.check(name, node, changes.replicas, effects)
         if changes.node_changed:
             self.in_sync.stepped(host, event, effects)
+            self.readiness.check(name, node)
 
     def dies(self, host: Host, power: bool) -> None:
         """Notify the checkers that a process is about to die."""
