@@ -13,64 +13,95 @@ EXTENDS Integers, Sequences
 
 CONSTANTS
     MaxFrames,  \* bound of the small model
-    Bug         \* "none"; "gap": every whole frame after a broken one proves damage; "early": a frame names unsynced ones
+    Bug         \* "none"; "gap": every whole frame after a broken one proves damage; "early": a frame names unsynced ones;
+                \* "late": a frame names one too few; "next": recovery reads only one frame beyond a broken one;
+                \* "kill": recovery does not know whether power was cut
 
 VARIABLES
     phase,      \* "up", "killed", "unpowered"
     names,      \* names[i]: the frame that frame i names as durable, or 0
     synced,     \* the frames up to this one are durable
     torn,       \* frames that a power cut broke
-    rotten      \* frames that the disk changed
+    rotten,     \* frames that the disk changed
+    verdict,    \* what recovery has concluded: "none" before it has run, "whole", "torn" or "damaged"
+    kept,       \* the number of frames that recovery has replayed
+    follows     \* ghost: the pairs <<j, i>> such that frame j was written after frame i was durable
 
-vars == <<phase, names, synced, torn, rotten>>
+recovery == <<verdict, kept>>
+vars == <<phase, names, synced, torn, rotten, verdict, kept, follows>>
 
 Frames == 1 .. Len(names)
 Broken == torn \union rotten
 
-Init == phase = "up" /\ names = <<>> /\ synced = 0 /\ torn = {} /\ rotten = {}
+Init ==
+    /\ phase = "up" /\ names = <<>> /\ synced = 0 /\ torn = {} /\ rotten = {}
+    /\ verdict = "none" /\ kept = 0 /\ follows = {}
 
 Put ==
     /\ phase = "up"
     /\ Len(names) < MaxFrames     \* defensive: bound of the small model
-    /\ names' = Append(names, IF Bug = "early" THEN Len(names) ELSE synced)
-    /\ UNCHANGED <<phase, synced, torn, rotten>>
+    /\ names' = Append(names, CASE Bug = "early" -> Len(names) [] Bug = "late" -> synced - 1 [] OTHER -> synced)
+    /\ follows' = follows \union {<<Len(names) + 1, i>> : i \in 1 .. synced}
+    /\ UNCHANGED <<phase, synced, torn, rotten, recovery>>
 
 Sync(i) ==
     /\ phase = "up"
     /\ i > synced
     /\ synced' = i
-    /\ UNCHANGED <<phase, names, torn, rotten>>
+    /\ UNCHANGED <<phase, names, torn, rotten, recovery, follows>>
 
 Rot(i) ==
     /\ i <= synced     \* defensive: other frames promise nothing
     /\ rotten' = rotten \union {i}
-    /\ UNCHANGED <<phase, names, synced, torn>>
+    /\ UNCHANGED <<phase, names, synced, torn, recovery, follows>>
 
 Kill ==
     /\ phase = "up"
     /\ phase' = "killed"
-    /\ UNCHANGED <<names, synced, torn, rotten>>
+    /\ UNCHANGED <<names, synced, torn, rotten, recovery, follows>>
 
 PowerCut(T) ==
     /\ \A i \in T : i > synced
     /\ phase' = "unpowered"
     /\ torn' = torn \union T
-    /\ UNCHANGED <<names, synced, rotten>>
+    /\ UNCHANGED <<names, synced, rotten, recovery, follows>>
 
-Next == Put \/ Kill \/ (\E i \in Frames : Sync(i) \/ Rot(i)) \/ (\E T \in SUBSET Frames : PowerCut(T))
+(* The next process replays the frames before the first broken one, and searches the rest of the file for whole frames.
+   It cannot see why a frame is broken, nor which frames were durable. *)
+Recover ==
+    LET first == CHOOSE i \in Broken \union {Len(names) + 1} : \A k \in Broken : i <= k
+        later == {j \in Frames \ Broken : j > first /\ (Bug = "next" => j = first + 1)}
+    IN  /\ phase # "up"
+        /\ kept' = first - 1
+        /\ verdict' = CASE Broken = {}                                        -> "whole"
+                        [] phase = "killed" /\ Bug # "kill"                   -> "damaged"
+                        [] \E j \in later : Bug = "gap" \/ names[j] >= first  -> "damaged"
+                        [] OTHER                                              -> "torn"
+        /\ UNCHANGED <<phase, names, synced, torn, rotten, follows>>
+
+Next ==
+    /\ verdict = "none"
+    /\ Put \/ Kill \/ Recover \/ (\E i \in Frames : Sync(i) \/ Rot(i)) \/ (\E T \in SUBSET Frames : PowerCut(T))
 
 Spec == Init /\ [][Next]_vars
 
 -----------------------------------------------------------------------------
-(* What recovery concludes. *)
-Damaged ==
-    \/ phase = "killed" /\ Broken # {}
-    \/ \E i \in Broken, j \in Frames \ Broken : IF Bug = "gap" THEN j > i ELSE names[j] >= i
+(* Invariants.  They compare the result of recovery with what really happened, and do not read names. *)
 
 (* A crash alone quarantines nothing. *)
-NoFalseDamage == Damaged => rotten # {}
+NoFalseDamage == verdict = "damaged" => rotten # {}
 
-(* Damage is noticed, unless power was cut and no whole frame was written after the damaged one was durable. *)
+(* The durable frames that recovery has dropped without reporting damage. *)
+SilentlyLost == IF verdict \in {"whole", "torn"} THEN kept + 1 .. synced ELSE {}
+
+(* A durable frame is lost silently only if power was cut, and every frame that was written after it was durable is broken. *)
 DamageNoticed ==
-    \A i \in rotten : (phase = "killed" \/ \E j \in Frames \ Broken : names[j] >= i) => Damaged
+    \A i \in SilentlyLost : phase = "unpowered" /\ \A j \in Frames : <<j, i>> \in follows => j \in Broken
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+DamageAfterPowerCut == phase = "unpowered" /\ verdict = "damaged"
+WholeAfterTorn      == verdict = "torn" /\ \E j \in Frames \ Broken : j > kept
+UnnoticedLoss       == SilentlyLost # {}
 =============================================================================

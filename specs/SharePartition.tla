@@ -201,4 +201,16 @@ Progress ==
         o < stored'.start \/ (At(stored', o).count >= At(stored, o).count /\ (Finished(stored, o) => Finished(stored', o)))
 
 StoredNeverGoesBack == [][Progress]_vars
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+Redelivered        == \E h \in holds : At(views[h[1]], h[3]).count > 1
+LetterStored       == \E o \in Offsets : At(stored, o).state = Archiving
+AcceptedOutOfOrder == \E o \in accepted : o > stored.start /\ At(stored, o).state = Acknowledged
+
+\* A second leader loads what the first one has stored.
+SuccessorLoads    == \E e \in DOMAIN views' \ DOMAIN views : \E d \in DOMAIN answers : d < e /\ answers[d] = [stored EXCEPT !.epoch = d]
+AcceptedSurvives  == AcceptedOutOfOrder /\ SuccessorLoads
+StartSurvives     == stored.start > 0 /\ SuccessorLoads
 =============================================================================

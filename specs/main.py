@@ -21,7 +21,8 @@ Check TLA+ modules without Java: a breadth-first model checker, and what holds s
   trace   validate a file that the simulator wrote: is each step one that its module allows?
 
 A configuration is a TLC .cfg file; without --config it is the one beside the module.  A configuration that begins with
-the comment `\\* expect: Name` must violate Name, and checking it succeeds when it does.
+the comment `\\* expect: Name` must violate Name, and checking it succeeds when it does.  With the comment
+`\\* witness: Name`, a complete search fails unless it reaches a state or a step that satisfies Name.
 """
 EPILOGUE = """\
 exit codes: 0 everything held (or the expected violation was found), 1 something is violated, 2 a file is wrong
@@ -94,6 +95,9 @@ def check_one(module: Path, config: Path | None, states: int | None, coverage: b
     print(show.counts(result))
     for name in result.unchecked:
         print(f"{name}: a temporal property, which TLC alone can check")
+    for name in spec.config.witnesses:
+        depth = result.witnessed.get(name)
+        print(f"witness {name}: {'not reached' if depth is None else f'reached at depth {depth}'}")
     if coverage:
         print(show.coverage(spec))
     expected = spec.config.expect

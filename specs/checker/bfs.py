@@ -9,7 +9,7 @@ but not expanded.
 """
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
 from attrs import define, field
@@ -45,6 +45,8 @@ class Result:
     """The counterexample, or None if everything held."""
     unchecked: list[str] = field(factory=list)
     """Properties that only TLC can check."""
+    witnessed: dict[str, int] = field(factory=dict)
+    """For each witness of the configuration that was reached, the depth of the first state at which it holds."""
 
 
 class Checker:
@@ -63,6 +65,8 @@ class Checker:
         self.pairs = [(p, callable_of(p.operator)) for p in properties if p.kind == "step"]
         self.constraints = [spec.check(name) for name in config.constraints]
         self.action_constraints = [spec.check(name) for name in config.action_constraints]
+        self.witnesses = {name: spec.check(name) for name in config.witnesses}
+        """The witnesses that were not reached yet."""
         self.key = self.identity(config.symmetry, config.view)
         self.parents: dict[Any, tuple[State, State | None]] = {}
         """Each distinct state and its predecessor, by the state's key under VIEW and SYMMETRY."""
@@ -104,6 +108,9 @@ class Checker:
             if not self.first_holds(state):
                 return
         self.follow(level)
+        if self.result.complete and self.witnesses:
+            names = ", ".join(self.witnesses)
+            self.result.found = Found(f"witness {names}", (), error=f"no reachable state or step satisfies {names}")
 
     def follow(self, level: list[State]) -> None:
         """Visit all states that are reachable from these, level by level."""
@@ -130,6 +137,7 @@ class Checker:
         """
         if self.states_max is not None:
             self.states_max += len(known.parents)
+        self.witnesses = {}
         self.parents, self.outside = dict(known.parents), dict(known.outside)
         return self.run(lambda: self.search_more([state for state, _ in known.parents.values()], part))
 
@@ -154,7 +162,17 @@ class Checker:
                 return False
             if self.pairs and not self.pair_holds(state, after):
                 return False
+        if self.witnesses:
+            self.find_witnesses(state, successors)
         return True
+
+    def find_witnesses(self, state: State, successors: Iterable[State]) -> None:
+        """Record the witnesses that hold in this state, or in a step from it that stays within the constraints."""
+        within = [state, *[after for after in successors if after not in self.outside]]
+        for name, holds in list(self.witnesses.items()):
+            if any(holds(state, after) for after in within):
+                self.result.witnessed[name] = self.result.depth
+                del self.witnesses[name]
 
     def new(self, state: State, parent: State | None, level: list[State]) -> bool:
         """Whether the state is seen for the first time. A new state is added to `level` if the constraints allow it."""

@@ -1,6 +1,7 @@
 """This module parses configuration files (.cfg) in TLC's format.
 
-It has one extension: a comment line `\\* expect: Name` says that the check must find a violation of Name.
+It has two extensions, which TLC reads as comments. With `\\* expect: Name`, the check must find a violation of Name.
+With `\\* witness: Name ...`, it must reach a state or a step that satisfies each of these names.
 
 Invariant: unknown input is rejected with its line number, and nothing is skipped silently.
 """
@@ -18,6 +19,7 @@ from odradek.specs.tla.values import FALSE, TRUE, ModelValue, Value
 TOKEN: Final = re.compile(r'\s*("(?:[^"\\]|\\.)*"|<-|<<|>>|[={},\[\]()]|-?\d+|[A-Za-z_]\w*(?:![A-Za-z_]\w*)*)')
 COMMENT: Final = re.compile(r"\\\*[^\n]*|\(\*.*?\*\)", re.DOTALL)
 EXPECT: Final = re.compile(r"\\\*\s*expect:\s*(\w+)")
+WITNESS: Final = re.compile(r"\\\*\s*witness:(.*)")
 
 SECTIONS: Final = {
     **dict.fromkeys(("CONSTANT", "CONSTANTS"), "constants"),
@@ -54,6 +56,9 @@ class Config:
     deadlock: bool = True
     expect: str | None = None
     """The invariant or property whose violation must be found, or "deadlock"."""
+    witnesses: list[str] = field(factory=list, eq=False)
+    """The predicates of states or steps that the search must reach. They show that the invariants do not hold merely
+    because the bounds exclude what the configuration is about."""
 
     alias: str | None = None
     postcondition: str | None = None
@@ -70,6 +75,7 @@ def parse_config(text: str, file: str = "<configuration>") -> Config:
     expected = EXPECT.search(text)
     if expected is not None:
         config.expect = expected[1]
+    config.witnesses = [name for line in WITNESS.findall(text) for name in line.replace(",", " ").split()]
     return config
 
 

@@ -26,6 +26,8 @@ def counts(result: Result) -> str:
 def counterexample(spec: Spec, found: Found) -> str:
     """Formats the states of a counterexample in order. After the first state, only the variables that changed are
     shown, marked with *."""
+    if found.error is not None and not found.path:
+        return found.error
     where = f"is violated in {len(found.path)} states" if found.path else "does not hold of the constants"
     lines = [f"{found.what} {where}:", ""]
     before: State | None = None

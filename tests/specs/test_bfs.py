@@ -164,3 +164,17 @@ def test_coverage_tells_what_was_never_passed(spec_of):
 
     assert counts["Up"] == 2
     assert counts["Far"] == 0
+
+
+def test_a_witness_is_a_state_or_a_step_that_the_search_reaches(spec_of):
+    body = f"{COUNTER}\nFour == x = 4\nToTwo == x = 1 /\\ x' = 2"
+    result = run(spec_of, body, "\\* witness: Four ToTwo\nSPECIFICATION Spec\nCONSTRAINT Small")
+
+    assert (result.found, result.witnessed) == (None, {"ToTwo": 2, "Four": 5})
+
+
+def test_a_witness_beyond_the_constraints_fails_the_check(spec_of):
+    body = f"{COUNTER}\nToFive == x' = 5"
+    result = run(spec_of, body, "\\* witness: ToFive\nSPECIFICATION Spec\nCONSTRAINT Small")
+
+    assert result.found.what == "witness ToFive"

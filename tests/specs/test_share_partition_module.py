@@ -6,7 +6,12 @@ from odradek.specs.checker import bfs, mutate
 from odradek.specs.tla.parse import parse_file
 from tests.specs.test_consumer_group_module import HOME, configured
 
-COUNTS = {"SharePartition": 169, "SharePartition_failover": 2686, "SharePartition_two": 263}
+COUNTS = {
+    "SharePartition": 169,
+    "SharePartition_failover": 2565,
+    "SharePartition_start": 2686,
+    "SharePartition_two": 263,
+}
 """Distinct states of the configurations that expect no violation."""
 
 
