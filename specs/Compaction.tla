@@ -245,4 +245,14 @@ OnlyStable == [][NothingAboveMinCleaned]_vars
 MarkersStay == [][MarkerKeptWhileDataRemains]_vars
 ValuesStay == [][LatestPerKeyPreserved]_vars
 TombstonesStay == [][TombstoneKeptForDeleteRetention]_vars
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+ValueCompacted     == \E r \in history \ log : r.kind = "value" /\ r.off >= start
+TombstoneExpired   == \E r \in history : r.kind = "tombstone" /\ r.off \in purged
+MarkerExpired      == \E r \in Markers(history) : r.off \in purged
+CutAfterCompaction == ValueCompacted /\ end' < end
+SwapUndone         == \E r \in history \ log : r \in log'
+FollowerCopiesHole == \E r \in history \ log : follower.end <= r.off /\ r.off < follower'.end
 =============================================================================

@@ -332,4 +332,18 @@ GoStep ==
         \A b \in Last'.leaving \intersect (Last'.fenced \ Last.fenced) : \A r \in Live(Last) : log[seen[r]].leader # b
 
 NobodyIsMissed == [][GoStep]_vars
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+SecondLeaderActs  == \E x \in led : x[2] # Start.leader
+RestartedUnfenced == \E b \in Live(Last) : Last.reg[b] > 1
+EligibleGivesUp   == Len(log) > 1 /\ Prior.elr \intersect Last.fresh # {}
+EligibleDropped   == Len(log) > 1 /\ Prior.elr # {} /\ Last.elr = {} /\ Last.isr = Prior.isr
+ElectionLost      == Len(log') < Len(log) /\ Last'.leader # Last.leader
+LeaderStops       == Start.leader \in Last.leaving \intersect Last.fenced
+Reassigned        == Last.replicas = Target
+Cancelled         == Len(log) > 1 /\ Prior.adding # {} /\ Last.replicas = First
+AllDisksReplaced  == Last.fresh = Last.replicas
+UnfencedAtOnce    == Len(log) > 1 /\ \E b \in Live(Last) : Last.reg[b] # Prior.reg[b]
 =============================================================================

@@ -281,4 +281,15 @@ LeaderCompleteness == \A r \in Replicas : (Leads(r) /\ seen[r].epoch = ctl.epoch
 
 (* An unclean election needs the setting, or as many crashes as replicas had to acknowledge. *)
 MinIsrRecoveryQuorum == ctl.risky => (count.crashes >= MinReplicas \/ Unclean)
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+EligibleAfterAck == told # {} /\ ctl.elr # {}
+LossAfterAck     == \E r \in up : ~(told \subseteq has[r])
+SuccessorLeads   == told # {} /\ \E r \in Replicas \ {First} : Leads(r)
+EligibleElected  == told # {} /\ ctl'.leader \in ctl.elr
+ElectedAfterCrashes == count.crashes = 2 /\ told # {} /\ ctl.leader = None /\ ctl'.leader # None
+DamageMended     == told # {} /\ rot \ rot' # {}
+IsrGrows         == told # {} /\ ctl'.isr \ ctl.isr # {}
 =============================================================================

@@ -557,4 +557,14 @@ CommitFencedByGen   == [][CommitStep]_vars
 AllowedTransitions  == [][TableStep]_vars
 GenMonotone         == [][GenStep]_vars
 NoExpireWhileActive == [][ExpireStep]_vars
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+AllStable          == state = "Stable" /\ In = Ids
+StableGroupLoaded  == ~serving /\ serving' /\ state' = "Stable"
+OldAssignmentHeld  == \E m \in DOMAIN owns : owns[m].gen < gen
+GenerationLost     == gen' < gen
+OffsetAcknowledged == DOMAIN ackedOffset # {}
+StaticReturns      == \E m \in In \ In', n \in In' \ In : Static(m) /\ members'[n].instance = members[m].instance
 =============================================================================

@@ -155,4 +155,10 @@ TargetStep ==
     \A m \in DOMAIN members \cap DOMAIN members' : members'[m].target = members[m].target \/ targetEpoch' > targetEpoch
 
 OneTargetPerEpoch == [][TargetStep]_vars
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+PartitionMoves    == \E m, n \in DOMAIN members : m # n /\ \E p \in members[n].target : p \in DOMAIN members[m].revoking /\ <<m, p>> \in reads
+KeepsAndRevokes   == \E m \in DOMAIN members : DOMAIN members[m].assigned # {} /\ DOMAIN members[m].revoking # {}
 =============================================================================

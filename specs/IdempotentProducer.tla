@@ -402,4 +402,14 @@ UpStep ==
 CommittedStable == [][CommittedStep]_vars
 AckedStable     == [][AckedStep]_vars
 OnlyALeaderActs == [][UpStep]_vars
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+RetryRecognised   == answers # {}
+TwoEpochsRebuilt  == ~up /\ up' /\ \E i, j \in DOMAIN log : log[i].epoch # log[j].epoch
+DeletedRemembered == ~up /\ up' /\ files = end /\ DOMAIN prodState' # {}
+ProducerForgotten == forgotten # {}
+ThreeProducers    == Cardinality({m.pid : m \in sent}) = 3 /\ Cardinality(DOMAIN prodState) > 1
+BatchWraps        == \E i \in DOMAIN log : log[i].last < log[i].first
 =============================================================================

@@ -505,4 +505,18 @@ CommittedStable   == [][CommitStep]_vars
 NoDisruption      == [][QuietStep]_vars
 AllowedTransitions == [][RoleStep]_vars
 LeaderAppendOnly  == [][OwnStep]_vars
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+FollowerCommits   == \E v \in Voters : role[v] = "follower" /\ hw[v] > 0
+CommitAfterCrash  == count.crashes > 0 /\ committed # <<>> /\ committed[1].epoch = 2
+FollowerTruncates == \E v \in Voters : disk'[v] < disk[v]
+VoteLostInCrash   == \E v \in Voters : vote[v].voted # None /\ vote'[v].epoch < vote[v].epoch
+LeaderResigned    == \E v \in Voters : role[v] = "resigned"
+AppendUndone      == \E v \in Voters : Len(log'[v]) < Len(log[v]) /\ disk' = disk
+LongLogRefused    == LeaderResigned /\ \E c \in Runners : role[c] = "prospective" /\ \A v \in Voters \ {c} : ~WouldVote(v, c)
+StaleCandidate    == \E c \in Runners : polled[c] # {} /\ ~IsCut(committed, log[c])
+LeaderMissed      == \E v \in Voters : heard[v] /\ ~heard'[v] /\ role' = role
+RivalDefeated     == \E a, b \in Voters : role[a] = "leader" /\ role[b] = "candidate" /\ vote[a].epoch = vote[b].epoch
 =============================================================================

@@ -318,4 +318,13 @@ CommittedIsKept == lost # {} \/ \E v \in Voters(committed) : IsCut(committed, lo
 CommitStep == IsCut(committed, committed')
 
 CommittedStable == [][CommitStep]_vars
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+VoterAdded       == Voters(committed) \ First # {}
+VoterRemoved     == First \ Voters(committed) # {}
+LeaderRemoved    == \E l \in leads \ leads' : l \notin Voters(committed')
+VoterSetLost     == \E r \in Replicas : Voters(log[r]) # First /\ Voters(log'[r]) = First
+ElectedAfterLoss == lost # {} /\ committed # <<>> /\ leads' \ leads # {}
 =============================================================================

@@ -323,4 +323,11 @@ LeaderCompleteness ==
 CommitStep == IsCut(committed, committed')
 
 CommittedStable == [][CommitStep]_vars
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+SnapshotInstalled == \E r \in Replicas : start'[r] > End(log[r])
+DeletionUndone    == \E r \in Replicas : start'[r] < start[r]
+PartedLogReplaced == \E r \in Replicas : Parted(log[r], log'[r]) /\ start'[r] > start[r]
 =============================================================================

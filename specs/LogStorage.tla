@@ -599,4 +599,14 @@ HwMonotone           == [][HwStep]_vars
 StartMonotone        == [][StartStep]_vars
 QuarantineHolds      == [][QuarantineStep]_vars
 OnlyWhoRunsActs      == [][RunsStep]_vars
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+AckedRecovered    == acked # {} /\ phase = "loading" /\ phase' = "up"
+TornTailRecovered == AckedRecovered /\ \E b \in cache : ~b.ok
+EpochCutOff       == phase' = "up" /\ Len(epochCache) = 2 /\ Len(mem') < Len(mem) /\ Len(epochCache') < 2
+SegmentCutOff     == cutting' # -1 /\ active' < active
+SegmentRemoved    == phase = "up" /\ phase' = "up" /\ \E b \in cache \ cache' : b.next <= diskStart
+AckedQuarantined  == acked # {} /\ phase = "quarantined"
 =============================================================================

@@ -179,4 +179,12 @@ NothingHangs == [][Closed]_vars
 ClosedToProducers == [][Early]_vars
 
 AckedStays == acked \subseteq copy
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+CopyReset          == resets > 0 /\ copy # {}
+PromotionAborts    == state # "mirroring" /\ \E r \in copy \ history : r.kind = "abort"
+PromotedCopyGrows  == acked # {} /\ copy \intersect history # {}
+CompactedGapCopied == \E r \in history \ copy : r.off < end /\ copy # {}
 =============================================================================

@@ -470,4 +470,16 @@ LeaderAppendOnly    == [][AppendStep]_vars
 EpochMonotone       == [][EpochStep]_vars
 ToldStable          == [][ToldStep]_vars
 UncleanHasCause     == [][UncleanStep]_vars
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+SuccessorLeads     == told # <<>> /\ \E r \in Replicas \ {First} : Leads(r)
+IsrGrows           == told # <<>> /\ ctl.isr # {} /\ ctl'.isr \ ctl.isr # {}
+EligibleElected    == told # <<>> /\ ctl'.leader \in reserve.elr
+ReplicaLosesTold   == \E r \in Replicas : IsCut(told, log[r]) /\ ~IsCut(told, log'[r])
+FetchOfDeadProcess == late # NoRequest /\ late' = NoRequest /\ late.be < reg[late.from]
+FetchOfOldEpoch    == late # NoRequest /\ Leads(late.to) /\ late.epoch < seen[late.to].epoch
+UnsyncedLost       == count'.crashes > count.crashes /\ log' # log
+LeaderLacksTold    == \E r \in Replicas : Leads(r) /\ seen[r].epoch = ctl.epoch /\ ~IsCut(told, log[r])
 =============================================================================

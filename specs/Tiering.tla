@@ -203,4 +203,12 @@ GarbageStaysGarbage == tier.number <= tier'.number /\ \A n \in tier'.needs \ tie
 
 UploadsAreFinal == [][TierOnlyGrows]_vars
 OldTiersAreSafe == [][GarbageStaysGarbage]_vars
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+OnlyInTier       == \E x \in tier.recs : \A r \in Replicas : x[1] < log[r].start
+SuccessorUploads == tier'.end > tier.end /\ tier.end > 0 /\ leader # Least(Replicas)
+UncleanLoss      == hw' < hw
+DeletedCollected == tier.start > 0 /\ store \ store' # {}
 =============================================================================

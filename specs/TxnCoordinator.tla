@@ -165,4 +165,10 @@ PartsFrozenAfterPrepare   == [][FrozenStep]_vars
 ClientsHaveDistinctEpochs == [][DistinctStep]_vars
 FencedStaysFenced         == [][FencedStep]_vars
 MarkerFollowsDecision     == [][DecidedStep]_vars
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+CommitMarked == entry.state = "PrepareCommit" /\ open \ open' # {}
+IdRotated    == entry.state # "None" /\ entry'.state # "None" /\ entry'.who[1] # entry.who[1]
 =============================================================================

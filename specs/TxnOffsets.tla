@@ -132,4 +132,12 @@ MaterializedBeforeMarkerAck == tail = <<>> => image = base
 
 OrderStep   == \A x \in base.visible : \E y \in base'.visible : y.part = x.part /\ y.at >= x.at
 OffsetOrder == [][OrderStep]_vars
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+TwoOutputs     == \E x, y \in outputs : x # y
+ZombieLoop     == \E l \in loops : l.gen < gen
+TailLost       == image'.end < image.end
+PendingOvertaken == \E x \in image.pending, y \in image.visible : y.at > x.at
 =============================================================================

@@ -134,4 +134,10 @@ TermStep  == \A t \in base.known \ base'.known : Known(base', t[1])[3] >= t[3]
 LsoMonotone              == [][LsoStep]_vars
 EpochFence               == [][EpochStep]_vars
 MarkerFencedByCoordEpoch == [][TermStep]_vars
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+AbortedBesideOpen == base.aborted # {} /\ base.open # {}
+FencingMarker     == \E i, j \in DOMAIN history : i < j /\ history[j].kind = "abort" /\ history[j].term = 1 /\ history[i].epoch = 0 /\ history[j].epoch = 1
 =============================================================================

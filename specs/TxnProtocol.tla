@@ -144,4 +144,11 @@ AtomicAcrossPartitions ==
 MarkerIdempotent ==
     entry.state \in Prepared =>
         \A q \in entry.parts : leaders[q].epoch + (IF bumped /\ q \in open THEN 1 ELSE 0) <= entry.who[2]
+
+-----------------------------------------------------------------------------
+(* Witnesses: the states and steps that the configurations must reach. *)
+
+SecondCommits     == \A q \in Parts : 2 \in leaders[q].visible
+LateBatch         == \E q \in Parts : \E k \in leaders'[q].stored \ leaders[q].stored : txns[k].over
+StrayMeetsNext    == strays # {} /\ \E q \in Parts : 2 \in leaders[q].undecided
 =============================================================================

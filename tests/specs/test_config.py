@@ -1,6 +1,9 @@
 """Configuration files, section by section."""
 
-from odradek.specs.checker.config import parse_config
+from pathlib import Path
+
+from odradek import specs
+from odradek.specs.checker.config import parse_config, read_config
 from odradek.specs.tla.scope import Override
 from odradek.specs.tla.values import FALSE, TRUE, ModelValue
 
@@ -65,3 +68,11 @@ def test_init_and_next_take_the_place_of_a_specification():
     config = parse_config("INIT I NEXT N")
 
     assert (config.init, config.next, config.specification) == ("I", "N", None)
+
+
+def test_every_configuration_of_a_model_expects_a_violation_or_names_a_witness():
+    paths = [path for path in Path(specs.__path__[0]).glob("*.cfg") if not path.stem.endswith("Trace")]
+    configs = {path.name: read_config(path) for path in paths}
+
+    assert configs
+    assert [name for name, config in configs.items() if config.expect is None and not config.witnesses] == []
