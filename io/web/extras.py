@@ -3,6 +3,7 @@
 from importlib.util import find_spec
 
 from odradek.io.base.errors import Failed
+from odradek.io.base.installer import install_command
 
 REGISTRY = (
     *("avro", "bcrypt", "google", "google.protobuf", "google.type", "jsonschema", "jsonschema_specifications"),
@@ -17,4 +18,4 @@ MODULES = {"registry": REGISTRY, "console": (*REGISTRY, "jinja2"), "sql": SQL, "
 def require(extra: str, command: str) -> None:
     """Raises `Failed` with the command that installs the extra, unless all its modules can be imported."""
     if not all(find_spec(name) for name in MODULES[extra]):
-        raise Failed(f"`{command}` needs packages that are not installed: pip install 'odradek[{extra}]'")
+        raise Failed(f"`{command}` needs packages that are not installed: {install_command(extra)}")

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from odradek.core.config.remote import URL, bucket_address, check_store
 from odradek.core.config.setting import ConfigError
+from odradek.io.base.installer import install_command
 from odradek.io.broker.objects.directory import DirectoryStore
 from odradek.io.broker.objects.store import ObjectStore
 
@@ -32,7 +33,7 @@ def open_store(properties: Mapping[str, str], timeout_ms: int, data_dir: str = "
         return store
     if not find_spec("obstore"):
         raise ConfigError(
-            URL, f"{address.scheme}:// needs a package that is not installed: pip install 'odradek[tiering]'"
+            URL, f"{address.scheme}:// needs a package that is not installed: {install_command('tiering')}"
         )
     from odradek.io.broker.objects.cloud import CloudStore  # noqa: PLC0415 - an extra
 

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from starlette.responses import Response
 
 from odradek.core.records.read import Record
+from odradek.io.base.installer import install_command
 from odradek.io.tools.formulas import CsvRows
 from odradek.io.tools.topic_order import is_internal
 from odradek.io.tools.values.model import json_text
@@ -40,7 +41,7 @@ _running = BoundedSemaphore(2)
 
 def query(visit: Visit) -> Response:
     if not _is_installed():
-        return visit.render("query", installed=False, answer=None)
+        return visit.render("query", installed=False, install_command=install_command("sql"), answer=None)
     wanted = visit.text("q").strip().lower()
     topics = [name for name in visit.backend.watch.recent().topics if wanted in name.lower()]
     topics.sort(key=lambda name: (name != visit.text("topic"), is_internal(name), name))
@@ -58,7 +59,7 @@ def query(visit: Visit) -> Response:
 def download(visit: Visit) -> Response:
     """Run the query again, and return its rows as CSV. The name of the file says if the result has more rows."""
     if not _is_installed():
-        raise Rejected("Queries need the extra “sql”: pip install 'odradek[sql]'", 501)
+        raise Rejected(f"Queries need the extra “sql”: {install_command('sql')}", 501)
     result = _answer(visit, visit.required("sql").strip())
     name = f"query-first-{len(result.rows)}-rows.csv" if result.truncated else "query.csv"
     data = ("\ufeff" + _csv(result)[0]).encode(errors="backslashreplace")  # Excel needs the mark to read UTF-8.

@@ -1,0 +1,64 @@
+"""This module words the command that adds an optional extra, such as `sql`, to this installation of Odradek.
+
+The command depends on the tool that made the installation. `pip install` does not reach the environments of pipx,
+`uv tool` and `uvx`. These tools also build their environment anew, so their command has to repeat the extras that are
+installed already, and the checkout, wheel or git URL that Odradek came from.
+"""
+
+import json
+import re
+import shlex
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from importlib.metadata import Distribution
+
+REQUIREMENT_OF_EXTRA = re.compile(r"""(?P<package>[\w.-]+).*;.*\bextra == ["'](?P<extra>[\w-]+)["']""")
+"""This pattern matches a `Requires-Dist` line of the package's metadata, such as `duckdb>=2; extra == "sql"`."""
+
+
+def install_command(extra: str) -> str:
+    """Return the shell command that adds `extra` to the environment in which this process runs."""
+    with_pip = f"pip install 'odradek[{extra}]'"
+    odradek = _distribution("odradek")
+    if odradek is None:
+        return with_pip
+
+    environment = Path(sys.prefix)
+    if (environment / "pipx_metadata.json").exists():
+        return f"pipx install --force {_whole_requirement(odradek, extra)}"
+    if (environment / "uv-receipt.toml").exists():
+        return f"uv tool install {_whole_requirement(odradek, extra)}"
+    if (odradek.read_text("INSTALLER") or "").strip() != "uv":
+        return with_pip
+    if environment.resolve().parent.name.startswith("archive-v"):  # uvx keeps its environments there, in uv's cache.
+        return f"uvx --from {_whole_requirement(odradek, extra)} odradek"
+    return f"uv {with_pip}"
+
+
+def _whole_requirement(odradek: "Distribution", extra: str) -> str:
+    """Return a requirement, quoted for a shell, that installs Odradek as it is now, and `extra` too."""
+    extras = ",".join(sorted({extra, *_installed_extras(odradek)}))
+    origin = json.loads(odradek.read_text("direct_url.json") or "{}")  # PEP 610. An install from an index has none.
+    if "vcs_info" in origin:
+        source = f" @ {origin['vcs_info']['vcs']}+{origin['url']}@{origin['vcs_info']['commit_id']}"
+    elif "url" in origin:
+        source = f" @ {origin['url']}"
+    else:
+        source = f"=={odradek.version}"
+    return shlex.quote(f"odradek[{extras}]{source}")
+
+
+def _installed_extras(odradek: "Distribution") -> set[str]:
+    """Return the extras whose packages are all installed."""
+    requirements = [match for line in odradek.requires or () if (match := REQUIREMENT_OF_EXTRA.match(line))]
+    incomplete = {match["extra"] for match in requirements if _distribution(match["package"]) is None}
+    return {match["extra"] for match in requirements} - incomplete
+
+
+def _distribution(package: str) -> "Distribution | None":
+    from importlib.metadata import distributions  # noqa: PLC0415 - The import is slow, and only an error needs it.
+
+    return next(iter(distributions(name=package)), None)
