@@ -31,7 +31,7 @@ from odradek.core.config.setting import (
     strongest,
 )
 from odradek.core.config.tiering import check_tiered
-from odradek.core.config.topic import ACCEPTED, SEGMENT_BYTES_MIN, SMALL_SEGMENTS, TOPIC
+from odradek.core.config.topic import ACCEPTED, RECORD_VALIDATION, SEGMENT_BYTES_MIN, SMALL_SEGMENTS, TOPIC
 from odradek.core.config.topic import REFUSED as TOPIC_REFUSED
 
 __all__ = [
@@ -326,6 +326,7 @@ class TopicConfig(NamedTuple):
     segment_jitter_ms: int
     segment_ms: int
     unclean_leader_election_enable: bool
+    record_validation_enable: bool
 
 
 def parse_broker(properties: Mapping[str, str]) -> BrokerConfig:
@@ -400,6 +401,7 @@ def topic_config(overrides: Mapping[str, str], broker: BrokerConfig) -> TopicCon
         own[name] if name in own else getattr(broker, behind) if behind else _UNSET[name]
         for name, behind in _BROKER_DEFAULT_FIELDS
     ]
+    values.append(own.get(RECORD_VALIDATION.name, True))
     config = TopicConfig(*values)
     if config.remote_storage_enable:  # The brokers' default may have become `compact` since.
         config = config._replace(

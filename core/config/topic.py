@@ -289,10 +289,25 @@ SMALL_SEGMENTS = Setting(
     listed=False,
 )
 
-ACCEPTED: dict[str, Setting] = {**WITHOUT_EFFECT, SMALL_SEGMENTS.name: SMALL_SEGMENTS, **TOPIC}
+RECORD_VALIDATION = Setting(
+    "record.validation.enable",
+    _BOOLEAN,
+    "true",
+    "Whether the broker checks every record of a produced batch, as Kafka does (an Odradek setting). With false it "
+    "saves processor time, but a faulty producer can store records that consumers cannot read.",
+    dynamic=True,
+    listed=False,
+)
+
+ACCEPTED: dict[str, Setting] = {
+    RECORD_VALIDATION.name: RECORD_VALIDATION,
+    **WITHOUT_EFFECT,
+    SMALL_SEGMENTS.name: SMALL_SEGMENTS,
+    **TOPIC,
+}
 """All settings that a topic can have."""
 
-OWN = ("durability",)
+OWN = ("durability", RECORD_VALIDATION.name)
 """Topic settings that Kafka does not have. DescribeConfigs reports them as read-only, although a client can change
 them, so that MirrorMaker 2 does not copy them. A Kafka cluster would reject all settings of the mirrored topic because
 of a single unknown one."""

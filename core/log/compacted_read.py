@@ -133,6 +133,6 @@ def reaching(batch: bytes, offset: Offset) -> Sliced[bool]:
     if parse(batch).count > SEARCHED_RECORDS_MAX:
         return True
     try:
-        return (yield from searching(batch, lambda found, time: found >= offset)) is not None
+        return (yield from searching(batch, range(offset, 1 << 63))) is not None
     except Refused:
         return True

@@ -43,8 +43,7 @@ class CandidateBatch(NamedTuple):
     def search(self) -> Sliced[FoundRecord | None]:
         """Find the first record within `offsets` whose timestamp is `target` or later. Raises `Refused` if the records
         cannot be read."""
-        target, offsets = self.target, self.offsets
-        found = yield from searching(self.batch, lambda offset, time: time >= target and offset in offsets)
+        found = yield from searching(self.batch, self.offsets, self.target)
         return None if found is None else FoundRecord(*found, self.header.leader_epoch)
 
 

@@ -171,7 +171,7 @@ def _layers(image: Image, config: BrokerConfig) -> Layers:
         defaults = defaults | {"transaction.state.log.replication.factor": str(config.offsets_topic_replication_factor)}
     cluster = image.settings(BROKER_RESOURCE, "")
     if len(image.brokers) > 1:
-        copied = [name for name in OWN if cluster.get(name) == static.get(name, defaults[name]).strip()]
+        copied = [name for name in OWN if cluster.get(name) == static.get(name, defaults.get(name, "")).strip()]
         cluster = {name: text for name, text in cluster.items() if name not in copied}
     return (
         (DYNAMIC_BROKER_CONFIG, image.settings(BROKER_RESOURCE, str(config.node_id))),

@@ -89,6 +89,9 @@ SHARE_STATE_EPOCHS: Final = 4
 whose state was reset. Nodes of level 3 report 0, so a partition leader cannot tell in which epoch the state was
 written."""
 
+RECORD_VALIDATION: Final = 4
+"""The level that allows the topic setting `record.validation.enable`, which a node of level 3 cannot read."""
+
 
 def current(image: Image) -> int:
     """Return the cluster's level of the feature `odradek.version`, or `FIRST` if it has none. `FIRST` is never written

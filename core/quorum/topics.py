@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from odradek.core.config.released import is_new
 from odradek.core.config.setting import ConfigError, shown
 from odradek.core.config.tiering import ENABLE, OF_TOPICS, check_untiered
-from odradek.core.config.topic import ACCEPTED, COMPACTION, SEGMENT_BYTES_MIN, WITHOUT_EFFECT
+from odradek.core.config.topic import ACCEPTED, COMPACTION, RECORD_VALIDATION, SEGMENT_BYTES_MIN, WITHOUT_EFFECT
 from odradek.core.configs import BrokerConfig, check_topic_settings
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum import level
@@ -187,6 +187,8 @@ def check_overrides(view: View, name: str, overrides: dict[str, str]) -> None:
     for setting, value in overrides.items():
         if is_new(ACCEPTED[setting], value):
             level.require(view.image, level.RANGES_OF_KAFKA, f"{setting}={shown(value)} of a topic")
+        if setting == RECORD_VALIDATION.name:
+            level.require(view.image, level.RECORD_VALIDATION, setting)
         if setting in COMPACTION or (setting == "cleanup.policy" and "compact" in value and not kept):
             level.require(view.image, level.COMPACTION, f"{setting}={shown(value)} of a topic")
 

@@ -23,8 +23,8 @@ from odradek.core.records.batch import (
     pack,
     seal,
 )
+from odradek.core.records.fields import encode
 from odradek.core.records.read import DECOMPRESSED_BYTES_DEFAULT, Record, body_of, records, whole
-from odradek.core.records.varint import put_varint
 from odradek.core.types import NO_EPOCH, NO_PRODUCER, NO_SEQUENCE, NO_TIMESTAMP, Buffer, Offset, WallMs
 
 __all__ = ["Record", "build", "recompress", "records"]
@@ -54,20 +54,18 @@ def build(
     timestamp (KIP-534).  `level` is on the codec's own scale, and None is its default.  The caller may change the
     result.
     """
-    body = bytearray()
+    rows = list(batch_records)
     base_timestamp = delete_horizon
     max_timestamp = NO_TIMESTAMP
     last_delta = -1
-    count = 0
-    for record in batch_records:
+    count = len(rows)
+    for record in rows:
         if base_timestamp is None:
             base_timestamp = record.timestamp
         delta = record.offset - base_offset
         assert delta > last_delta, (record.offset, base_offset, last_delta)
         last_delta = delta
         max_timestamp = max(max_timestamp, record.timestamp)
-        count += 1
-        _put_record(body, record, record.timestamp - base_timestamp, delta)
     if last_offset is not None:
         assert last_offset - base_offset >= last_delta, (last_offset, base_offset, last_delta)
         last_delta = last_offset - base_offset
@@ -80,8 +78,8 @@ def build(
         | (CONTROL_BIT if control else 0)
         | (DELETE_HORIZON_BIT if delete_horizon is not None else 0)
     )
-    packed = compress.pack(body, compression, level) if count else b""
     first_time = NO_TIMESTAMP if base_timestamp is None else base_timestamp
+    packed = compress.pack(encode(rows, base_offset, first_time), compression, level) if count else b""
     last_time = append_timestamp if timestamp_type == LOG_APPEND_TIME else max_timestamp
     header = Header(
         base_offset, LENGTH_MIN + len(packed), leader_epoch, MAGIC, 0, attributes, last_delta, first_time, last_time,
@@ -126,25 +124,3 @@ def _join(header: Header, packed: Buffer) -> bytearray:
     batch += packed
     seal(batch)
     return batch
-
-
-def _put_record(out: bytearray, record: Record, timestamp_delta: int, offset_delta: int) -> None:
-    inner = bytearray(1)
-    put_varint(inner, timestamp_delta)
-    put_varint(inner, offset_delta)
-    _put_blob(inner, record.key)
-    _put_blob(inner, record.value)
-    put_varint(inner, len(record.headers))
-    for key, value in record.headers:
-        _put_blob(inner, key)
-        _put_blob(inner, value)
-    put_varint(out, len(inner))
-    out += inner
-
-
-def _put_blob(out: bytearray, blob: bytes | None) -> None:
-    if blob is None:
-        out.append(1)
-        return
-    put_varint(out, len(blob))
-    out += blob

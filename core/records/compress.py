@@ -69,6 +69,10 @@ because larger tables take long to clear."""
 _BLOCK_SIZE: Final = Struct(">i")
 
 
+class BeyondBounds(Refused):
+    """The compressed data may be valid, but to decompress it would take more memory or time than a node allows."""
+
+
 class _Output:
     """This buffer collects decompressed bytes. It doubles up to exactly `cap`, so it never allocates more than that."""
 
@@ -210,7 +214,13 @@ def unknown_codec(codec: int) -> Refused:
 
 
 def _too_large(cap: int) -> Refused:
-    return Refused(ErrorCode.MESSAGE_TOO_LARGE, f"the records unpack to more than {cap} bytes, send smaller batches")
+    return BeyondBounds(
+        ErrorCode.MESSAGE_TOO_LARGE, f"the records unpack to more than {cap} bytes, send smaller batches"
+    )
+
+
+def _too_fragmented(codec: int, why: str) -> Refused:
+    return BeyondBounds(ErrorCode.INVALID_RECORD, f"the {CODEC_NAMES[codec]} data has too many parts: {why}")
 
 
 def _unreadable(codec: int, why: object) -> Refused:
@@ -240,7 +250,7 @@ def _gunzip(data: Buffer, cap: int) -> Sliced[bytearray]:
         at -= len(member.unused_data)
         if at >= len(view):
             return out.take()
-    raise _unreadable(GZIP, f"more than {GZIP_MEMBERS_MAX} members")
+    raise _too_fragmented(GZIP, f"more than {GZIP_MEMBERS_MAX} members")
 
 
 def _unlz4(data: Buffer, cap: int) -> Sliced[bytearray]:
@@ -300,7 +310,7 @@ class _ZstdInput:
 
     def read(self, size: int) -> bytes:
         if self.idle > ZSTD_IDLE_BYTES_MAX:
-            raise _unreadable(ZSTD, f"more than {ZSTD_IDLE_BYTES_MAX} bytes in a row hold no records")
+            raise _too_fragmented(ZSTD, f"more than {ZSTD_IDLE_BYTES_MAX} bytes in a row hold no records")
         piece, self._view = self._view[:PIECE_BYTES], self._view[PIECE_BYTES:]
         self.idle += len(piece)
         return bytes(piece)
@@ -333,7 +343,7 @@ def _unzstd(data: Buffer, cap: int, window_log_max: int) -> Sliced[bytearray]:
     except ZstdError as error:
         if "too much memory" in str(error):
             message = f"the zstd window exceeds 2^{window_log_max} bytes, lower compression.zstd.level"
-            raise Refused(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, message) from None
+            raise BeyondBounds(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, message) from None
         raise _unreadable(ZSTD, error) from None
     raise _too_large(cap)
 
@@ -355,8 +365,12 @@ def _unsnap(data: Buffer, cap: int) -> Sliced[bytearray]:
         blocks = XERIAL_BLOCKS_FREE + len(view) // XERIAL_PACKED_BLOCK_BYTES_MIN
         while at < len(view):
             if blocks == 0:
-                raise _unreadable(SNAPPY, f"too many blocks below {XERIAL_PACKED_BLOCK_BYTES_MIN} bytes")
+                raise _too_fragmented(SNAPPY, f"too many blocks below {XERIAL_PACKED_BLOCK_BYTES_MIN} bytes")
             blocks -= 1
+            if view[at : at + len(XERIAL_HEAD)] == XERIAL_HEAD:  # Another stream follows, which Java reads too.
+                at += len(XERIAL_HEAD)
+                yield 1
+                continue
             size = _BLOCK_SIZE.unpack_from(view, at)[0] if at + 4 <= len(view) else -1
             at += 4
             if size <= 0 or size > len(view) - at:

@@ -17,7 +17,7 @@ from collections.abc import Iterable
 from struct import Struct
 from typing import Final
 
-from odradek.core.errors import ErrorCode, Refused
+from odradek.core.errors import Refused
 from odradek.core.records import compress
 from odradek.core.records.batch import (
     DELETE_HORIZON_BIT,
@@ -30,113 +30,30 @@ from odradek.core.records.batch import (
     seal,
 )
 from odradek.core.records.build import build, packed_again
-from odradek.core.records.read import body_of, malformed
-from odradek.core.records.varint import get_varint, put_varint
+from odradek.core.records.fields import kept_records, record_keys, wrapped
+from odradek.core.records.read import body_of
 from odradek.core.types import NO_TIMESTAMP, Buffer, Offset, WallMs
 
 FILLER_OFFSETS_MAX: Final = 1 << 31
 """The most offsets that one filler can cover. A filler is an empty batch that stands for the offsets of batches that
 compaction removed, and its last offset delta has 32 bits."""
 
-_NULL: Final = 1
-"""The length -1 as a varint."""
-
-_TIMESTAMP_BYTES_MAX: Final = 10
-
 _SIZES: Final = Struct(">8xI11xi30xi")
 """Unpacks the length, the last offset delta and the record count from a batch header."""
-
-
-def keys(body: bytes, count: int) -> tuple[list[bytes | None], list[int]]:
-    """Return the key of each record, and the indexes of the tombstones. Raises `Refused(INVALID_RECORD)`.
-
-    Short varints are decoded inline, because a compaction pass spends most of its time here.
-    """
-    record_keys: list[bytes | None] = []
-    tombstones = []
-    at = index = 0
-    try:
-        for index in range(count):
-            raw = body[at]
-            if raw < 0x80:
-                at += 1
-            elif (second := body[at + 1]) < 0x80:
-                raw, at = raw & 0x7F | second << 7, at + 2
-            else:
-                length, at = get_varint(body, at)
-                raw = length << 1 if length >= 0 else _NULL
-            stop, latest = at + (raw >> 1), at + _TIMESTAMP_BYTES_MAX
-            at += 1
-            while body[at] > 0x7F:
-                at += 1
-            if raw & 1 or at > latest:
-                raise malformed(index, "its length or timestamp is invalid")
-            at += 1
-            while body[at] > 0x7F:
-                at += 1
-            raw = body[at + 1]
-            if raw & 0x81:
-                length, at = get_varint(body, at + 1)
-            else:
-                length, at = raw >> 1, at + 2
-            if length < 0:
-                record_keys.append(None)
-            else:
-                record_keys.append(body[at : at + length])
-                at += length
-                if body[at] == _NULL:
-                    tombstones.append(index)
-            if at >= stop:
-                raise malformed(index, "its key ends after the record")
-            at = stop
-    except IndexError:
-        raise malformed(index, "it is cut short") from None
-    if at != len(body):
-        raise Refused(ErrorCode.INVALID_RECORD, f"{count} records end at byte {at} of {len(body)}")
-    return record_keys, tombstones
 
 
 def thinned(header: Header, body: bytes, stays: Iterable[int], horizon: WallMs | None) -> bytearray:
     """Return the batch with only the records whose item in `stays` is not 0, and with the delete horizon `horizon`.
 
-    `body` must have been accepted by `keys`.  Records are copied as bytes; only a new horizon changes their timestamp
-    deltas.
+    `body` must have been accepted by `record_keys`.  Records are copied as bytes; only a new horizon changes their
+    timestamp deltas.
     """
     base = header.base_timestamp if horizon is None else horizon
     moved = header.base_timestamp - base
-    kept: list[Buffer] = [bytes(HEADER_BYTES)]
-    deltas = []
-    stop = 0
-    for stay in stays:
-        began = stop
-        raw = body[began]
-        if raw < 0x80:
-            length, at = raw >> 1, began + 1
-        elif (second := body[began + 1]) < 0x80:
-            length, at = (raw & 0x7F) >> 1 | second << 6, began + 2
-        else:
-            length, at = get_varint(body, began)
-        stop = at + length
-        if not stay:
-            continue
-        last = at + 1
-        raw, shift = body[last] & 0x7F, 7
-        while body[last] > 0x7F:
-            last += 1
-            raw |= (body[last] & 0x7F) << shift
-            shift += 7
-        deltas.append((raw >> 1) ^ -(raw & 1))
-        if moved:
-            size, head = bytearray(), bytearray((body[at],))
-            put_varint(head, _wrapped(deltas[-1] + moved))
-            put_varint(size, len(head) + stop - last - 1)
-            kept += (size, head)
-            began = last + 1
-        kept.append(body[began:stop])
-    if header.compression:
-        kept[1:] = [compress.pack(b"".join(kept[1:]), header.compression)]
-    batch = bytearray().join(kept)
-    latest = header.max_timestamp if header.attributes & LOG_APPEND_BIT else _wrapped(base + moved + max(deltas))
+    kept, deltas = kept_records(body, stays, moved)
+    batch = bytearray(HEADER_BYTES)
+    batch += compress.pack(kept, header.compression)
+    latest = header.max_timestamp if header.attributes & LOG_APPEND_BIT else wrapped(base + moved + max(deltas))
     placed = (header.base_offset, len(batch) - LENGTH_OVERHEAD, header.leader_epoch, header.magic, 0)
     fields = (_marked(header, horizon is not None), header.last_offset_delta, base, latest)
     producer = (header.producer_id, header.producer_epoch, header.base_sequence)
@@ -186,16 +103,11 @@ def is_purged(batch: Buffer, header: Header, unpacked_bytes_max: int) -> bool:
     if not header.has_delete_horizon or not is_thinned(header):
         return False
     try:
-        return not keys(bytes(body_of(batch, header, decompressed_bytes_max=unpacked_bytes_max)), header.count)[1]
+        body = bytes(body_of(batch, header, decompressed_bytes_max=unpacked_bytes_max))
+        return not record_keys(body, header.count)[1]
     except Refused:
         return True
 
 
 def _marked(header: Header, horizon: bool) -> int:
     return header.attributes & ~DELETE_HORIZON_BIT | (DELETE_HORIZON_BIT if horizon else 0)
-
-
-def _wrapped(number: int) -> int:
-    """Wrap a timestamp or timestamp delta to a signed 64-bit integer. It can be out of range because records that were
-    written before the topic became compacted were never validated one by one."""
-    return (number + (1 << 63)) % (1 << 64) - (1 << 63)

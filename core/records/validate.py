@@ -3,18 +3,24 @@
 The rules are those of Kafka's ProduceRequest, LogValidator and UnifiedLog for magic 2, with a topic's settings
 (`Rules`).  Sequence gaps and producer fencing are checked later, by the log.
 
-There are two stages.  `check_header` always runs, and reads no record.  The records are decompressed and walked, which
-means checked one by one, only if a rule needs that (`walk_needed`).  Kafka always walks.
+There are two stages.  `check_header` always runs, and reads no record.  Then the records are decompressed and walked,
+which means checked one by one.  `quick_check` does that at once for the usual uncompressed batch, and `accepting` does
+it in slices of work for all others.
+
+Some rules cannot be applied without a walk (`walk_required`), and a batch that exceeds the bounds of a walk is then
+rejected.  Otherwise the walk only protects consumers.  A topic can turn that off (`Rules.walk`), and a batch that
+cannot be decompressed within the node's bounds is accepted unchecked, because it may well be valid.
 
 A client may retry CORRUPT_MESSAGE, because the bytes changed on the way.  INVALID_RECORD means that a retry is useless,
 because the client wrote the batch that way.
 
-Invariant: in a batch that `check` accepts, all header fields agree with each other and the CRC is right; with
-`Rules.walk`, or if a rule requires it, the records are well-formed too.  `check` does not write to the client's buffer.
+Invariant: in a batch that `check` accepts, all header fields agree with each other and the CRC is right.  `check`
+does not write to the client's buffer.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 import attrs
@@ -44,16 +50,15 @@ from odradek.core.records.batch import (
     stamp,
 )
 from odradek.core.records.build import with_packed
+from odradek.core.records.fields import Prefixes, RecordCursor
 from odradek.core.records.read import (
     DECOMPRESSED_BYTES_DEFAULT,
     HEADERS_DEFAULT,
     RECORD_BYTES_MIN,
     SLICE_ITEMS,
-    body_lengths,
-    body_timestamps_and_keys,
-    chain,
+    schema_prefixes,
 )
-from odradek.core.records.walk import Walked, walking
+from odradek.core.records.walk import new_walk, walking
 from odradek.core.types import NO_PRODUCER, NO_TIMESTAMP, Buffer, WallMs, made
 
 RECORD_ERRORS_MAX: Final = 100
@@ -66,9 +71,12 @@ _BEGINNINGS: Final = {GZIP: b"\x1f\x8b\x08\0", LZ4: b"\x04\x22\x4d\x18", ZSTD: b
 """The magic bytes with which the output of each codec begins. Snappy has no entry, because one of its two formats
 begins with the length of the data."""
 
-COPIED_RECORD_BYTES: Final = 2048
-"""If the records of a batch are smaller than this on average, they are copied into a `bytes` object before they are
-validated one by one, because Python reads `bytes` faster than a memoryview."""
+QUICK_WORK_MIN: Final = 32
+"""`quick_check` reads this many records and headers even if no budget of work is left, because to postpone the request
+would cost more."""
+
+UNDECIDED: Final = -1
+"""The result of `quick_check` for a batch that needs `accepting`."""
 
 _CLIENT_BITS: Final = COMPRESSION_MASK | TRANSACTIONAL_BIT
 
@@ -85,8 +93,7 @@ class Rules:
     """Largest batch as the client sent it: `max.message.bytes`."""
 
     record_bytes_max: int | None = None
-    """The maximum size of a record in a compressed batch (`max.decompressed.message.bytes`). It is checked only when
-    the records are walked, that is, parsed one by one."""
+    """The maximum size of a record in a compressed batch (`max.decompressed.message.bytes`)."""
 
     timestamp_type: int = CREATE_TIME
     """The topic's `message.timestamp.type`: CREATE_TIME or LOG_APPEND_TIME."""
@@ -109,19 +116,17 @@ class Rules:
     produce_version: int = ZSTD_PRODUCE_VERSION
     """The version of the Produce request: zstd needs 7."""
 
-    walk: bool = False
-    """Whether to parse and check every record of the batch, even if no other rule requires it."""
+    walk: bool = True
+    """Whether to check every record even if no other rule requires it: `record.validation.enable`."""
 
-    chain: bool = False
-    """Whether to check that the length prefixes of uncompressed records lead exactly to the end of the batch, when the
-    records are not fully parsed."""
+    schema_prefixes: bool = False
+    """Whether the caller needs `Accepted.prefixes`, to check the schema ids of the records."""
 
     walked_records_max: int = 100_000
-    """The most records in a batch whose records are validated one by one, at about 1 µs each. A batch with more is
-    rejected as too large."""
+    """The most records in a batch for which `walk_required` is true. A batch with more is rejected as too large."""
 
     walked_headers_max: int = HEADERS_DEFAULT
-    """The most record headers, summed over all records, in a batch whose records are validated one by one."""
+    """The most record headers, summed over all records, in a batch for which `walk_required` is true."""
 
     decompressed_bytes_max: int = DECOMPRESSED_BYTES_DEFAULT
     """Maximum size of the records of one batch after decompression."""
@@ -140,6 +145,10 @@ class Accepted(NamedTuple):
 
     header: Header
     buffer: memoryview
+    prefixes: Sequence[Prefixes] = ()
+    """With `Rules.schema_prefixes`, the first bytes of the key and of the value of each record."""
+    unchecked: str | None = None
+    """If the records were not checked because they exceed a bound of decompression, the description of that bound."""
 
 
 def check(records: Buffer, rules: Rules, now_ms: WallMs) -> tuple[Header, ...]:
@@ -151,10 +160,7 @@ def check(records: Buffer, rules: Rules, now_ms: WallMs) -> tuple[Header, ...]:
     Kafka.
     """
     header = check_header(records, rules)
-    if walk_needed(header, rules, now_ms):
-        finished(_examining(records, header, rules, now_ms))
-    elif rules.chain:
-        _check_chain(records, header)
+    finished(_examining(records, header, rules, now_ms))
     return (header,)
 
 
@@ -167,19 +173,36 @@ def accept(records: Buffer, rules: Rules, now_ms: WallMs) -> Accepted:
     return finished(accepting(records, check_header(records, rules), rules, now_ms))
 
 
-def accepting(records: Buffer, header: Header, rules: Rules, now_ms: WallMs) -> Sliced[Accepted]:
-    """Run the part of `accept` that follows `check_header`, in slices of work.
+def quick_check(records: Buffer, header: Header, rules: Rules, now_ms: WallMs, work_left: int) -> int:
+    """Try to finish the validation of a batch that has passed `check_header`, within `work_left` units of work.
 
-    It does nothing unless `walk_needed` or `rules.chain` is true, and it changes the buffer only in its last slice.
+    Returns the work done if the batch can be appended as it is.  Otherwise it returns `UNDECIDED`, and leaves the
+    verdict to `accepting`.  Fields are read by index, which is faster: every small request runs through here.
     """
-    max_timestamp = header.max_timestamp
-    body: Buffer | None = None
-    if walk_needed(header, rules, now_ms):
-        body, walked = yield from _examining(records, header, rules, now_ms)
-        if rules.timestamp_type == CREATE_TIME:
-            max_timestamp = header.base_timestamp + walked.delta_max
-    elif rules.chain:
-        _check_chain(records, header)
+    if walk_required(header, rules, now_ms):
+        return UNDECIDED
+    if not rules.walk:
+        return 0
+    work_max = work_left if work_left > QUICK_WORK_MIN else QUICK_WORK_MIN
+    count = header[12]
+    if header[5] & COMPRESSION_MASK or count > work_max:
+        return UNDECIDED
+    walk = new_walk(records, HEADER_BYTES, count)
+    try:
+        work = walk.advance(work_max)
+    except Refused:
+        return UNDECIDED
+    return work if walk.done and header[7] + walk.delta_max == header[8] else UNDECIDED
+
+
+def accepting(records: Buffer, header: Header, rules: Rules, now_ms: WallMs) -> Sliced[Accepted]:
+    """Run the part of `accept` that follows `check_header`, in slices of work.  It changes the buffer only in its last
+    slice."""
+    body, max_timestamp, unchecked = yield from _examining(records, header, rules, now_ms)
+    prefixes: Sequence[Prefixes] = ()
+    if rules.schema_prefixes:
+        assert body is not None
+        prefixes = yield from schema_prefixes(body, header.count)
 
     view = memoryview(records)
     if rules.target is not None and rules.target != header.compression:
@@ -196,7 +219,7 @@ def accepting(records: Buffer, header: Header, rules: Rules, now_ms: WallMs) -> 
             view = memoryview(bytearray(view))
         stamp(view, max_timestamp, CREATE_TIME)
         header = parse(view)
-    return made(Accepted, (header, view))
+    return made(Accepted, (header, view, prefixes, unchecked))
 
 
 def check_header(records: Buffer, rules: Rules) -> Header:
@@ -264,11 +287,6 @@ def _too_large(size: int, rules: Rules) -> Refused:
     )
 
 
-def _check_chain(records: Buffer, header: Header) -> None:
-    if not header.compression:
-        chain(memoryview(records)[HEADER_BYTES:], header.count)
-
-
 def _refuse_short(records: Buffer) -> None:
     """Reject data that is shorter than a header: nothing, a message of an old format, or a torn batch."""
     if len(records) == 0:
@@ -326,10 +344,10 @@ def _check_producer(header: Header) -> None:
         )
 
 
-def walk_needed(header: Header, rules: Rules, now_ms: WallMs) -> bool:
+def walk_required(header: Header, rules: Rules, now_ms: WallMs) -> bool:
     """Whether the records of a batch must be read one by one: a rule needs them, or the header suggests that one of
     them breaks a rule."""
-    if rules.walk or rules.keys_required:
+    if rules.keys_required or rules.schema_prefixes or rules.record_bytes_max is not None:
         return True
     if rules.target is not None and rules.target != header.compression:
         return True
@@ -339,23 +357,32 @@ def walk_needed(header: Header, rules: Rules, now_ms: WallMs) -> bool:
     return latest < base or latest > now_ms + rules.after_max_ms or rules.before_max_ms != NO_LIMIT_MS
 
 
-def _examining(records: Buffer, header: Header, rules: Rules, now_ms: WallMs) -> Sliced[tuple[Buffer, Walked]]:
-    """Decompress and walk the records, and return them with the result of the walk.
+def _examining(
+    records: Buffer, header: Header, rules: Rules, now_ms: WallMs
+) -> Sliced[tuple[Buffer | None, WallMs, str | None]]:
+    """Decompress and walk the records, if the rules call for it.  Returns the decompressed records (None without a
+    walk), the max timestamp that the header must have, and the value for `Accepted.unchecked`.
 
     Raises `InvalidRecords` with the records that break a rule of the topic.  Too many records are rejected with
     MESSAGE_TOO_LARGE, because Java's producer then splits the batch by itself.
     """
-    if header.count > rules.walked_records_max:
+    required = walk_required(header, rules, now_ms)
+    if not required and not rules.walk:
+        return None, header.max_timestamp, None
+    if required and header.count > rules.walked_records_max:
         raise Refused(
             ErrorCode.MESSAGE_TOO_LARGE,
             f"the batch has {header.count} records, at most {rules.walked_records_max} are accepted",
         )
     body: Buffer = memoryview(records)[HEADER_BYTES:]
     if codec := header.attributes & COMPRESSION_MASK:
-        body = yield from compress.unpacking(body, codec, rules.decompressed_bytes_max, rules.zstd_window_log_max)
-    elif len(body) < header.count * COPIED_RECORD_BYTES:
-        body = bytes(body)
-    walked = yield from walking(body, header.count, rules.walked_headers_max)
+        try:
+            body = yield from compress.unpacking(body, codec, rules.decompressed_bytes_max, rules.zstd_window_log_max)
+        except compress.BeyondBounds as bound:
+            if required:
+                raise
+            return None, header.max_timestamp, bound.message
+    walked = yield from walking(body, header.count, rules.walked_headers_max if required else len(body))
     if codec and rules.record_bytes_max is not None and len(body) > rules.record_bytes_max:
         yield from _refuse_large(body, header.count, rules.record_bytes_max)
     oldest = header.base_timestamp + walked.delta_min
@@ -363,19 +390,21 @@ def _examining(records: Buffer, header: Header, rules: Rules, now_ms: WallMs) ->
     suspect = rules.keys_required and walked.keyless > 0
     if rules.timestamp_type == CREATE_TIME:
         suspect = suspect or newest - now_ms > rules.after_max_ms or now_ms - oldest > rules.before_max_ms
-    if oldest < NO_TIMESTAMP or newest > NO_LIMIT_MS:
+    if (required and oldest < NO_TIMESTAMP) or newest < NO_TIMESTAMP or newest > NO_LIMIT_MS:
         raise Refused(ErrorCode.INVALID_TIMESTAMP, f"invalid record timestamps, from {oldest} to {newest}")
     if suspect:
         yield from _refuse_records(body, header, rules, now_ms)
-    return body, walked
+    return body, newest if rules.timestamp_type == CREATE_TIME else header.max_timestamp, None
 
 
 def _refuse_large(body: Buffer, count: int, bytes_max: int) -> Sliced[None]:
-    for index, length in enumerate(body_lengths(body, count)):
+    cursor = RecordCursor(body)
+    for index in range(count):
         if not index % SLICE_ITEMS:
-            yield min(SLICE_ITEMS, count - index)
-        if length > bytes_max:
-            why = f"record {index} has {length} bytes, max.decompressed.message.bytes is {bytes_max}"
+            yield 2 * min(SLICE_ITEMS, count - index)
+        cursor.step()
+        if cursor.length > bytes_max:
+            why = f"record {index} has {cursor.length} bytes, max.decompressed.message.bytes is {bytes_max}"
             raise Refused(ErrorCode.INVALID_RECORD, why)
 
 
@@ -388,12 +417,14 @@ def _refuse_records(body: Buffer, header: Header, rules: Rules, now_ms: WallMs) 
     errors: list[RecordError] = []
     total = 0
     code = ErrorCode.INVALID_RECORD
-    for index, delta, has_key in body_timestamps_and_keys(body, header.count):
+    cursor = RecordCursor(body)
+    for index in range(header.count):
         if not index % SLICE_ITEMS:
             yield 2 * min(SLICE_ITEMS, header.count - index)
-        timestamp = header.base_timestamp + delta
+        cursor.step()
+        timestamp = header.base_timestamp + cursor.timestamp_delta
         message = None
-        if rules.keys_required and not has_key:
+        if rules.keys_required and cursor.key_size < 0:
             message = "a compacted topic needs a key in each record"
         elif rules.timestamp_type == CREATE_TIME and timestamp != NO_TIMESTAMP:
             age = now_ms - timestamp

@@ -53,7 +53,7 @@ class Topic:
         return Rules(
             max_message_bytes=config.max_message_bytes,
             record_bytes_max=config.max_decompressed_message_bytes if capped else None,
-            walk=capped,
+            walk=config.record_validation_enable,
             timestamp_type=LOG_APPEND_TIME if self.log_append_time else CREATE_TIME,
             before_max_ms=config.message_timestamp_before_max_ms,
             after_max_ms=config.message_timestamp_after_max_ms,

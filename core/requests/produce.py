@@ -18,7 +18,16 @@ from odradek.core.connections.session import NO_RESPONSE, Call
 from odradek.core.errors import ErrorCode, InvalidRecords, Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.records.batch import TRANSACTIONAL_BIT, Header
-from odradek.core.records.validate import ZSTD_PRODUCE_VERSION, Accepted, accepting, check_header, walk_needed
+from odradek.core.records.validate import (
+    UNDECIDED,
+    ZSTD_PRODUCE_VERSION,
+    Accepted,
+    Rules,
+    accepting,
+    check_header,
+    quick_check,
+    walk_required,
+)
 from odradek.core.replica.leader import Leader, Wait
 from odradek.core.replica.topic import Topic
 from odradek.core.requests.new_leaders import name_leaders
@@ -68,6 +77,7 @@ CLOSED: Final = ConnId(-1)
 """The id of the scheduler queue for Produce requests with acks=0 whose connections closed before their records were
 appended. Such a client may close without waiting, and still expects its records to be written."""
 
+UNCHECKED: Final = "the records of a batch were not checked"
 CROWDED: Final = "too many requests are waiting, nothing was appended; try again"
 OVER_BUDGET: Final = (
     "the earlier batches of this request took too long to check, this one was not appended; try again, or send fewer"
@@ -206,7 +216,7 @@ class ProduceTask:
 
     def advance(self, now: Now, out: Out) -> bool:
         """Append batches until the scheduler's work budget is used up, and return whether all are appended. A request
-        with a single batch whose records need no validation is appended even if no budget is left."""
+        with a single small, uncompressed batch is appended even if no budget is left."""
         broker, pending, turns = self.broker, self.pending, self.broker.scheduler
         topics, by_id = self.body.topic_data, pending.call.version >= TOPIC_IDS_SINCE
         resumed, has_appended = self.partial is not None, False
@@ -254,11 +264,16 @@ class ProduceTask:
             buffer = records if type(records) is memoryview else _view(records)
             rules = topic.rules if pending.call.version >= ZSTD_PRODUCE_VERSION else topic.rules_before_zstd
             header = check_header(buffer, rules)
-            if rules.chain or walk_needed(header, rules, now.wall):
-                self._check_work_budget()
-                self.partial = accepting(buffer, header, rules, now.wall)
+            work = quick_check(buffer, header, rules, now.wall, broker.scheduler.left)
+            if work == UNDECIDED:
+                self._begin_validation(topic, buffer, header, rules, now, out)
+            else:
+                broker.scheduler.left -= work
         if self.partial is not None:
-            header, buffer = self._continue_validation(self.partial)
+            accepted = self._continue_validation(self.partial)
+            header, buffer = accepted.header, accepted.buffer
+            if accepted.unchecked:
+                out.note(UNCHECKED, level="debug", topic=topic.name, why=accepted.unchecked)
         if header[5] & TRANSACTIONAL_BIT:
             if self.guard is None:
                 raise Refused(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "the request has no transactional id")
@@ -311,17 +326,24 @@ class ProduceTask:
             broker.replicas.leadership.confirm(leader, pending, pending.await_partition(result), now, out)
         return result
 
-    def _check_work_budget(self) -> None:
-        """Raise `Refused` if this request has used up the work allowed to one request, or `Interrupted` if it must
-        pause so that other requests are served.
+    def _begin_validation(
+        self, topic: Topic, batch: memoryview, header: Header, rules: Rules, now: Now, out: Out
+    ) -> None:
+        """Set `partial` to the validation of a batch's records.  Raises `Interrupted` if the request must first pause,
+        so that other requests are served.
 
-        The check is made between batches, so each retry of a rejected request makes progress.
+        If the request has used up the work allowed to one request, the records stay unchecked.  If a rule of the topic
+        needs them, this raises `Refused` instead.  That happens only between batches, so each retry makes progress.
         """
         limits = self.broker.limits
         if self.work > limits.request_work_floor + limits.request_work_per_byte * self.pending.call.size:
-            raise Refused(ErrorCode.REQUEST_TIMED_OUT, OVER_BUDGET)
+            if walk_required(header, rules, now.wall):
+                raise Refused(ErrorCode.REQUEST_TIMED_OUT, OVER_BUDGET)
+            out.note(UNCHECKED, level="debug", topic=topic.name, why="the request has used up its work")
+            return
         if self.broker.scheduler.left <= 0:
             raise Interrupted
+        self.partial = accepting(batch, header, rules, now.wall)
 
     def _continue_validation(self, partial: Sliced[Accepted]) -> Accepted:
         """Continue to validate the records of a batch, and charge the work to the scheduler. Raises `Interrupted` if

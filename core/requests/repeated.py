@@ -22,7 +22,7 @@ from odradek.core.effects import Taken
 from odradek.core.errors import Refused
 from odradek.core.kernel.broker import Broker
 from odradek.core.records.batch import TRANSACTIONAL_BIT
-from odradek.core.records.validate import accepting, check_header, walk_needed
+from odradek.core.records.validate import UNDECIDED, accepting, check_header, quick_check
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.topic import Topic
 from odradek.core.requests.produce import TOPIC_IDS_SINCE
@@ -116,6 +116,8 @@ class ExpectedProduce:
         broker, form, served, mono = self.broker, self.form, self.served, now.mono
         topic: Topic | None = None
         taken, free_slots = 0, broker.limits.parked_requests - len(broker.parked)
+        scheduler = broker.scheduler
+        scheduler.begin(now)
         for frame in frames:
             fields = form.read(frame)
             if fields is None or taken >= free_slots or (topic is None and (topic := self._topic(session)) is None):
@@ -125,9 +127,13 @@ class ExpectedProduce:
             try:
                 leader = broker.leader_at(topic, index)
                 header = check_header(records, rules)
-                if rules.chain or walk_needed(header, rules, now.wall):
-                    broker.scheduler.begin(now)
-                    header, records = broker.scheduler.compute(accepting(records, header, rules, now.wall))
+                work = quick_check(records, header, rules, now.wall, scheduler.left)
+                if work == UNDECIDED:
+                    header, records, _, unchecked = scheduler.compute(accepting(records, header, rules, now.wall))
+                    if unchecked:
+                        break
+                else:
+                    scheduler.left -= work
                 if leader.under_min_isr or header[5] & TRANSACTIONAL_BIT:
                     break
                 first = leader.log.stage(records, header, leader.epoch, now, out)

@@ -4,12 +4,15 @@ Invariant: a build is used only with the sources and the kind of interpreter tha
 code also contains constants and field positions of other modules.
 """
 
-import hashlib
+import os
 import sys
 from importlib.machinery import EXTENSION_SUFFIXES, ModuleSpec
 from importlib.util import spec_from_file_location
 from pathlib import Path
 from typing import Final
+from zlib import crc32
+
+from odradek.core.records import INTERPRETED
 
 MODULES: Final = (
     *("core.node", "core.base.machine", "core.base.timers", "core.connections.session", "core.connections.served"),
@@ -24,6 +27,9 @@ A class and its base must both be compiled, or neither: mypyc refuses an interpr
 subclass of an interpreted exception."""
 
 ROOT: Final = Path(__file__).parents[2]
+PREBUILT: Final = Path(__file__).with_name("prebuilt")
+"""The directory in which a release wheel has its build.  Other installations do not have it."""
+
 MANIFEST: Final = "odradek-compiled.txt"
 """The file that describes a build. It has the fingerprint of the sources, then a line with the name and the file of
 each module."""
@@ -46,6 +52,23 @@ class BuildFinder:
 def use(directory: str) -> None:
     """Import from the build in `directory` from now on. Call this before any of `MODULES` is imported. Raises
     `UnusableBuild`."""
+    sys.meta_path.insert(0, _finder(directory))
+
+
+def chosen_build() -> BuildFinder | None:
+    """Return the finder for the build that `odradek serve` uses: the one that ODRADEK_COMPILED names, or else the one
+    of a release wheel.  Raises `UnusableBuild` only for the former: a wheel with changed sources runs interpreted."""
+    if INTERPRETED:
+        return None
+    if directory := os.environ.get("ODRADEK_COMPILED"):
+        return _finder(directory)
+    try:
+        return _finder(str(PREBUILT))
+    except UnusableBuild:
+        return None
+
+
+def _finder(directory: str) -> BuildFinder:
     home = Path(directory).absolute()
     try:
         made_from, *lines = (home / MANIFEST).read_text("ascii").splitlines()
@@ -56,8 +79,7 @@ def use(directory: str) -> None:
         raise UnusableBuild(f"{directory} was compiled for another version of Odradek or of Python")
     if not files or not all(file.is_file() for file in files.values()):
         raise UnusableBuild(f"files are missing in {directory}")
-
-    sys.meta_path.insert(0, BuildFinder(files))
+    return BuildFinder(files)
 
 
 def sources(root: Path) -> list[Path]:
@@ -66,8 +88,15 @@ def sources(root: Path) -> list[Path]:
 
 
 def fingerprint(root: Path) -> str:
-    """A hash of the sources, and of the interpreter's binary interface."""
-    digest = hashlib.sha256(EXTENSION_SUFFIXES[0].encode())
-    for file in sources(root):
-        digest.update(file.read_bytes())
-    return digest.hexdigest()
+    """Return a checksum of the interpreter's binary interface, and of the packages that `MODULES` can import.  Each
+    start of a node computes it, so it avoids `pathlib`, which is much slower."""
+    checksum = crc32(EXTENSION_SUFFIXES[0].encode())
+    for package in ("core", "io/base", "io/broker"):
+        files = []
+        for folder, subfolders, names in os.walk(root / package):
+            subfolders[:] = [name for name in subfolders if name != "__pycache__"]
+            files += [f"{folder}/{name}" for name in names if name.endswith(".py")]
+        for file in sorted(files):
+            with open(file, "rb", buffering=0) as source:
+                checksum = crc32(source.readall(), checksum)
+    return f"{checksum:08x}"

@@ -4,7 +4,6 @@ Invariant: only the module of the chosen subcommand is imported.
 """
 
 import gc
-import os
 import signal
 import sys
 from importlib import import_module
@@ -87,7 +86,7 @@ def main(argv: list[str] | None = None) -> int:
         print(f"odradek: {USE_WSL}", file=sys.stderr)
         return 1
     if name == "serve":
-        if own_process and not _use_build(os.environ.get("ODRADEK_COMPILED")):
+        if own_process and not _use_build():
             return 1
         gc.disable()  # Until the node is ready: the objects created at the start stay.
         if own_process:  # Signals wait until a node can handle them.
@@ -100,17 +99,18 @@ def main(argv: list[str] | None = None) -> int:
     return code
 
 
-def _use_build(directory: str | None) -> bool:
-    """Switch to the modules that `odradek compile` built in `directory`, if one is given. If they are unusable, print
-    an error and return False."""
-    if directory:
-        from odradek.io.broker import compiled  # noqa: PLC0415 - start-up time
+def _use_build() -> bool:
+    """Switch to the compiled request path, if there is one. If the user named a build that is unusable, print an error
+    and return False."""
+    from odradek.io.broker import compiled  # noqa: PLC0415 - start-up time
 
-        try:
-            compiled.use(directory)
-        except compiled.UnusableBuild as error:
-            print(f"odradek: {error}: run odradek compile for it, or unset ODRADEK_COMPILED", file=sys.stderr)
-            return False
+    try:
+        finder = compiled.chosen_build()
+    except compiled.UnusableBuild as error:
+        print(f"odradek: {error}: run odradek compile for it, or unset ODRADEK_COMPILED", file=sys.stderr)
+        return False
+    if finder is not None:
+        sys.meta_path.insert(0, finder)
     return True
 
 

@@ -1,7 +1,6 @@
 """This module keeps records as five parallel lists, and reads them from the decompressed bytes of a batch.
 
-Invariant: everything that Java's consumer can read is read, such as padded varints.  The fast path for small records
-gives the same result as `record_at`, to which it leaves all other records.
+Invariant: everything that Java's consumer can read is read, such as padded varints.
 """
 
 from bisect import bisect_left
@@ -9,22 +8,14 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import repeat
 from typing import overload
 
+from odradek.core.errors import Refused
 from odradek.core.records.batch import LOG_APPEND_BIT, Header
-from odradek.core.records.read import RECORD_BYTES_MIN, Record, RecordHeader
+from odradek.core.records.fields import RecordCursor, decode, record_head
+from odradek.core.records.read import Record, RecordHeader, record_under, timestamp_of
 from odradek.core.types import Buffer, made
 
 RECORD_OVERHEAD, HEADER_OVERHEAD = 200, 100
 """Bytes of Python's objects for a record, and for each of its headers."""
-
-BEYOND = 1 << 28
-LOW = [BEYOND if byte & 1 else (byte & 0x7F) >> 1 for byte in range(256)]
-HIGH = [BEYOND if byte > 0x7F else byte << 6 for byte in range(256)]
-"""`LOW` and `HIGH` are lookup tables for decoding a length from a zigzag varint of one or two bytes: they give what its
-first and its second byte add to the length. For a negative length or a longer varint they give `BEYOND`, which is past
-the end of any buffer being decoded, so that the fast path gives up."""
-
-NULL = 1
-"""The zigzag varint encoding of the length -1, which marks a null key or value."""
 
 
 class Omitted(Record):
@@ -109,156 +100,27 @@ def read_piece(data: bytes, most: int, header: Header) -> tuple[RecordColumns, i
     """Decode up to `most` records from the start of `data`, and stop before one that is incomplete or malformed.
     Returns the records, the position after them, and about how many bytes of memory they take."""
     records = RecordColumns()
-    keys, values, low, high = records.keys, records.values, LOW, HIGH
-    times: list[int] = []
-    deltas: list[int] = []
-    headers: dict[int, tuple[RecordHeader, ...]] = {}
-    end = 0
-    for _ in repeat(None, most):
-        try:
-            byte = data[end]
-            if byte < 0x80:
-                at, last = end + 2, end + low[byte]
-            else:
-                at, last = end + 3, end + 1 + low[byte] + high[data[end + 1]]
-            time = data[at]
-            if time > 0x7F:
-                time, at = _raw_varint(data, at)
-            delta = data[at + 1]
-            if delta < 0x80:
-                at += 2
-            elif (byte := data[at + 2]) < 0x80:
-                delta, at = delta - 0x80 + (byte << 7), at + 3
-            else:
-                delta, at = _raw_varint(data, at + 1)
-                at += 1
-            byte = data[at]
-            if byte == NULL:
-                key, at = None, at + 1
-            elif byte < 0x80:
-                key = data[at + 1 : (at := at + 1 + low[byte])]
-            else:
-                key = data[at + 2 : (at := at + 2 + low[byte] + high[data[at + 1]])]
-            byte = data[at]
-            if byte == NULL:
-                value, at = None, at + 1
-            elif byte < 0x80:
-                value = data[at + 1 : (at := at + 1 + low[byte])]
-            else:
-                value = data[at + 2 : (at := at + 2 + low[byte] + high[data[at + 1]])]
-            if data[last] or at != last:
-                headers[len(keys)] = headers_at(data, *number(data, at), last + 1)
-            end = last + 1
-        except (IndexError, ValueError):
-            if (other := _slow_path(data, end)) is None:
-                break
-            time, delta, key, value, headers[len(keys)], end = other
-        times.append(time)
-        deltas.append(delta)
-        keys.append(key)
-        values.append(value)
-    records.offsets = _from_deltas(header.base_offset, deltas)
-    stamped = header.attributes & LOG_APPEND_BIT
-    records.timestamps = [header.max_timestamp] * len(times) if stamped else _from_deltas(header.base_timestamp, times)
-    records.headers = [headers.get(index, ()) for index in range(len(keys))] if headers else [()] * len(keys)
-    return records, end, end + RECORD_OVERHEAD * len(keys) + HEADER_OVERHEAD * sum(map(len, headers.values()))
-
-
-def _from_deltas(base: int, raws: list[int]) -> list[int]:
-    """Decode zigzag varints, and add `base` to each. There are fast paths for offsets, which mostly count up, and for
-    timestamps, which mostly repeat."""
-    if len(raws) > 8:
-        stop = raws[0] + 2 * len(raws)
-        if raws[-1] + 2 == stop and not raws[0] & 1 and raws == list(range(raws[0], stop, 2)):
-            return list(range(base + raws[0] // 2, base + raws[-1] // 2 + 1))
-        known = {raw: base + (raw >> 1 ^ -(raw & 1)) for raw in set(raws)}
-        return list(map(known.__getitem__, raws))
-    return [base + (raw >> 1 ^ -(raw & 1)) for raw in raws]
-
-
-_Parts = tuple[int, int, bytes | None, bytes | None, tuple[RecordHeader, ...], int]
-"""The fields of one record: its timestamp delta and offset delta, still zigzag-encoded; its key, value and headers; and
-the position of its end."""
-
-
-def _slow_path(data: bytes, begin: int) -> _Parts | None:
-    """Decode a record that the fast path cannot read. Returns None if it is incomplete or malformed."""
-    try:
-        return _parts(data, begin, len(data)) if begin + RECORD_BYTES_MIN <= len(data) else None
-    except (IndexError, ValueError):
-        return None
-
-
-def _parts(data: Buffer, begin: int, headers_max: int) -> _Parts | None:
-    """Decode the fields of one record. Returns None if it has more headers than `headers_max`."""
-    length, at = number(data, begin)
-    stop = at + length
-    if stop > len(data):
-        raise IndexError
-    time, at = _raw_varint(data, at + 1)
-    delta, at = _raw_varint(data, at + 1)
-    key, at = _blob(data, at + 1)
-    value, at = _blob(data, at)
-    count, at = number(data, at)
-    if headers_max < count <= stop - at:
-        return None
-    return time, delta, key, value, headers_at(data, count, at, stop), stop
+    columns, end = decode(data, most, header.base_offset, header.base_timestamp)
+    records.offsets, records.timestamps, records.keys, records.values, records.headers = columns
+    if header.attributes & LOG_APPEND_BIT:
+        records.timestamps = [header.max_timestamp] * len(records)
+    header_count = sum(map(len, filter(None, records.headers)))
+    return records, end, end + RECORD_OVERHEAD * len(records) + HEADER_OVERHEAD * header_count
 
 
 def record_at(data: Buffer, header: Header, headers_max: int) -> Record:
     """Decode the record at the start of `data`; the result is `Omitted` if it has more headers than `headers_max`.
     Raises ValueError or IndexError."""
-    stub = outline(data, 0, header)
+    stub, _ = outline(data, header)
+    cursor = RecordCursor(data)
     try:
-        parts = _parts(data, 0, headers_max)
-    except ValueError as error:
-        raise ValueError(f"the record at offset {stub.offset} is malformed: {error}") from None
-    return stub if parts is None else Record(stub.offset, stub.timestamp, *parts[2:5])
+        cursor.step()
+        return stub if cursor.header_count > headers_max else record_under(cursor, header)
+    except Refused as error:
+        raise ValueError(f"the record at offset {stub.offset} is malformed: its parts do not fit its length") from error
 
 
-def outline(data: Buffer, at: int, header: Header) -> Omitted:
-    """Read only the offset and the timestamp of the record that begins at `at`."""
-    delta, at = number(data, number(data, at)[1] + 1)
-    timestamp = header.max_timestamp if header.attributes & LOG_APPEND_BIT else header.base_timestamp + delta
-    return Omitted(header.base_offset + number(data, at)[0], timestamp, None, None)
-
-
-def headers_at(data: Buffer, count: int, at: int, stop: int) -> tuple[RecordHeader, ...]:
-    """Parse the `count` headers of a record, which must fill `data` exactly from `at` up to `stop`. Raises ValueError
-    or IndexError."""
-    headers: list[RecordHeader] = []
-    while len(headers) < count and at < stop:
-        name, at = _blob(data, at)
-        content, at = _blob(data, at)
-        if name is None:
-            raise ValueError("a header has no key")
-        headers.append((name, content))
-    if at != stop or len(headers) != count:
-        raise ValueError("its parts do not fit its length")
-    return tuple(headers)
-
-
-def _blob(data: Buffer, at: int) -> tuple[bytes | None, int]:
-    length, at = number(data, at)
-    return (None, at) if length < 0 else (bytes(data[at : at + length]), at + length)
-
-
-def number(data: Buffer, at: int) -> tuple[int, int]:
-    """Decode the zigzag varint at `at`, even if it is padded. Returns its value and the position after it."""
-    raw = data[at]
-    if raw > 0x7F:
-        raw, at = _raw_varint(data, at)
-    return (raw >> 1) ^ -(raw & 1), at + 1
-
-
-def _raw_varint(data: Buffer, at: int) -> tuple[int, int]:
-    """Read a varint of any length, without zigzag decoding. Returns its value and the position of its last byte."""
-    byte = data[at]
-    raw, shift = byte & 0x7F, 0
-    while byte > 0x7F:
-        at, shift = at + 1, shift + 7
-        byte = data[at]
-        raw |= (byte & 0x7F) << shift
-        if shift > 63 or raw >> 64:
-            raise ValueError("a number has more than 64 bits")
-    return raw, at
+def outline(data: Buffer, header: Header) -> tuple[Omitted, int]:
+    """Read only the offset and the timestamp of the record at the start of `data`.  Also returns its size in bytes."""
+    size, timestamp_delta, offset_delta = record_head(data)
+    return Omitted(header.base_offset + offset_delta, timestamp_of(header, timestamp_delta), None, None), size

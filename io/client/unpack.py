@@ -18,7 +18,6 @@ from odradek.io.client.columns import (
     HEADER_OVERHEAD,
     Omitted,
     RecordColumns,
-    number,
     outline,
     read_piece,
     record_at,
@@ -146,15 +145,12 @@ class _Stream:
     def _large(self, start: int, record_bytes_max: int) -> Iterator[Record]:
         """Decode the next record on its own, because it is larger than a piece, cut short or malformed. Yields nothing
         if its offset is below `start`."""
-        length, at = number(self._buffer, 0)
-        if length < 0:
-            raise ValueError(f"a record has the length {length}")
-        size = at + length
-        record: Record = outline(self._buffer, 0, self._header)
-        if record.offset >= start and length <= record_bytes_max:
+        record: Record
+        record, size = outline(self._buffer, self._header)
+        if record.offset >= start and size <= record_bytes_max:
             if not self._fill(size):
                 raise ValueError(self._ending)
-            headers_max = (record_bytes_max - length) // HEADER_OVERHEAD
+            headers_max = (record_bytes_max - size) // HEADER_OVERHEAD
             record = record_at(memoryview(self._buffer), self._header, headers_max)
             self._buffer, size = self._buffer[size:], 0
         if record.offset >= start:

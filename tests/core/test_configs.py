@@ -102,7 +102,7 @@ def test_every_setting_has_a_field_or_is_folded_into_another() -> None:
     extra = {"properties", "without_effect", "alone", "controller_listeners", "advertised_controller_listeners"}
     expected = {row.field for name, row in BROKER.items() if name not in configs._ABSORBED}
     assert set(BrokerConfig._fields) - extra - {"secured", "ignored", "warnings"} == expected
-    assert TopicConfig._fields == tuple(row.field for row in TOPIC.values())
+    assert TopicConfig._fields == (*(row.field for row in TOPIC.values()), "record_validation_enable")
 
 
 def test_a_topics_fields_come_from_settings_of_their_own_name() -> None:

@@ -23,13 +23,22 @@ if atheris is not None:
         from tests.fuzz.drawn import frames_from
         from tests.fuzz.guarded_world import GuardedWorld
         from tests.fuzz.world import World
+        from tests.support import kernels
 else:
     from tests.fuzz.drawn import frames_from
     from tests.fuzz.guarded_world import GuardedWorld
     from tests.fuzz.world import World
+    from tests.support import kernels
 
 VISITS_PER_WORLD = 100
 INPUT_BYTES_MAX = 1024
+
+
+def compare_kernels(data):
+    """Give the compiled and the interpreted kernel the bytes as they are, and as the fields of one record."""
+    fields = b"\0\0\0" + data[:60]
+    kernels.compare(data, 2)
+    kernels.compare(bytes([2 * len(fields)]) + fields, 1)
 
 
 class Fuzzed:
@@ -41,6 +50,7 @@ class Fuzzed:
         self.world = None
 
     def visit(self, data):
+        compare_kernels(data)
         if self.visits % VISITS_PER_WORLD == 0:
             if self.world is not None:
                 self.world.begin_anew(clean=bool(self.visits // VISITS_PER_WORLD % 2))

@@ -1,9 +1,11 @@
 """A wheel and an sdist, each installed outside the checkout, serve a real client through `kill -9`."""
 
+import json
 import os
 import shutil
 import subprocess
 import sys
+import sysconfig
 from pathlib import Path
 
 import pytest
@@ -15,8 +17,9 @@ from tests.released.contents_2 import records
 
 ROOT = Path(__file__).parents[2]
 PACKAGES = ("core", "io", "sim", "specs")
-SHIPPED = (".py", ".pyi", ".typed", ".tla", ".cfg", ".html", ".css", ".js", ".svg")
+SHIPPED = (".py", ".pyi", ".pxd", ".typed", ".tla", ".cfg", ".html", ".css", ".js", ".svg")
 TIMEOUT_S = 300
+CAN_COMPILE = shutil.which("cc") and Path(sysconfig.get_path("include"), "Python.h").exists()
 
 
 def run(*command, cwd, **environment):
@@ -32,24 +35,38 @@ def distributions(tmp_path_factory):
     """Built from a copy: a build leaves files beside its sources."""
     source = tmp_path_factory.mktemp("source")
     for name in PACKAGES:
-        shutil.copytree(ROOT / name, source / name, ignore=shutil.ignore_patterns("__pycache__", "*.egg-info"))
-    for name in ("pyproject.toml", "README.md", "LICENSE"):
+        shutil.copytree(
+            ROOT / name, source / name, ignore=shutil.ignore_patterns("__pycache__", "*.egg-info", "compiled_*")
+        )
+    for name in ("pyproject.toml", "setup.py", "README.md", "LICENSE"):
         shutil.copy(ROOT / name, source)
-    run(sys.executable, "-P", "-m", "build", "--no-isolation", "--sdist", "--wheel", cwd=source)
+    run(sys.executable, "-P", "-m", "build", "--no-isolation", "--sdist", "--wheel", cwd=source, ODRADEK_BUILD="pure")
     return source / "dist"
 
 
-@pytest.mark.parametrize("ending", ["-py3-none-any.whl", ".tar.gz"])
-def test_a_distribution_has_all_files_and_serves_through_a_kill(distributions, ending, tmp_path):
+@pytest.mark.parametrize(
+    ("ending", "environment", "kernel"),
+    [
+        ("-py3-none-any.whl", {}, "interpreted"),
+        (".tar.gz", {"ODRADEK_BUILD": "auto", "CC": "no-such-compiler"}, "interpreted"),
+        (".tar.gz", {"ODRADEK_BUILD": "auto"}, "compiled" if CAN_COMPILE else "interpreted"),
+    ],
+    ids=["wheel", "sdist without a compiler", "sdist"],
+)
+def test_a_distribution_has_all_files_and_serves_through_a_kill(distributions, ending, environment, kernel, tmp_path):
     site = tmp_path / "site"
     install = ["install", "--no-deps", "--no-index", "--no-build-isolation", "--no-compile", "--no-cache-dir"]
     archive = distributions / f"odradek-{VERSION}{ending}"
-    run(sys.executable, "-m", "pip", *install, "--target", site, archive, cwd=tmp_path)
+    run(sys.executable, "-m", "pip", *install, "--target", site, archive, cwd=tmp_path, **environment)
     shipped = [path for name in PACKAGES for path in (ROOT / name).rglob("*") if path.suffix in SHIPPED]
     where = "import odradek.io; print(odradek.io.__file__)"
 
     assert [path for path in shipped if not (site / "odradek" / path.relative_to(ROOT)).exists()] == []
     assert run(sys.executable, "-c", where, cwd=tmp_path, PYTHONPATH=str(site)).startswith(str(site))
+    version = run(
+        sys.executable, site / "bin" / "odradek", "version", "--output", "json", cwd=tmp_path, PYTHONPATH=str(site)
+    )
+    assert json.loads(version)["kernel"] == kernel
     with Broker(
         command=("env", f"PYTHONPATH={site}", sys.executable, str(site / "bin" / "odradek"), "serve")
     ) as broker:

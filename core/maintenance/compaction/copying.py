@@ -18,6 +18,7 @@ from odradek.core.maintenance.compaction.keymap import GONE, SLOT_BYTES, TOMBSTO
 from odradek.core.maintenance.compaction.streams import CleaningFiles, DamagedInput, Outputs, batches
 from odradek.core.records import thin
 from odradek.core.records.batch import Header
+from odradek.core.records.fields import record_keys
 from odradek.core.records.read import body_of
 from odradek.core.types import NO_TIMESTAMP, Offset, WallMs
 
@@ -108,7 +109,7 @@ class CleaningPass:
         """
         try:
             body = self._body(header, batch)
-            return body, thin.keys(body, header.count)
+            return body, record_keys(body, header.count)
         except Refused:
             self.unreadable.add(header.base_offset)
             self.purge_end = min(self.purge_end, header.base_offset)

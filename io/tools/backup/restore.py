@@ -106,11 +106,11 @@ def without_own_settings(connected: Client, manifest: Manifest, reporter: Report
     named = [name for name, topic in manifest.topics.items() if any(key in topic.configs for key in OWN)]
     if not named:
         return manifest
-    own = {key: text for key, text in manifest.topics[named[0]].configs.items() if key in OWN}
+    own = {key: text for name in named for key, text in manifest.topics[name].configs.items() if key in OWN}
     error = create_topics(connected, named[:1], partitions=1, replicas=1, configs=own, dry=True)[named[0]]
     if error is None or "Unknown topic config name" not in str(error):
         return manifest
-    reporter.warn(f"this cluster has no setting {', '.join(OWN)}: {len(named)} topics are restored without it")
+    reporter.warn(f"this cluster has no setting {', '.join(own)}: {len(named)} topics are restored without it")
     topics = {
         name: topic._replace(configs={key: text for key, text in topic.configs.items() if key not in OWN})
         for name, topic in manifest.topics.items()

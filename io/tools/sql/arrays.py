@@ -1,11 +1,10 @@
-"""This module decodes the records of many batches at once. Python only steps from record to record; NumPy reads their
-fields.
+"""This module decodes the records of many batches at once. The record kernel finds where each record begins, and
+NumPy reads their fields.
 
 Invariant: the records and the errors are those of `in_pieces`, which reads every batch that is unusual or very large.
 """
 
 from collections.abc import Iterable, Iterator
-from itertools import repeat
 from struct import Struct
 from typing import NamedTuple
 
@@ -15,10 +14,11 @@ from numpy.typing import NDArray
 from odradek.core.errors import Refused
 from odradek.core.records.batch import HEADER_BYTES, LOG_APPEND_BIT, Header
 from odradek.core.records.compress import unpack
-from odradek.core.records.read import RecordHeader, whole
+from odradek.core.records.fields import Headers, decode_headers, record_ends
+from odradek.core.records.read import whole
 from odradek.core.types import Buffer
 from odradek.io.client import TopicPartition
-from odradek.io.client.columns import HEADER_OVERHEAD, RECORD_OVERHEAD, RecordColumns, headers_at, number
+from odradek.io.client.columns import HEADER_OVERHEAD, RECORD_OVERHEAD, RecordColumns
 from odradek.io.client.errors import ClientError
 from odradek.io.client.unpack import in_pieces
 from odradek.io.tools.sql.blobs import Blobs, Flags, Numbers
@@ -26,22 +26,12 @@ from odradek.io.tools.sql.blobs import Blobs, Flags, Numbers
 RUN_BYTES_MAX = 16 * 1024 * 1024
 """The memory that the records of one result may take as objects of Python, unless one record is larger."""
 
-VARINT_BITS_MAX = 56
+VARINT_BITS_MAX = 28
+TIMESTAMP_BITS_MAX = 56
+"""The widest timestamp delta that is decoded with NumPy.  `VARINT_BITS_MAX` is the same for all other numbers."""
+
 BASE_MAX = 1 << 62
 """The largest magnitude of a base offset or timestamp that is decoded with NumPy, so that no sum overflows 64 bits."""
-
-STEPS = [
-    [0] * 256
-    if first & 1
-    else [1 + first // 2] * 256
-    if first < 0x80
-    else [*range(first // 2 - 62, 8194, 64), *[0] * 128]
-    for first in range(256)
-]
-"""A table of the size of a record, indexed by its first two bytes. An entry is 0 if the record's length is negative, or
-is encoded in more than two bytes."""
-
-Headers = tuple[RecordHeader, ...]
 
 
 class RecordArrays(NamedTuple):
@@ -142,7 +132,7 @@ def _at_once(run: list[_Opened]) -> RecordArrays | None:
     try:
         bounds = _bounds(data, run)
         at = _varints(view, bounds[:-1])[1] + 1
-        times, at = _varints(view, at)
+        times, at = _varints(view, at, TIMESTAMP_BITS_MAX)
         deltas, at = _varints(view, at)
         keys, at = _blobs(data, view, at)
         values, at = _blobs(data, view, at)
@@ -157,31 +147,22 @@ def _at_once(run: list[_Opened]) -> RecordArrays | None:
 
 def _bounds(data: bytes, run: list[_Opened]) -> Numbers:
     """Where each record begins, and where the last one ends."""
-    steps, positions, at = STEPS, [0], 0
+    positions = [0]
     for _, header, body in run:
-        end = at + len(body)
-        for _ in repeat(None, header.count):
-            at += steps[data[at]][data[at + 1]] or _long_step(data, at)
-            positions.append(at)
-        if at != end:
+        start = positions[-1]
+        positions += record_ends(data, start, header.count)
+        if positions[-1] != start + len(body):
             raise ValueError("the records do not fill their batch")
     return np.frombuffer(Struct(f"{len(positions)}q").pack(*positions), np.int64)  # The fastest way out of a list.
 
 
-def _long_step(data: bytes, at: int) -> int:
-    length, after = number(data, at)
-    if length < 0:
-        raise ValueError("a negative length")
-    return after - at + length
-
-
-def _varints(view: NDArray[np.uint8], at: Numbers) -> tuple[Numbers, Numbers]:
+def _varints(view: NDArray[np.uint8], at: Numbers, bits_max: int = VARINT_BITS_MAX) -> tuple[Numbers, Numbers]:
     """Decode the varint at each position in `at`. Returns the values, and the position after each."""
     byte = view.take(at)
     raw: NDArray[np.signedinteger] = (byte & 0x7F).astype(np.int16)
     sizes, shift = np.ones(len(at), np.uint8), 7
     while (more := byte > 0x7F).any():
-        if shift >= VARINT_BITS_MAX:
+        if shift >= bits_max:
             raise ValueError("a very long number")
         byte = view[shift // 7 :].take(at, mode="clip") * more  # A number that the data cuts short never ends.
         kind: type[np.signedinteger] = np.int16 if shift < 14 else np.int64  # Narrow numbers are faster.
@@ -205,7 +186,7 @@ def _headers(data: bytes, view: NDArray[np.uint8], at: Numbers, ends: Numbers) -
     if _varints(view, at)[0].clip(0, RUN_BYTES_MAX).sum() * HEADER_OVERHEAD > RUN_BYTES_MAX:
         raise ValueError("too many headers")
     parts = [data[start:end] for start, end in zip(at.tolist(), ends.tolist(), strict=True)]
-    known = {part: headers_at(part, *number(part, 0), len(part)) for part in dict.fromkeys(parts)}
+    known = {part: decode_headers(part) for part in dict.fromkeys(parts)}
     return list(map(known.__getitem__, parts))
 
 

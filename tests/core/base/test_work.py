@@ -234,7 +234,7 @@ def claiming(timestamp: int, count: int) -> bytes:
 
 
 def test_a_lookup_by_time_searches_records_in_turns() -> None:
-    lab, client = stepping(retention_ms="-1")
+    lab, client = stepping(retention_ms="-1", record_validation_enable="false")
     produce(client, "t", claiming(TS + 9, 10_000))
     produce(client, "t", batch(*[b""] * 10_000, ts=[TS] * 9_999 + [TS + 5], compression=LZ4))
     client.send(listing("t", TS + 1), 7)
@@ -244,7 +244,7 @@ def test_a_lookup_by_time_searches_records_in_turns() -> None:
 
 
 def test_a_lookup_that_meets_only_false_headers_ends_at_its_budget() -> None:
-    lab, client = stepping(limits={"request_work_floor": 5_000}, retention_ms="-1")
+    lab, client = stepping(limits={"request_work_floor": 5_000}, retention_ms="-1", record_validation_enable="false")
     data = claiming(TS + 9, 1_000)
     for _ in range(100):
         produce(client, "t", data)
@@ -256,7 +256,7 @@ def test_a_lookup_that_meets_only_false_headers_ends_at_its_budget() -> None:
 
 def test_a_lookup_does_not_read_headers() -> None:
     lab, client = booted()
-    create(client, "t")
+    create(client, "t", record_validation_enable="false")
     produce(client, "t", of_headers(5_000_000))
 
     assert client.request(listing("t", TS), 7).topics[0].partitions[0].offset == 0

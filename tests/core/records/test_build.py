@@ -7,7 +7,6 @@ from hypothesis import strategies as st
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.records.batch import HEADER_BYTES, LOG_APPEND_TIME, check_crc, pack, parse, seal
 from odradek.core.records.build import Record, build, recompress, records
-from odradek.core.records.read import body_timestamps_and_keys, chain
 from odradek.core.records.walk import Walked, walk
 
 CODECS = range(5)
@@ -47,9 +46,6 @@ def test_a_walk_finds_what_reading_finds(wanted: list[Record]) -> None:
     keyless = sum(record.key is None for record in wanted)
     assert walk(body_of(batch), len(wanted)) == Walked(min(deltas), max(deltas), keyless)
     assert walk(memoryview(body_of(batch)), len(wanted)) == Walked(min(deltas), max(deltas), keyless)
-    seen = list(body_timestamps_and_keys(body_of(batch), len(wanted)))
-    assert seen == [(i, deltas[i], record.key is not None) for i, record in enumerate(wanted)]
-    chain(body_of(batch), len(wanted))
 
 
 @pytest.mark.extended
@@ -66,7 +62,6 @@ def test_what_a_walk_lets_pass_can_be_read(wanted: list[Record], data: st.DataOb
         return
     seal(batch)
     assert [record.offset for record in records(batch)] == list(range(len(wanted)))
-    chain(body_of(batch), len(wanted))
 
 
 @given(st.binary(max_size=120), st.integers(0, 127), st.integers(-1, 9))
@@ -75,7 +70,7 @@ def test_arbitrary_bytes_are_read_or_refused_and_nothing_else(body: bytes, attri
     batch = build([Record(0, 0, None, None)])
     header = parse(batch)._replace(length=49 + len(body), attributes=attributes, count=count)
     whole = pack(header) + body
-    for attempt in (lambda: list(records(whole)), lambda: list(records(body)), lambda: chain(body, count)):
+    for attempt in (lambda: list(records(whole)), lambda: list(records(body))):
         try:
             attempt()
         except Refused as refusal:
@@ -109,16 +104,14 @@ def test_a_walk_reads_numbers_of_every_width() -> None:
     batch = build(wanted)
     deltas = [record.timestamp for record in wanted]
     assert walk(body_of(batch), LONG) == Walked(min(deltas), max(deltas), 0)
-    chain(body_of(batch), LONG)
 
 
 @pytest.mark.parametrize(
     ("body", "why"),
     [
         ("0c 00 00 00 01 01 02", "of 6 bytes|ends? at byte|headers"),
-        ("0e 00 00 00 01 01 00", "7 bytes announced"),
+        ("0e 00 00 00 01 01 00", "its length says 8"),
         ("01 00 00 00 01 01 00", "-1 bytes announced"),
-        ("0c 01 00 00 01 01 00", "attributes 1"),
         ("0c 00 00 02 01 01 00", "offset delta is 1"),
         ("0c 00 00 01 01 01 00", "offset delta is -1"),
         ("0c 00 00 00 03 01 00", "field of -2 bytes"),
@@ -128,20 +121,30 @@ def test_a_walk_reads_numbers_of_every_width() -> None:
         ("0c 00 00 00 01 01 01", "-1 headers"),
         ("0c 00 00 00 01 01 04", "2 headers with 0 bytes"),
         ("10 00 00 00 01 01 02 01 01", "header without a key"),
-        ("12 00 00 00 01 01 02 02 ff 01", "not UTF-8"),
         ("0c 00 00 00 01 01 00 00", "follow the last"),
         ("0a 00 00 00 01 01 00", "parts end at byte 7"),
         ("0e 80 80 00 01 01 00 00", "attributes 128"),
-        ("0e 00 80 00 00 01 01 00", "more bytes than needed"),
-        ("8c 00 00 00 00 01 01 00", "more bytes than needed"),
-        ("0e 00 00 80 00 01 01 00", "more bytes than needed"),
-        ("0e 00 00 00 80 00 01 00", "more bytes than needed"),
     ],
 )
 def test_a_walk_names_what_is_wrong_with_a_record(body: str, why: str) -> None:
     with pytest.raises(Refused, match=why) as refusal:
         walk(bytes.fromhex(body), 1)
     assert refusal.value.code is ErrorCode.INVALID_RECORD
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "0c 01 00 00 01 01 00",
+        "12 00 00 00 01 01 02 02 ff 01",
+        "0e 00 80 00 00 01 01 00",
+        "8c 00 00 00 00 01 01 00",
+        "0e 00 00 80 00 01 01 00",
+        "0e 00 00 00 80 00 01 00",
+    ],
+)
+def test_unused_attributes_binary_header_keys_and_padded_varints_pass_as_in_kafka(body: str) -> None:
+    assert walk(bytes.fromhex(body), 1).delta_max == 0
 
 
 def test_the_shortest_record_is_seven_bytes() -> None:
@@ -157,7 +160,7 @@ def test_a_count_that_the_bytes_cannot_hold_is_refused_before_the_walk(count: in
 @pytest.mark.parametrize("body", ["0c 00 00 00 01 01", "0a 00 00 00 01 01 00", "01", "8c 00 00", "ff ff ff ff ff ff"])
 def test_lengths_that_do_not_lead_to_the_end_are_refused(body: str) -> None:
     with pytest.raises(Refused) as refusal:
-        chain(bytes.fromhex(body), 1)
+        walk(bytes.fromhex(body), 1)
     assert refusal.value.code is ErrorCode.INVALID_RECORD
 
 

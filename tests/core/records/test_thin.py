@@ -9,6 +9,7 @@ from odradek.core.errors import Refused
 from odradek.core.records import thin
 from odradek.core.records.batch import GZIP, check_crc, parse
 from odradek.core.records.build import Record, build, records
+from odradek.core.records.fields import record_keys
 from odradek.core.records.read import body_of
 
 
@@ -28,7 +29,7 @@ def test_records_that_stay_are_unchanged_whatever_the_horizon(codec: int) -> Non
         header, before = parse(batch), list(records(batch))
         body = bytes(body_of(batch, header))
         tombstones = [one.offset for one in before if one.key is not None and one.value is None]
-        assert thin.keys(body, header.count) == ([one.key for one in before], tombstones)
+        assert record_keys(body, header.count) == ([one.key for one in before], tombstones)
         stays = [rng.randrange(2) for _ in before]
         stays[rng.randrange(len(stays))] = 1
         horizon = rng.choice((None, 5, 1 << 52))
@@ -53,11 +54,11 @@ def test_whatever_keys_accepts_can_be_thinned() -> None:
         body[at : at + rng.randrange(3)] = rng.choice((b"\xff" * rng.randrange(12), rng.randbytes(1), b"\x80\0"))
         found = None
         with suppress(Refused):
-            found = thin.keys(bytes(body), 4)[0]
+            found = record_keys(bytes(body), 4)[0]
         if found is not None:
             accepted += 1
             new = thin.thinned(parse(batch), bytes(body), (0, 1, 1, 1), 1 << 50)
-            assert thin.keys(bytes(new[61:]), 3)[0] == found[1:]
+            assert record_keys(bytes(new[61:]), 3)[0] == found[1:]
     assert accepted > 100
 
 

@@ -27,7 +27,7 @@ from odradek.core.records.build import Record, build, records
 from odradek.core.records.validate import RECORD_ERRORS_MAX, Rules, accept, check, codec_named
 
 NOW = 1_700_000_000_000
-RULES = Rules()
+RULES = Rules(walk=False)
 WALK = Rules(walk=True)
 HOUR = 3_600_000
 
@@ -56,7 +56,7 @@ def refusal(batch: bytes | bytearray | memoryview, rules: Rules = RULES, now: in
 
 
 @pytest.mark.parametrize("codec", range(5))
-@pytest.mark.parametrize("rules", [RULES, WALK, Rules(chain=True), Rules(keys_required=True)])
+@pytest.mark.parametrize("rules", [RULES, WALK, Rules(keys_required=True)])
 def test_a_good_batch_passes_and_is_not_copied(codec: int, rules: Rules) -> None:
     batch = memoryview(bytes(three(compression=codec)))
     assert check(batch, rules, NOW) == (parse(batch),)
@@ -165,13 +165,6 @@ def test_a_count_that_the_records_belie_is_seen_by_a_walk(fields: dict[str, int]
     refused = refusal(changed(three(compression=codec), **fields), WALK)
     assert refused.code is ErrorCode.INVALID_RECORD
     assert why in str(refused.message)
-
-
-@pytest.mark.parametrize("count", [2, 4])
-def test_a_count_that_the_records_belie_is_seen_by_the_chain_of_lengths(count: int) -> None:
-    batch = changed(three(), count=count, last_offset_delta=count - 1)
-    check(batch, RULES, NOW)
-    assert refusal(batch, Rules(chain=True)).code is ErrorCode.INVALID_RECORD
 
 
 def test_kafkajs_sends_epoch_and_sequence_0_without_a_producer() -> None:
@@ -300,7 +293,8 @@ def test_timestamps_may_run_backwards(base: int, times: tuple[int, ...]) -> None
 
 def test_a_record_before_minus_one_is_an_invalid_timestamp() -> None:
     batch = build([Record(0, 10, b"k", b"v"), Record(1, -2, b"k", b"v")])
-    assert refusal(batch, WALK).code is ErrorCode.INVALID_TIMESTAMP
+    check(batch, WALK, NOW)  # As in Kafka, where no rule needs the records.
+    assert refusal(batch, Rules(before_max_ms=HOUR)).code is ErrorCode.INVALID_TIMESTAMP
 
 
 def test_a_record_whose_time_overflows_64_bits_is_an_invalid_timestamp() -> None:
@@ -337,14 +331,14 @@ def test_a_batch_that_outgrows_the_topic_by_unpacking_is_too_large() -> None:
 @pytest.mark.parametrize("codec", range(5))
 def test_a_batch_of_too_many_records_is_too_large_where_they_are_walked(codec: int) -> None:
     batch = three(compression=codec)
-    check(batch, Rules(walk=True, walked_records_max=3), NOW)
+    check(batch, Rules(before_max_ms=HOUR, walked_records_max=3), NOW)
     check(batch, Rules(walked_records_max=2), NOW)
-    assert refusal(batch, Rules(walk=True, walked_records_max=2)).code is ErrorCode.MESSAGE_TOO_LARGE
+    assert refusal(batch, Rules(before_max_ms=HOUR, walked_records_max=2)).code is ErrorCode.MESSAGE_TOO_LARGE
 
 
 def test_a_bomb_is_refused_where_its_records_are_walked() -> None:
     batch = build([Record(0, NOW, b"k", bytes(1 << 20))], compression=ZSTD)
-    refused = refusal(batch, Rules(walk=True, decompressed_bytes_max=1 << 19))
+    refused = refusal(batch, Rules(before_max_ms=HOUR, decompressed_bytes_max=1 << 19))
     assert refused.code is ErrorCode.MESSAGE_TOO_LARGE
 
 
@@ -362,7 +356,7 @@ def test_codecs_go_by_the_names_of_the_setting() -> None:
 # Anything at all -----------------------------------------------------------------------------------------------------
 
 STRICT = Rules(keys_required=True, target=LZ4, before_max_ms=HOUR, produce_version=3)
-ANY_RULES = [RULES, WALK, Rules(chain=True), STRICT]
+ANY_RULES = [RULES, WALK, STRICT]
 
 
 def only_refuses(attempt: Callable[[], object]) -> None:
@@ -421,4 +415,4 @@ def test_any_header_over_any_bytes_is_accepted_whole_or_refused(header: Header, 
 
 def test_rules_are_values() -> None:
     assert attrs.evolve(RULES, walk=True) == WALK
-    assert hash(RULES) == hash(Rules())
+    assert hash(WALK) == hash(Rules())

@@ -96,9 +96,8 @@ def test_a_topic_that_takes_no_letters_is_reported_and_does_not_stop_the_queue(n
     assert positions(client) == {("t", 0): (1, 0)}
 
 
-def test_the_headers_of_a_record_are_not_read_for_its_copy(monkeypatch):
-    many_headers = build([Record(0, 1, b"k", b"v", ((b"", None),) * 50_000)], compression=ZSTD)
-    monkeypatch.setattr("odradek.core.records.read._headers", None)
+def test_the_headers_of_a_record_are_not_read_for_its_copy():
+    many_headers = build([Record(0, 1, b"k", b"v", ((None, None),) * 50_000)], compression=ZSTD)  # All malformed.
 
     assert finished(keys_and_values(many_headers, [0], 100)) == ([Record(0, 1, b"k", b"v")], True)
 

@@ -70,7 +70,7 @@ def broken_batches(codec):
 @story()
 def batches(t):
     """Each batch has a partition of its own, so that one difference does not end the story."""
-    opened = {"message_timestamp_before_max_ms": DAY_MS}  # Odradek reads the records for this setting.
+    opened = {"message_timestamp_before_max_ms": DAY_MS}  # With this setting, Odradek takes no quick path.
     for name, codec, settings in (
         ("plain", 0, {}),
         ("gzip", 1, {}),

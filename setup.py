@@ -1,0 +1,103 @@
+"""This script builds the compiled parts of Odradek.  `pyproject.toml` describes everything else.
+
+The environment variable ODRADEK_BUILD selects what is compiled:
+
+    auto     the record kernel if a C compiler works, and otherwise nothing (the default)
+    pure     nothing; the wheel then runs on every platform
+    kernel   the record kernel, or the build fails
+    full     the record kernel and, with mypyc, the request path, or the build fails
+"""
+
+import os
+import runpy
+import shutil
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+
+from setuptools import Extension, setup
+from setuptools.command.build_ext import build_ext
+
+MODES = ("auto", "pure", "kernel", "full")
+MODE = os.environ.get("ODRADEK_BUILD") or "auto"
+RECORDS = "core/records"
+
+DIRECTIVES = {
+    "language_level": 3,
+    "boundscheck": True,  # The kernel reads bytes from the network, and relies on IndexError.
+    "annotation_typing": False,  # The annotations are for mypy.  The C types are in fields.pxd.
+    "infer_types": False,  # Only a declared integer may become a C integer, which can overflow.
+    "auto_pickle": False,
+    "binding": False,
+}
+
+
+class BuildCompiledParts(build_ext):
+    """This command translates the kernel to C, compiles it, and in a full build also compiles the request path."""
+
+    def run(self) -> None:
+        shutil.rmtree(Path(self.build_lib, "odradek/io/broker/prebuilt"), ignore_errors=True)
+        for earlier_build in Path(self.build_lib, "odradek", RECORDS).glob("compiled_*"):
+            shutil.rmtree(earlier_build)
+        try:
+            super().run()
+        except Exception as error:
+            if MODE != "auto":
+                raise
+            self.warn(f"the record kernel was not compiled, and will run interpreted: {error}")
+            self.extensions = []
+        if MODE == "full":
+            self.build_request_path()
+
+    def build_extension(self, extension: Extension) -> None:
+        from Cython.Build import cythonize  # noqa: PLC0415 - without Cython, the kernel runs interpreted
+
+        # Cython derives the name of a module from its folders, and the checkout has no folder `odradek`.
+        work = Path(self.build_temp, "kernel")
+        work.mkdir(parents=True, exist_ok=True)
+        for name in ("fields.py", "fields.pxd"):
+            shutil.copyfile(Path(RECORDS, name), work / name)
+        (translated,) = cythonize(str(work / "fields.py"), compiler_directives=DIRECTIVES, force=True, quiet=True)
+        extension.sources = translated.sources
+        super().build_extension(extension)
+
+    def copy_extensions_to_source(self) -> None:
+        Path(RECORDS, kernel_folder()).mkdir(exist_ok=True)
+        super().copy_extensions_to_source()
+
+    def get_source_files(self) -> list[str]:
+        return [f"{RECORDS}/fields.py", f"{RECORDS}/fields.pxd"]
+
+    def build_request_path(self) -> None:
+        """Run `odradek compile` of the package that is being built, into the folder where `odradek serve` looks."""
+        if self.inplace:
+            raise SystemExit("ODRADEK_BUILD=full is for wheels: in an editable installation, use odradek compile")
+        command = [sys.executable, "-B", "-m", "odradek.io.main", "compile", "odradek/io/broker/prebuilt"]
+        subprocess.run(command, cwd=self.build_lib, check=True)
+
+
+def kernel_folder() -> str:
+    """Return the folder in which the package looks for a build of the kernel's present sources."""
+    return runpy.run_path(f"{RECORDS}/__init__.py", {"__path__": [RECORDS]})["build_folder"](RECORDS)
+
+
+def kernel() -> Extension:
+    flags = [] if sys.platform == "win32" else ["-O2", "-g0"]
+    return Extension(f"odradek.core.records.{kernel_folder()}.fields", [], extra_compile_args=flags)
+
+
+def request_path_requirements() -> list[str]:
+    """Return what `odradek compile` needs: mypyc, and the packages whose types the compiled modules use."""
+    project = tomllib.loads(Path("pyproject.toml").read_text("utf-8"))["project"]
+    return project["dependencies"] + project["optional-dependencies"]["compile"]
+
+
+if MODE not in MODES:
+    raise SystemExit(f"ODRADEK_BUILD is {MODE!r}: use one of {', '.join(MODES)}")
+
+setup(
+    ext_modules=[] if MODE == "pure" else [kernel()],
+    cmdclass={"build_ext": BuildCompiledParts},
+    setup_requires=request_path_requirements() if MODE == "full" else [],
+)

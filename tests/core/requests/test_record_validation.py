@@ -1,0 +1,77 @@
+"""Every topic checks the records of produced batches, without refusing a valid batch that is costly to check."""
+
+import pytest
+
+from odradek.core.errors import ErrorCode
+from odradek.core.limits import Limits
+from odradek.core.records import compress
+from odradek.core.records.batch import GZIP, HEADER_BYTES, SNAPPY, ZSTD, parse
+from odradek.core.records.build import packed_again, with_packed
+from odradek.core.requests.produce import UNCHECKED
+from tests.support.exchanges import TS, batch, booted, create, fetch, produce, read_all
+
+VALID = batch(b"a" * 100, b"b" * 100)
+HEADER, BODY = parse(VALID), VALID[HEADER_BYTES:]
+
+
+def with_topic(limits=None, **settings):
+    lab, client = booted(limits=limits or Limits())
+    create(client, "t", **settings)
+    return lab, client
+
+
+@pytest.mark.parametrize("codec", range(5))
+def test_malformed_records_are_refused_in_the_first_request_and_in_repeated_ones(codec):
+    _, client = with_topic()
+    damaged = bytes(packed_again(HEADER, BODY[:-1] + b"\2", codec))
+
+    codes = [produce(client, "t", data).error_code for data in (damaged, VALID, damaged)]
+
+    assert codes == [ErrorCode.INVALID_RECORD, 0, ErrorCode.INVALID_RECORD]
+    assert len(read_all(client, "t")) == 2
+
+
+@pytest.mark.parametrize(("policy", "code"), [("delete", 0), ("compact", ErrorCode.INVALID_RECORD)])
+def test_a_topic_can_turn_the_check_off_unless_it_needs_the_records(policy, code):
+    _, client = with_topic(record_validation_enable="false", cleanup_policy=policy)
+
+    assert produce(client, "t", bytes(packed_again(HEADER, BODY[:-1], 0))).error_code == code
+
+
+def test_a_max_timestamp_that_the_records_contradict_is_corrected():
+    _, client = with_topic()
+
+    produce(client, "t", bytes(packed_again(HEADER._replace(max_timestamp=TS + 99), BODY, 0)))
+
+    assert parse(fetch(client, "t", 0).records).max_timestamp == HEADER.max_timestamp
+
+
+@pytest.mark.parametrize(
+    ("limits", "data"),
+    [
+        (Limits(decompressed_bytes_factor=1), batch(bytes(2 << 20), compression=ZSTD)),
+        (Limits(zstd_window_log_max=10), batch(bytes(1 << 20), compression=ZSTD)),
+        (Limits(), with_packed(HEADER, b"".join(compress.pack(bytes([byte]), GZIP) for byte in BODY), GZIP)),
+        (Limits(request_work_floor=-1, request_work_per_byte=0), batch(b"v", compression=ZSTD)),
+    ],
+    ids=["size", "window", "members", "work"],
+)
+def test_a_valid_batch_beyond_the_bounds_is_stored_unchecked(limits, data):
+    lab, client = with_topic(limits)
+
+    assert [produce(client, "t", bytes(data)).error_code for _ in range(2)] == [0, 0]
+    assert lab.noted(UNCHECKED)
+
+
+def test_the_number_of_records_is_not_bounded_where_no_setting_needs_them():
+    lab, client = with_topic(Limits(walked_records_max=1))
+
+    assert produce(client, "t", batch(b"a", b"b", compression=ZSTD)).error_code == 0
+    assert not lab.noted(UNCHECKED)
+
+
+def test_two_snappy_streams_in_one_batch_are_valid():
+    _, client = with_topic()
+    streams = compress.pack(BODY[:50], SNAPPY) + compress.pack(BODY[50:], SNAPPY)
+
+    assert produce(client, "t", bytes(with_packed(HEADER, streams, SNAPPY))).error_code == 0
