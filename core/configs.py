@@ -33,6 +33,7 @@ from odradek.core.config.setting import (
 from odradek.core.config.tiering import check_tiered
 from odradek.core.config.topic import ACCEPTED, RECORD_VALIDATION, SEGMENT_BYTES_MIN, SMALL_SEGMENTS, TOPIC
 from odradek.core.config.topic import REFUSED as TOPIC_REFUSED
+from odradek.core.config.topic_policy import check_name_rule
 
 __all__ = [
     "BROKER",
@@ -124,6 +125,9 @@ class BrokerConfig(NamedTuple):
     num_partitions: int
     default_replication_factor: int
     delete_topic_enable: bool
+    topic_policy_min_replication_factor: int
+    topic_policy_min_insync_replicas: int
+    topic_policy_name_pattern: str
     min_insync_replicas: int
     unclean_leader_election_enable: bool
     message_max_bytes: int
@@ -349,6 +353,7 @@ def parse_broker(properties: Mapping[str, str]) -> BrokerConfig:
     errors += _unreadable(own)
     if errors:
         raise all_of(errors)
+    check_name_rule(own)
 
     config = _broker(own, own)._replace(without_effect=tuple(others), ignored=others, warnings=tuple(warnings))
     if config.secured or any(map(definition_of, own)):
@@ -477,6 +482,7 @@ def check_broker_settings(texts: Mapping[str, str], for_all: bool = False) -> No
             setting = STRICTER.get(name) or check_broker_setting(name, text)
             read(setting, text)
             _check_gzip_level({name: text})
+            check_name_rule({name: text})
             if for_all and setting.per_broker:
                 why = "Cannot update these configs at default cluster level, broker id must be specified"
                 raise ConfigError(name, f"{why}: {shown(name)}")
@@ -583,5 +589,5 @@ def _unreadable(texts: Mapping[str, str]) -> list[ConfigError]:
 def _unknown_topic_setting(name: str) -> ConfigError:
     if name in TOPIC_REFUSED:
         return ConfigError(name, f"Topic config {name} is not supported: {TOPIC_REFUSED[name]}")
-    meant = similar(name, TOPIC)
+    meant = similar(name, ACCEPTED)
     return ConfigError(name, f"Unknown topic config name: {shown(name)}{f'; did you mean {meant}?' if meant else ''}")

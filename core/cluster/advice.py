@@ -16,6 +16,7 @@ from odradek.core.base.machine import Out
 from odradek.core.cluster.internal_topics import FACTOR_SETTINGS, ReplicaShortfall, shortfalls
 from odradek.core.cluster.totals import of_cluster
 from odradek.core.config.node import BROKER_ROLE, CONTROLLER_ROLE
+from odradek.core.config.topic_policy import RULES
 from odradek.core.config.totals import NEARLY_FULL
 from odradek.core.configs import BROKER, BrokerConfig
 from odradek.core.quorum.image import BROKER_RESOURCE, Image
@@ -31,8 +32,9 @@ CONTROLLER_SETTINGS: Final = (
     "delete.topic.enable",
     "leader.imbalance.check.interval.seconds",
     "unclean.leader.election.enable",
+    *RULES,
 )
-"""Settings that only the active controller reads, as in Kafka."""
+"""Settings that only the active controller reads."""
 
 BROKER_SETTINGS: Final = ("auto.create.topics.enable", "offsets.topic.", "transaction.state.log.")
 """Settings, and prefixes of settings, that concern the creation of topics but are read by brokers, not by the

@@ -15,6 +15,7 @@ from odradek.core.config.remote import REMOTE
 from odradek.core.config.setting import INT_MAX, LONG_MAX, ConfigType, Setting
 from odradek.core.config.tiering import OF_BROKERS as TIERING
 from odradek.core.config.topic import COMPRESSIONS, DECOMPRESSED_MAX, DURABILITIES, SEGMENT_BYTES_MIN, TIMESTAMP_TYPES
+from odradek.core.config.topic_policy import TOPIC_POLICY
 from odradek.core.config.totals import TOTALS
 from odradek.core.config.transactions import TRANSACTIONS
 
@@ -453,6 +454,7 @@ DEFINITIONS = (
     *_NETWORK,
     *ACCESS,
     *_TOPICS,
+    *TOPIC_POLICY,
     *_LOG,
     *_GROUPS,
     *_PRODUCERS,

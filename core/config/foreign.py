@@ -19,15 +19,16 @@ from odradek.core.config.remote import URL
 from odradek.core.config.setting import ConfigError, ConfigType, Setting, read, shown, similar
 
 _PLUGIN: Final = "it names a class to load, and this broker loads none"
+_POLICY: Final = f"{_PLUGIN}: use the settings topic.policy.*"
 _SECURITY: Final = "an unknown setting of security cannot be ignored"
 _QUOTA: Final = "it was removed in Kafka 3.0; use 'odradek quota set --default-client'"
 _NO_REPORTERS: Final = "no reporter is loaded; http.listener serves the metrics"
 _TIERING: Final = "remote.log.storage.system.enable"
 
 REFUSED: Final = {
-    "alter.config.policy.class.name": _PLUGIN,
+    "alter.config.policy.class.name": _POLICY,
     "client.quota.callback.class": _PLUGIN,
-    "create.topic.policy.class.name": _PLUGIN,
+    "create.topic.policy.class.name": _POLICY,
     "principal.builder.class": _PLUGIN,
     _TIERING: "tiered storage loads no plug-in here: name the bucket in remote.storage.url",
     "security.providers": _PLUGIN,

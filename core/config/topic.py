@@ -6,6 +6,7 @@ definition.  So each of these settings always has a value.
 
 from odradek.core.config.setting import INT_MAX, LONG_MAX, ConfigType, Setting
 from odradek.core.config.tiering import OF_TOPICS as TIERED
+from odradek.core.config.topic_policy import DELETION_PROTECTION
 
 DURABILITIES = ("sync", "replicated", "interval")
 COMPRESSIONS = ("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd")
@@ -303,11 +304,12 @@ ACCEPTED: dict[str, Setting] = {
     RECORD_VALIDATION.name: RECORD_VALIDATION,
     **WITHOUT_EFFECT,
     SMALL_SEGMENTS.name: SMALL_SEGMENTS,
+    DELETION_PROTECTION.name: DELETION_PROTECTION,
     **TOPIC,
 }
 """All settings that a topic can have."""
 
-OWN = ("durability", RECORD_VALIDATION.name)
+OWN = ("durability", RECORD_VALIDATION.name, DELETION_PROTECTION.name)
 """Topic settings that Kafka does not have. DescribeConfigs reports them as read-only, although a client can change
 them, so that MirrorMaker 2 does not copy them. A Kafka cluster would reject all settings of the mirrored topic because
 of a single unknown one."""

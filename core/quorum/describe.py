@@ -16,6 +16,7 @@ from odradek.core.config.broker import SINGLE_NODE_DEFAULTS
 from odradek.core.config.released import NEW_FOR_TOPICS
 from odradek.core.config.setting import Setting, as_text, canonical
 from odradek.core.config.topic import ACCEPTED, OWN
+from odradek.core.config.topic_policy import RULES
 from odradek.core.configs import BROKER, BrokerConfig
 from odradek.core.quorum import level
 from odradek.core.quorum.image import BROKER_RESOURCE, Image
@@ -99,7 +100,8 @@ def effective_broker(
         synonyms = _synonyms(layers, setting.name)
         text = synonyms[0].value if synonyms else None
         value = None if text is None else canonical(setting, text)
-        entries.append(_entry(setting, value, synonyms, _is_read_only(setting)))
+        # Tools write back what they read, and a rule for topics cannot be set for one broker.
+        entries.append(_entry(setting, value, synonyms, _is_read_only(setting) or setting.name in RULES))
     return entries
 
 

@@ -92,6 +92,10 @@ written."""
 RECORD_VALIDATION: Final = 4
 """The level that allows the topic setting `record.validation.enable`, which a node of level 3 cannot read."""
 
+TOPIC_POLICY: Final = 4
+"""The level that allows the topic setting `deletion.protection`, which would stop a node of level 3, and dynamic values
+of `topic.policy.*`, which a controller of level 3 would not enforce."""
+
 
 def current(image: Image) -> int:
     """Return the cluster's level of the feature `odradek.version`, or `FIRST` if it has none. `FIRST` is never written

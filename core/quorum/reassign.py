@@ -10,6 +10,7 @@ from collections.abc import Sequence
 
 from odradek.core.config.setting import shown
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.quorum import topic_policy
 from odradek.core.quorum.image import PartitionImage, TopicImage
 from odradek.core.quorum.partitions import Electable, PartitionChanges
 from odradek.core.quorum.placement import check_assignment
@@ -88,6 +89,7 @@ def _alter_one(
             ErrorCode.INVALID_REPLICATION_FACTOR,
             f"The replication factor is changed from {size} to {len(target.replicas)}",
         )
+    topic_policy.check_reassignment(view, topic.name, old, len(target.replicas))
     changes.label(topic, target.partition_index, "Reassign", frozenset(target.replicas))
     new = _towards(old, [NodeId(node) for node in target.replicas])
     changes.change(topic, target.partition_index, new, live, Electable.ONLINE)

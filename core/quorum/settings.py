@@ -17,7 +17,7 @@ from odradek.core.config.setting import ConfigError, ConfigType, shown
 from odradek.core.config.topic import ACCEPTED
 from odradek.core.configs import BROKER, check_broker_settings, with_dynamic
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.quorum import group_settings, level, subscriptions
+from odradek.core.quorum import group_settings, level, subscriptions, topic_policy
 from odradek.core.quorum import records as r
 from odradek.core.quorum.agreed import check_agreed, kept_when_replaced
 from odradek.core.quorum.describe import (
@@ -140,6 +140,7 @@ def _alter(
                 _check_overrides(view, *key, overrides)
             if resource.resource_type == BROKER_RESOURCE:
                 check_agreed(view, resource.resource_name, overrides)
+                topic_policy.check_broker_change(view, resource.resource_name, overrides)
         except Refused as refused:
             outcomes[key] = Altered(refused.code, refused.message, *key)
             continue
@@ -153,6 +154,7 @@ def _replaced(view: View, resource: Replacement) -> dict[str, str]:
     overrides = _base_settings(view, resource.resource_type, resource.resource_name)
     if (resource.resource_type, resource.resource_name) == (BROKER_RESOURCE, ""):
         overrides |= kept_when_replaced(view)
+    overrides |= topic_policy.kept_when_replaced(view, resource.resource_type, resource.resource_name)
     overrides.update((config.name, config.value) for config in resource.configs if config.value is not None)
     return overrides
 
@@ -262,6 +264,7 @@ def _check_overrides(view: View, kind: int, name: str, overrides: dict[str, str]
     Kafka uses INVALID_REQUEST, and clients rely on it (KAFKA-13609)."""
     if kind == TOPIC_RESOURCE:
         check_overrides(view, name, overrides)
+        topic_policy.check_topic_change(view, name, overrides)
         return
     try:
         if len(overrides) > view.limits.configs_per_resource:

@@ -13,7 +13,7 @@ from odradek.core.config.tiering import ENABLE, OF_TOPICS, check_untiered
 from odradek.core.config.topic import ACCEPTED, COMPACTION, RECORD_VALIDATION, SEGMENT_BYTES_MIN, WITHOUT_EFFECT
 from odradek.core.configs import BrokerConfig, check_topic_settings
 from odradek.core.errors import ErrorCode, Refused
-from odradek.core.quorum import level
+from odradek.core.quorum import level, topic_policy
 from odradek.core.quorum import records as r
 from odradek.core.quorum.describe import effective_topic
 from odradek.core.quorum.identity import new_topic_id
@@ -92,6 +92,7 @@ def _create_one(view: View, topic: CreatableTopic, batch: _Batch, validate_only:
     overrides, configs = _overrides(view, topic, batch)
     partitions = _partitions_of_new(view, topic, batch.placer)
     _check_partition_limits(view, len(partitions), batch, topic.name in INTERNAL_TOPICS)
+    topic_policy.check_new_topic(view, topic.name, len(partitions[0].replicas), overrides)
 
     batch.partitions += len(partitions)
     if collides(topic.name):
@@ -363,6 +364,7 @@ def _deletable(view: View, wanted: DeleteTopicState) -> TopicImage:
         raise Refused(
             ErrorCode.INVALID_REQUEST, f"Topic {topic.name} is internal; deleting it would lose what groups committed."
         )
+    topic_policy.check_deletion(view, topic.name)
     return topic
 
 
@@ -424,6 +426,7 @@ def _add_to_one(view: View, wanted: CreatePartitionsTopic, batch: _Batch) -> Non
         partitions = batch.placer.place(added, factor, topic.partitions)
     else:
         partitions = assigned(view.image, [assignment.broker_ids for assignment in wanted.assignments], factor, have)
+    topic_policy.check_new_partitions(view, topic.name, factor)
 
     batch.partitions += added
     batch.records.extend(

@@ -128,6 +128,9 @@ class AutoCreateCall:
         existing = [name for name, code in errors.items() if code == ErrorCode.TOPIC_ALREADY_EXISTS]
         for name in existing:
             del errors[name]
+        for result in body.topics:
+            if result.error_code == ErrorCode.POLICY_VIOLATION:  # A Metadata response has no field for the reason.
+                out.note("a topic was not created automatically", topic=result.name, why=result.error_message)
         self.resume(self.broker, self.call, errors, out)
 
     def on_no_response(self, why: RequestFailure, now: Now, out: Out) -> None:

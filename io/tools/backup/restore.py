@@ -110,7 +110,8 @@ def without_own_settings(connected: Client, manifest: Manifest, reporter: Report
     error = create_topics(connected, named[:1], partitions=1, replicas=1, configs=own, dry=True)[named[0]]
     if error is None or "Unknown topic config name" not in str(error):
         return manifest
-    reporter.warn(f"this cluster has no setting {', '.join(own)}: {len(named)} topics are restored without it")
+    used = [key for key in OWN if any(key in manifest.topics[name].configs for name in named)]
+    reporter.warn(f"this cluster has no setting {' or '.join(used)}: {len(named)} topics are restored without it")
     topics = {
         name: topic._replace(configs={key: text for key, text in topic.configs.items() if key not in OWN})
         for name, topic in manifest.topics.items()

@@ -95,6 +95,14 @@ def acls(page):
     assert "AUTHORIZATION_FAILED" in page.shell("ODRADEK_SASL_USERNAME=shop odradek consume orders -e || true")
 
 
+def topic_rules(page):
+    page.cluster()
+
+    page.run()
+
+    assert "shop.orders" not in page.shell("odradek topic list")
+
+
 def quotas(page):
     page.serve()
 

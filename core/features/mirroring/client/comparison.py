@@ -203,6 +203,8 @@ class ComparingMachine(ScriptMachine):
         for name, (original, copy) in (yield from self.read_settings(names)).items():
             subject, replicas = f"topic {name}", self.target.topics[name].replicas
             stale = settings.changes_for_copy(original, replicas, copy)
+            if settings.lowers_min_isr(stale, copy):
+                del stale[settings.ISR_MIN]  # The target's rules for topics may keep the higher value for good.
             for key in dict.fromkeys([*stale, *original.own, settings.ISR_MIN]):
                 there, here = original.values.get(key), copy.values.get(key)
                 if key in stale or not (there is None or settings.is_same(here, there) or "throttled" in key):

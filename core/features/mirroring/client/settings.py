@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from odradek.core.config.tiering import SAME_AS_TOTAL
 from odradek.core.config.topic import SMALL_SEGMENTS, TOPIC
+from odradek.core.errors import ErrorCode
 from odradek.core.features.mirroring.client.clusters import SeenCluster
 from odradek.core.features.mirroring.client.interface import Script, error_text, response_error, send_requests
 from odradek.core.types import batched
@@ -68,6 +69,12 @@ def changes_for_copy(source: TopicValues, replicas: int, target: TopicValues | N
     return changes
 
 
+def lowers_min_isr(changes: Mapping[str, str], target: TopicValues) -> bool:
+    """Whether these changes would give a copy a lower `min.insync.replicas` than it has."""
+    wanted = changes.get(ISR_MIN, "")
+    return wanted.isdecimal() and int(wanted) < int(target.values.get(ISR_MIN, 0))
+
+
 def is_same(value: str | None, other: str) -> bool:
     """Whether two values of a setting mean the same, although brokers spell numbers and lists differently."""
     if value is None:
@@ -114,7 +121,11 @@ def read_values(cluster: SeenCluster, lane: str, names: Sequence[str]) -> Script
 
 
 def change_values(cluster: SeenCluster, lane: str, changes: Mapping[str, Mapping[str, str]]) -> Script[dict[str, str]]:
-    """Change settings of topics, and return an error text for each topic that failed."""
+    """Change settings of topics, and return an error text for each topic that failed.
+
+    If the cluster's rules for topics forbid the value of `min.insync.replicas`, the topic keeps its higher value and
+    gets the other settings.
+    """
     resources = [
         wire.IncrementalAlterConfigsRequestAlterConfigsResource(
             resource_type=TOPIC_RESOURCE,
@@ -129,11 +140,18 @@ def change_values(cluster: SeenCluster, lane: str, changes: Mapping[str, Mapping
     portions = list(batched(resources, TOPICS_AT_ONCE))
     requests = [cluster.anywhere(lane, wire.IncrementalAlterConfigsRequest(resources=tuple(some))) for some in portions]
     failures: dict[str, str] = {}
+    without_min_isr: dict[str, Mapping[str, str]] = {}
     for some, response in zip(portions, (yield from send_requests(requests)), strict=True):
         if why := response_error(response):
             failures |= {resource.resource_name: why for resource in some}
             continue
         for result in response.responses:
-            if result.error_code:
+            rejected = changes.get(result.resource_name, {})
+            if result.error_code == ErrorCode.POLICY_VIOLATION and ISR_MIN in rejected:
+                if others := {name: value for name, value in rejected.items() if name != ISR_MIN}:
+                    without_min_isr[result.resource_name] = others
+            elif result.error_code:
                 failures[result.resource_name] = error_text(result.error_code, result.error_message)
+    if without_min_isr:
+        failures |= yield from change_values(cluster, lane, without_min_isr)
     return failures

@@ -3,10 +3,11 @@
 import pytest
 
 from odradek.core.base.work import finished
+from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.records.batch import ZSTD
 from odradek.core.records.build import Record, build
 from odradek.core.records.read import keys_and_values
-from tests.support.exchanges import batch, create, fetch, fetched_records, produce
+from tests.support.exchanges import alter, batch, create, fetch, fetched_records, produce
 from tests.support.lab import Lab
 from tests.support.sharing import ACCEPT, REJECT, RELEASE, SMALL, Sharer, positions, queue
 from tests.support.transacting import hold_appends
@@ -47,6 +48,19 @@ def test_the_topic_is_created_if_the_broker_may_and_many_letters_take_several_ba
     a.ack((0, 449, REJECT))
     lab.sleep(1000)
     assert [(value, int(it["offset"])) for value, it in letters(client)] == [(None, at) for at in range(450)]
+
+
+def test_letters_wait_while_a_rule_for_topics_forbids_their_topic():
+    lab, client, a = queue(1, config={"errors.deadletterqueue.auto.create.topics.enable": "true"}, **LETTERS)
+    a.take()
+    alter(client, BROKER_RESOURCE, "", topic_policy_name_pattern="t")
+    a.ack((0, 0, REJECT))
+    lab.sleep(1000)
+    assert any("topic.policy.name.pattern" in note.fields.get("why", "") for note in lab.notes)
+
+    alter(client, BROKER_RESOURCE, "", topic_policy_name_pattern=None)
+    lab.sleep(5000)
+    assert len(letters(client)) == 1
 
 
 def test_a_record_that_is_too_large_gets_a_letter_without_a_copy():

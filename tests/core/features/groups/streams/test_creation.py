@@ -1,5 +1,7 @@
 from odradek.core.features.groups.streams.topology import StatusCode
 from odradek.core.limits import Limits
+from odradek.core.quorum.image import BROKER_RESOURCE
+from tests.support.exchanges import alter
 from tests.support.streams import StreamsScene, internal, part, topology
 
 
@@ -32,3 +34,13 @@ def test_members_read_why_the_controller_refused():
 
     assert "Creation failed: log (" in member.statuses[StatusCode.MISSING_INTERNAL_TOPICS]
     assert (member.response.heartbeat_interval_ms, scene.listed()) == (5_000, [("streams", "NotReady")])
+
+
+def test_the_rules_for_topics_hold_for_a_changelog():
+    scene = StreamsScene()
+    alter(scene.client, BROKER_RESOURCE, "", topic_policy_name_pattern="t")
+    member = scene.joined("a", topology=topology(part("0", "t", logs=(internal("log"),))))
+
+    scene.settle(member)
+
+    assert "topic.policy.name.pattern" in member.statuses[StatusCode.MISSING_INTERNAL_TOPICS]
