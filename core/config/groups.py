@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from odradek.core.config.setting import INT_MAX, ConfigType, Setting, shown
-from odradek.core.config.shares import SHARE_TEXTS, SHARES
+from odradek.core.config.shares import SHARE_DELAYS, SHARE_TEXTS, SHARES
 
 POLICIES: Final = ("bidirectional", "upgrade", "downgrade", "disabled")
 
@@ -101,7 +101,7 @@ _WITHOUT_EFFECT: Final = (
 GROUP: Final = {
     name: Setting(name, ConfigType.INT, str(default), doc, least, INT_MAX, synonyms=((f"group.{name}", 1),))
     for name, least, default, _, _, doc in _NUMBERS
-} | {row.name: row for row in (*_SENT_TO_STREAMS, *_WITHOUT_EFFECT, *SHARE_TEXTS.values())}
+} | {row.name: row for row in (*_SENT_TO_STREAMS, *_WITHOUT_EFFECT, *SHARE_TEXTS.values(), *SHARE_DELAYS.values())}
 """The definitions of the settings that a single group can have, by name."""
 
 

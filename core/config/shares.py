@@ -10,6 +10,9 @@ ISOLATION: Final = "share.isolation.level"
 RENEW: Final = "share.renew.acknowledge.enable"
 DEAD_LETTERS: Final = "errors.deadletterqueue.topic.name"
 COPY: Final = "errors.deadletterqueue.copy.record.enable"
+RETRY_BACKOFF: Final = "share.retry.backoff.ms"
+RETRY_BACKOFF_MAX: Final = "share.retry.backoff.max.ms"
+DELIVERY_DELAY: Final = "share.delivery.delay.ms"
 
 _STRING, _BOOLEAN, _INT = ConfigType.STRING, ConfigType.BOOLEAN, ConfigType.INT
 
@@ -33,6 +36,17 @@ SHARE_TEXTS: Final = {
     )
 }
 """The definitions of the non-numeric settings that a single share group can have, by name."""
+
+SHARE_DELAYS: Final = {
+    name: Setting(name, _INT, "0", documentation, 0, INT_MAX, listed=False)
+    for name, documentation in (
+        (RETRY_BACKOFF, "Milliseconds before a released record is delivered again. It doubles with each delivery."),
+        (RETRY_BACKOFF_MAX, f"Milliseconds at which the doubling of {RETRY_BACKOFF} stops; 0 is no limit."),
+        (DELIVERY_DELAY, "Age in milliseconds that a record must have before it is delivered."),
+    )
+}
+"""The definitions of the settings with which a share group delays deliveries. Kafka does not have them, so
+DescribeConfigs lists them only while they are set."""
 
 _TOPIC: Final = "share.coordinator.state.topic"
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 from odradek.core.config.broker import BROKER
 from odradek.core.config.groups import GROUP, STANDBY_TAGS, bound_of
 from odradek.core.config.setting import ConfigError, canonical, read, shown
-from odradek.core.config.shares import DEAD_LETTERS, RESET, SHARE_TEXTS, duration_ms
+from odradek.core.config.shares import DEAD_LETTERS, RESET, SHARE_DELAYS, SHARE_TEXTS, duration_ms
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum import level
 from odradek.core.quorum.describe import DEFAULT_CONFIG, DescribedSetting, Synonym, effective_broker
@@ -45,6 +45,9 @@ class GroupSettingsCheck:
         """Check the new settings of one group, and raise `Refused` with Kafka's error code if they cannot be stored."""
         image = self._view.image
         level.require(image, level.CONSUMER_GROUPS, "A setting of a group")
+        for setting in SHARE_DELAYS:
+            if setting in texts:
+                level.require(image, level.SHARE_DELAYS, setting)
         try:
             _check_values(self._view, texts, image.settings(GROUP_RESOURCE, name))
         except ConfigError as error:
@@ -92,7 +95,8 @@ def describe(view: View, name: str, wanted: Collection[str] | None) -> list[Desc
     check_name(name)
     texts, entries = view.image.settings(GROUP_RESOURCE, name), []
     for key, setting in sorted(GROUP.items()):
-        if wanted is None or key in wanted:
+        is_shown = (setting.listed or key in texts) if wanted is None else key in wanted
+        if is_shown:
             below = effective_broker(view.image, view.config, (f"group.{key}",))  # Empty for an unlisted default.
             value, source, synonyms = setting.default, DEFAULT_CONFIG, below[0].synonyms if below else ()
             if key in SHARE_TEXTS and not key.endswith(".offload.enable"):  # The broker has no such setting.

@@ -80,6 +80,10 @@ CONSUMER_GROUPS: Final = 3
 """The level that allows the records of consumer, share and streams groups in `__consumer_offsets` and
 `__share_group_state`, and the settings of groups."""
 
+SHARE_DELAYS: Final = 4
+"""The level that allows the settings with which a share group delays deliveries. A partition leader of level 3 would
+ignore them."""
+
 STREAMS_TAGS: Final = 4
 """The level of `odradek.version` that allows client tags in the record that stores a streams group's epoch. A node of
 level 3 would take the tags for a changed setting, and rebalance the group after each fail-over."""

@@ -97,6 +97,7 @@ LISTS: Final[dict[int, tuple[Answered, ...]]] = {
     ApiKey.DESCRIBE_TOPIC_PARTITIONS: (Answered("topics", "topics", "name"),),
     ApiKey.ALTER_MIRRORS: (Answered("topics", "topics", "name"),),
     ApiKey.APPEND_MIRRORS: _TOPICS,
+    ApiKey.DESCRIBE_SHARE_WAITS: (Answered("topics", "topics", "name", _INDEXES),),
 }
 """The lists of each API that are answered entry by entry.  The responses of the other APIs have one error code at
 their top.  This is a property of the messages, so clients and the simulator use it too."""

@@ -169,6 +169,7 @@ _TABLE: Final = (
     ApiSchema(ApiKey.ALTER_TIERS, "AlterTiers", "tiers", 0, 0, 0, CONTROLLER),
     ApiSchema(ApiKey.DESCRIBE_TIERS, "DescribeTiers", "tiers", 0, 0, 0, BROKER),
     ApiSchema(ApiKey.DESCRIBE_GROUP_HISTORY, "DescribeGroupHistory", "group_history", 0, 0, 0, BROKER),
+    ApiSchema(ApiKey.DESCRIBE_SHARE_WAITS, "DescribeShareWaits", "share_waits", 0, 0, 0, BROKER),
     ApiSchema(ApiKey.DISMISS_LOSSES, "DismissLosses", "losses", 0, 0, 0, BROKER),
     ApiSchema(ApiKey.DESCRIBE_NODE_STATE, "DescribeNodeState", "node_state", 0, 0, 0, BOTH),
 )

@@ -13,6 +13,7 @@ from itertools import zip_longest
 
 from odradek.core.errors import ErrorCode
 from odradek.io.base.text import shown
+from odradek.io.cli.group_waiting import mention_waiting, show_waiting
 from odradek.io.cli.listings import output_option, show_errors, show_result, show_rows
 from odradek.io.cli.terminal import Parser, add_cluster_options, client, positive, put, run, verbs, warn
 from odradek.io.client import Client, TopicPartition
@@ -117,6 +118,7 @@ def describe(argv: list[str]) -> int:
     which.add_argument("--members", action="store_true", help="the members of the group")
     which.add_argument("--state", action="store_true", help="the group's state and coordinator")
     which.add_argument("--status", action="store_true", help="lag in seconds, and the verdict in each partition")
+    which.add_argument("--waiting", action="store_true", help="of a share group: what waits for a retry or a delay")
     _watch_option(parser)
     parser.add_argument("-v", "--verbose", action="store_true", help="with --members: which partitions each has")
     parser.add_argument("--read-committed", action="store_true", help="a log ends at its first open transaction")
@@ -136,7 +138,9 @@ def describe(argv: list[str]) -> int:
             if args.output == "text" and names and not args.status:
                 print()
             names.append(name)
-            if not args.status:
+            if args.waiting:
+                code |= show_waiting(connected, state, args.output)
+            elif not args.status:
                 _describe(args, connected, state)
         return code | (_verdicts(args, connected, names) if args.status and names else 0)
 
@@ -187,6 +191,7 @@ def _describe_offsets(args: argparse.Namespace, connected: Client, state: GroupS
     lag = lag_of(group, offsets_in(committed, ends.succeeded), ends.succeeded)
     if state.type == SHARE:
         _show(args, (*COLUMNS, "START-OFFSET", "MEMBERS"), None, _share_rows(lag, committed))
+        mention_waiting(connected, state, ends.succeeded)
     else:
         _show(args, COLUMNS, None, lag_rows(lag))
     warn(dict.fromkeys(f"the end of a log is not known: {error}" for error in ends.errors.values()))

@@ -139,6 +139,7 @@ from odradek.core.wire.share_offsets import (
     DescribeShareGroupOffsetsRequest,
     DescribeShareGroupOffsetsResponse,
 )
+from odradek.core.wire.share_waits import DescribeShareWaitsRequest, DescribeShareWaitsResponse
 from odradek.core.wire.streams import StreamsGroupDescribeRequest, StreamsGroupDescribeResponse
 from odradek.core.wire.tiers import DescribeTiersRequest, DescribeTiersResponse
 from odradek.core.wire.tokens import (
@@ -192,6 +193,8 @@ class Ask(Protocol):
     def __call__(self, body: DescribeTiersRequest, **how: Unpack[Options]) -> DescribeTiersResponse: ...
     @overload
     def __call__(self, body: DescribeGroupHistoryRequest, **how: Unpack[Options]) -> DescribeGroupHistoryResponse: ...
+    @overload
+    def __call__(self, body: DescribeShareWaitsRequest, **how: Unpack[Options]) -> DescribeShareWaitsResponse: ...
     @overload
     def __call__(self, body: DescribeNodeStateRequest, **how: Unpack[Options]) -> DescribeNodeStateResponse: ...
     @overload

@@ -115,6 +115,7 @@ FORMS: Final[dict[str, tuple[Form, ...]]] = {
     **_all("ShareGroupHeartbeat ShareFetch ShareAcknowledge AlterShareGroupOffsets", "READ GROUP"),
     **_all("DescribeGroups ConsumerGroupDescribe StreamsGroupDescribe", "DESCRIBE GROUP"),
     **_all("ShareGroupDescribe DescribeShareGroupOffsets DescribeGroupHistory", "DESCRIBE GROUP"),
+    **_all("DescribeShareWaits", "DESCRIBE GROUP", "DESCRIBE TOPIC"),
     **_all("DeleteGroups DeleteShareGroupOffsets", "DELETE GROUP"),
     **_all("EndTxn", f"WRITE {TXN}"),
     **_all("AddOffsetsToTxn", f"WRITE {TXN}", "READ GROUP"),

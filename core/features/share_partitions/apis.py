@@ -64,6 +64,12 @@ def _delete_offsets() -> Handler:
     return delete
 
 
+def _describe_waits() -> Handler:
+    from odradek.core.features.share_partitions.wait_handlers import describe
+
+    return describe
+
+
 def _share_state() -> Handler:
     from odradek.core.features.share_partitions.state_handlers import serve
 
@@ -93,6 +99,9 @@ APIS: Final = (
     Api(ApiKey.DELETE_SHARE_GROUP_OFFSETS, Lazy(_delete_offsets), Listeners.CLIENTS, THIS_NODE,
         rights=(on_group(Operation.DELETE), on_each_topic(Operation.READ, "topic_name")),
         quota=REQUEST_TIME, level=_LEVEL, work=InPieces(30), order=IN_ORDER),
+    Api(ApiKey.DESCRIBE_SHARE_WAITS, Lazy(_describe_waits), Listeners.CLIENTS, THIS_NODE,
+        rights=(on_group(Operation.DESCRIBE), on_each_topic(Operation.DESCRIBE, "name")),
+        quota=REQUEST_TIME, level=_LEVEL, work=InPieces(300), order=IN_ORDER),
 
     # The stored state, for other brokers.  The share coordinator applies requests in their order.
     Api(ApiKey.INITIALIZE_SHARE_GROUP_STATE, Lazy(_share_state), Listeners.CLIENTS, THIS_NODE,

@@ -4,6 +4,9 @@ Adjacent records that are alike share one span, so the cost depends on the numbe
 operation splits the spans at the ends of its range, changes those in between, and joins equal neighbours again. Only
 offsets are handled here; the log and the share coordinator are the business of `SharePartition`.
 
+With `share.retry.backoff.ms`, a released record is *paused*: it is available, but is not acquired until its pause has
+ended. Pauses are not stored, just like locks.
+
 Invariant: the spans cover `start` to `end` without a gap, and the first is not finished. Only an available record is
 acquired, and only the member that holds it acknowledges it. A finished record never changes again.
 """
@@ -25,7 +28,7 @@ from odradek.core.features.share_partitions.states import (
     FINISHED,
     StateRange,
 )
-from odradek.core.types import Instant, Offset
+from odradek.core.types import MS, Instant, Offset
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 """The types of acknowledgement."""
@@ -63,7 +66,7 @@ class FlightSpan:
         self.member = member
         """The member that holds the lock, if the records are acquired. See also `REJECTED`."""
         self.due = due
-        """When the lock expires, if the records are acquired."""
+        """When the lock expires, if the records are acquired; when the pause ends, if they are paused; otherwise 0."""
         self.batch = _NO_BATCH
         """The range of offsets that were first delivered together with these records; empty once they are finished. A
         new leader knows only the stored ranges, and treats each as one batch."""
@@ -81,7 +84,7 @@ class FlightPick(NamedTuple):
 class Flight:
     """The window of records in flight of one share partition, as a sorted list of spans."""
 
-    __slots__ = ("end", "labels", "sizes", "spans", "start")
+    __slots__ = ("end", "labels", "paused", "sizes", "spans", "start")
 
     def __init__(self, start: Offset, ranges: Iterable[StateRange] = ()) -> None:
         self.start = start
@@ -91,6 +94,8 @@ class Flight:
         self.spans: list[FlightSpan] = []
         self.sizes = [0] * 5
         """The number of records in the spans, indexed by state."""
+        self.paused = 0
+        """How many of the available records are paused."""
         self.labels: list[tuple[Any, ...]] | None = None
         """A trace of all actions. It is None unless a checker compares this class with its specification."""
         for first, after, state, count in ranges:
@@ -128,8 +133,8 @@ class Flight:
         their last delivery. So one record that crashes its consumers does not use up the deliveries of its neighbours.
         """
         first = after = -1
-        for span in self.spans if self.sizes[AVAILABLE] else ():
-            if span.state != AVAILABLE:
+        for span in self.spans if self.sizes[AVAILABLE] > self.paused else ():
+            if span.state != AVAILABLE or span.due:
                 continue
             portion = _portion(span, limit)
             if span.first >= end or (first >= 0 and (portion or span.first - after > SKIPPED_MAX)):
@@ -151,7 +156,7 @@ class Flight:
         whose next delivery is its last."""
         after = lowest.first
         for span in self.within(lowest.first, min(end, max(lowest.after, lowest.batch.stop))):
-            if span.state != AVAILABLE:
+            if span.state != AVAILABLE or span.due:
                 continue
             if span is not lowest and (not size or span.count >= limit - 1 or span.first - after > SKIPPED_MAX):
                 break
@@ -167,7 +172,7 @@ class Flight:
         acquired: list[tuple[Offset, Offset, int]] = []
         batch = _NO_BATCH
         for span in self.spans[low_index:high_index]:
-            if span.state == AVAILABLE:
+            if span.state == AVAILABLE and not span.due:
                 if not span.count:
                     span.batch = batch = batch or range(span.first, after)
                 span.count += 1
@@ -224,7 +229,7 @@ class Flight:
             index += 1
         return False
 
-    def acknowledge(self, runs: list[AckRun], settings: ShareSettings, due: Instant) -> None:
+    def acknowledge(self, runs: list[AckRun], settings: ShareSettings, due: Instant, now: Instant) -> None:
         """Apply the runs of acknowledgements that `check` has returned. Renewed locks last until `due`."""
         for first, after, kind in runs:
             low_index, high_index = self._split(first), self._split(after)
@@ -232,7 +237,7 @@ class Flight:
                 if kind == ACCEPT:
                     self._set(span, ACKNOWLEDGED, "Accept")
                 elif kind == RELEASE:
-                    self._release(span, settings)
+                    self._release(span, settings, now)
                 elif kind == RENEW:
                     span.due = due
                 elif kind == REJECT and settings.dead_letters:
@@ -241,20 +246,22 @@ class Flight:
                     self._set(span, ARCHIVED, "Reject")
             self._coalesce(low_index, high_index)
 
-    def release(self, member: str | None, until: Instant, settings: ShareSettings) -> int:
+    def release(self, member: str | None, until: Instant, settings: ShareSettings, now: Instant) -> int:
         """Release the locks of `member`, and all locks that expire by `until`. Returns the number of released
         records."""
         before = self.sizes[ACQUIRED]
         for span in self.spans if before else ():
             if span.state == ACQUIRED and (span.member == member or span.due <= until):
-                self._release(span, settings)
+                self._release(span, settings, now)
         if self.sizes[ACQUIRED] != before:
             self._coalesce(0, len(self.spans))
         return before - self.sizes[ACQUIRED]
 
-    def _release(self, span: FlightSpan, settings: ShareSettings) -> None:
+    def _release(self, span: FlightSpan, settings: ShareSettings, now: Instant) -> None:
         spent = ARCHIVING if settings.dead_letters else ARCHIVED
         self._set(span, AVAILABLE if span.count < settings.delivery_limit else spent, "Release")
+        if settings.backoff_ms and span.state == AVAILABLE:
+            self._pause(span, settings, now)
 
     def archive_exhausted(self, settings: ShareSettings) -> bool:
         """Stop delivering the available records whose delivery count has reached the limit, which happens when the
@@ -285,6 +292,38 @@ class Flight:
         """When the next lock expires; None if there are no locks."""
         return min([span.due for span in self.spans if span.state == ACQUIRED], default=None)
 
+    # Pauses before a retry ---------------------------------------------------------------------------------------
+
+    def paused_spans(self) -> list[FlightSpan]:
+        """Return the spans whose records are paused."""
+        return [span for span in self.spans if span.due and span.state == AVAILABLE] if self.paused else []
+
+    def pause_retries(self, settings: ShareSettings, now: Instant) -> None:
+        """Begin a whole pause for each available record that was delivered before. A new leader does this, because it
+        does not know when these records were released."""
+        for span in self.spans:
+            if span.state == AVAILABLE and span.count > 0:
+                self._pause(span, settings, now)
+
+    def shorten_pauses(self, settings: ShareSettings, now: Instant) -> None:
+        """Let no pause last longer than one that begins now with these new settings."""
+        for span in self.paused_spans():
+            span.due = min(span.due, now + settings.pause_ms(span.count) * MS)
+
+    def end_pauses(self, now: Instant) -> bool:
+        """End the pauses that are over. Returns whether there were any."""
+        over = [span for span in self.paused_spans() if span.due <= now]
+        for span in over:
+            self.paused -= span.after - span.first
+            span.due = 0
+        if over:
+            self._coalesce(0, len(self.spans))
+        return bool(over)
+
+    def _pause(self, span: FlightSpan, settings: ShareSettings, now: Instant) -> None:
+        span.due = now + settings.pause_ms(span.count) * MS
+        self.paused += span.after - span.first
+
     # Spans -------------------------------------------------------------------------------------------------------
 
     def _extend(self, after: Offset, state: int, count: int) -> None:
@@ -310,6 +349,8 @@ class Flight:
     def _set(self, span: FlightSpan, state: int, action: str, member: str = "", due: Instant = 0) -> None:
         if self.labels is not None:
             self.labels.append((action, span.first, span.after, member if state == ACQUIRED else span.member))
+        if span.due and span.state == AVAILABLE:
+            self.paused -= span.after - span.first
         self.sizes[span.state] -= span.after - span.first
         self.sizes[state] += span.after - span.first
         span.state, span.member, span.due = state, member, due

@@ -80,6 +80,11 @@ PARTITIONS = Table(
             lambda partition: 0 if partition.flight is None else partition.flight.unfinished,
         ),
         Metric(
+            f"{_PREFIX}_records_paused",
+            "Records that wait for a retry because of share.retry.backoff.ms.",
+            lambda partition: 0 if partition.flight is None else partition.flight.paused,
+        ),
+        Metric(
             f"{_PREFIX}_partitions_stalled",
             "Share partitions whose last request to their share coordinator has failed.",
             lambda partition: int(partition.last_error is not None),

@@ -22,6 +22,7 @@ from odradek.core.config.shares import duration_ms
 from odradek.core.effects import Chunks
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.share_partitions import reading, states
+from odradek.core.features.share_partitions.delivery_delay import DeliveryDelay
 from odradek.core.features.share_partitions.in_flight import RENEW, Flight, FlightPick
 from odradek.core.features.share_partitions.start_offsets import StartLookup
 from odradek.core.features.share_partitions.states import ACQUIRED, ARCHIVING, AVAILABLE, ShareKey, StateRange
@@ -102,6 +103,7 @@ class SharePartition:
     """One partition as one share group consumes it: its records in flight, and the requests that wait for it."""
 
     __slots__ = (
+        "delay",
         "dirty",
         "expecting",
         "failure",
@@ -142,6 +144,8 @@ class SharePartition:
         """The records in flight. None until the state is loaded, and after this object has ended."""
         self.letters: DeadLetters | None = None
         """The writer of dead letters, created when the first one is needed."""
+        self.delay: DeliveryDelay | None = None
+        """The batches that are too young to be delivered. None until the log is read for a group with a delay."""
         self.state = SharePartitionState.LOADING
         self.state_epoch = 0
         self.last_request_sent = 0
@@ -165,7 +169,8 @@ class SharePartition:
         self.stored_start = NO_OFFSET
         """The start offset that the share coordinator is known to have stored."""
         self.scanned_to = NO_OFFSET
-        """The log was scanned up to this offset for offsets that have no record to deliver."""
+        """The log was scanned up to this offset for offsets that have no record to deliver, and for batches that
+        are too young."""
         self.last_write: tuple[Offset, list[StateRange]] = (NO_OFFSET, [])
         """The start offset and the ranges of the last write."""
         self.retry_at: Instant = 0
@@ -201,6 +206,15 @@ class SharePartition:
             else self.leader.high_watermark
         )
 
+    def _due_end(self, flight: Flight, now: Now) -> Offset:
+        """Return `end`, or the offset of the first batch that is known to be too young. In that case, set the timer for
+        the moment at which the batch is due."""
+        young = None if self.delay is None else self.delay.limit(flight.start, now)
+        if young is None:
+            return self.end
+        self._wake_by(young.due)
+        return min(self.end, young.first)
+
     def pick(self, max_records: int, now: Now, out: Out) -> FlightPick | None:
         """Return the range that a fetch of `max_records` would acquire now, or None if there is none."""
         flight = self.flight
@@ -213,7 +227,8 @@ class SharePartition:
         budget, locks = self.shares.memory_budget, self.settings.locks_max
         fresh = locks - max(flight.unfinished, len(flight.spans) // 2)
         fresh = min(fresh, max((budget.bytes_max - budget.used) // RECORD_BYTES, LOCKS_GUARANTEED - flight.unfinished))
-        return flight.pick(min(max_records, ACQUIRED_MAX), fresh, self.end, self.settings.delivery_limit)
+        end = self._due_end(flight, now)
+        return flight.pick(min(max_records, ACQUIRED_MAX), fresh, end, self.settings.delivery_limit)
 
     def _skip_deleted(self, flight: Flight, now: Now, out: Out) -> None:
         """Give up the available records below the log start: retention or DeleteRecords was faster than the group."""
@@ -232,13 +247,14 @@ class SharePartition:
 
         Returns None if there are no records, or if a read of the log (`reading`) must complete first.
         """
-        flight, log, end = self.flight, self.leader.log, self.end
+        flight, log = self.flight, self.leader.log
         pick = self.pick(budget.records, now, out)
         if flight is None or pick is None or self.reading.in_flight is not None:
             return None
         first, after, loose = pick
+        end = self._due_end(flight, now)
         max_bytes = budget.bytes
-        needs_scan = not reading.is_plain(log, first, after)
+        needs_scan = self.settings.delay_ms > 0 or not reading.is_plain(log, first, after)
         if needs_scan and first < self.scanned_to:
             after, end = min(after, self.scanned_to), min(end, self.scanned_to)
         elif needs_scan:
@@ -275,6 +291,10 @@ class SharePartition:
         ):
             empty_ranges = reading.empty_ranges_in(self.leader.log, read, data, self.settings.read_committed)
             self.scanned_to = read.next
+            if self.settings.delay_ms:
+                self.delay = self.delay or DeliveryDelay()
+                self.delay.learn(data, self.end, self.settings.delay_ms, now)
+                self._update_weight()
             if sum([self.flight.skip(first, after) for first, after in empty_ranges]):
                 self.changed(now, out)
         self._resume(now, out)
@@ -284,6 +304,13 @@ class SharePartition:
         settings = self.shares.settings_of(self.key.group)
         if settings is not self.settings:
             self.settings, self.scanned_to = settings, NO_OFFSET
+            if self.delay is not None:
+                self.delay.young.clear()
+            if self.flight is not None:
+                self.flight.shorten_pauses(settings, now.mono)
+                if self.flight.end_pauses(now.mono):
+                    self.poke(self.leader.partition, out)
+                self._wake_after_pause()
             if self.flight is not None and self.flight.archive_exhausted(settings):
                 self.changed(now, out)
 
@@ -302,7 +329,7 @@ class SharePartition:
             raise Refused(ErrorCode.INVALID_RECORD_STATE, "Renewing acquisition locks is not enabled for the group.")
 
         due = now.mono + self.settings.lock_ms * MS
-        self.flight.acknowledge(runs, self.settings, due)
+        self.flight.acknowledge(runs, self.settings, due, now.mono)
         for first, after, kind in runs:
             self.shares.acknowledged[kind] += after - first
         if renewals:
@@ -318,21 +345,34 @@ class SharePartition:
         if (
             self.state is not SharePartitionState.ENDED
             and self.flight is not None
-            and self.flight.release(member, -1, self.settings)
+            and self.flight.release(member, -1, self.settings, now.mono)
         ):
             self.changed(now, out)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Handle the timer: release expired locks, and retry a failed state request if its pause is over."""
+        """Handle the timer: release expired locks, offer the records that have become due, and retry a failed state
+        request if it is time."""
         self.wake_at = None
         if self.flight is not None:
             self.refresh(now, out)
-            if expired := self.flight.release(None, now.mono, self.settings):
+            if expired := self.flight.release(None, now.mono, self.settings, now.mono):
                 self.shares.expired += expired
                 out.note("locks of a share partition expired", level="debug", records=expired)
                 self.changed(now, out)
             self._wake_by(self.flight.next_lock_expiry)
+            if self.flight.end_pauses(now.mono) or self.delay is not None:
+                self.poke(self.leader.partition, out)
+            self._wake_after_pause()
         self.settle(now, out)
+
+    @property
+    def has_paused_records(self) -> bool:
+        """Whether some records wait for a retry. Only this object knows until when, so it must stay in memory."""
+        return self.flight is not None and self.flight.paused > 0
+
+    def _wake_after_pause(self) -> None:
+        if self.flight is not None and self.flight.paused:
+            self._wake_by(min([span.due for span in self.flight.paused_spans()]))
 
     def _wake_by(self, due: Instant | None) -> None:
         if (
@@ -348,6 +388,7 @@ class SharePartition:
     def changed(self, now: Now, out: Out) -> None:
         """Schedule a write because `flight` has changed, and wake the waiting fetches."""
         self.dirty = True
+        self._wake_after_pause()
         self._update_weight()
         self.settle(now, out)
         self.poke(self.leader.partition, out)
@@ -361,12 +402,14 @@ class SharePartition:
 
     def settle(self, now: Now, out: Out) -> None:
         """Send the next read or write to the share coordinator if one is due. Stop this share partition instead if no
-        session uses it, its state is stored, and no record is locked or waits for a dead letter."""
+        session uses it, its state is stored, and no record is locked, is paused or waits for a dead letter."""
         flight, key, epoch = self.flight, self.key, self.leader.epoch
         if self.request_in_flight or self.state is SharePartitionState.ENDED:
             return
-        if not self.users and not self.dirty:
+        if not self.users and not self.dirty and not self.has_paused_records:
             if flight is None or not (flight.sizes[ACQUIRED] or flight.sizes[ARCHIVING]):
+                if flight is not None and flight.sizes[AVAILABLE] and self.settings.backoff_ms:
+                    self.shares.note_pauses_over(self)
                 self.stop(ErrorCode.FENCED_STATE_EPOCH, now, out)
         elif now.mono < self.retry_at:
             self._wake_by(self.retry_at)
@@ -454,6 +497,10 @@ class SharePartition:
             flight.labels = [("Load",)]
             self.shares.labels.append((self, flight))
         self.dirty = flight.archive_exhausted(self.settings) or self.stored_start < 0
+        pauses_are_over = self.shares.pauses_over.pop(self.key, None) == self.leader.epoch
+        if self.settings.backoff_ms and not pauses_are_over:
+            flight.pause_retries(self.settings, now.mono)
+            self._wake_after_pause()
         self._update_weight()
 
     def _choose_start(self, now: Now, out: Out) -> None:
@@ -576,6 +623,7 @@ class SharePartition:
         weight = 0
         if flight is not None and self.state is not SharePartitionState.ENDED:
             held = flight.sizes[ACQUIRED] + min(flight.sizes[AVAILABLE] + flight.sizes[ARCHIVING], 2 * ACQUIRED_MAX)
-            weight = PARTITION_BYTES + RECORD_BYTES * (held + len(flight.spans))
+            young = 0 if self.delay is None else len(self.delay.young)
+            weight = PARTITION_BYTES + RECORD_BYTES * (held + len(flight.spans) + young)
         self.shares.memory_budget.take(weight - self.weight)
         self.weight = weight

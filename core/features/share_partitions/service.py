@@ -66,6 +66,7 @@ class Shares:
         "memory_budget",
         "newest",
         "partitions",
+        "pauses_over",
         "peers",
         "persister",
         "sessions",
@@ -90,6 +91,10 @@ class Shares:
         self.persister = SharePersister(self.peers)
         self.sessions = ShareSessions(self)
         self.partitions: dict[ShareKey, SharePartition] = {}
+        self.pauses_over: dict[ShareKey, int] = {}
+        """The unused share partitions that were dropped from memory after all their pauses had ended, each with its
+        leader epoch. When one is loaded again in that epoch, its records do not pause a second time. Otherwise a worker
+        that runs only briefly would never get them."""
         self.acknowledged = [0] * 5
         """A metric: acknowledged records, indexed by the type of acknowledgement."""
         self.delivered = 0
@@ -133,6 +138,12 @@ class Shares:
                 raise Refused(ErrorCode.KAFKA_STORAGE_ERROR, "The broker leads too many share partitions.")
             partition = self.partitions[key] = SharePartition(self, key, leader)
         return partition
+
+    def note_pauses_over(self, partition: SharePartition) -> None:
+        """Add a share partition to `pauses_over`. If that table is full, its oldest entry is dropped."""
+        self.pauses_over[partition.key] = partition.leader.epoch
+        if len(self.pauses_over) > self.broker.limits.share_partitions_max:
+            del self.pauses_over[next(iter(self.pauses_over))]
 
     def forget(self, partition: SharePartition) -> None:
         """Remove a share partition that has ended."""

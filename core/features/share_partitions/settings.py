@@ -3,6 +3,7 @@
 from typing import NamedTuple
 
 from odradek.core.config import shares as names
+from odradek.core.config.setting import INT_MAX
 from odradek.core.features.groups.cluster_view import ClusterView
 from odradek.core.features.groups.settings import (
     SHARE_DELIVERY_COUNT_LIMIT,
@@ -31,6 +32,16 @@ class ShareSettings(NamedTuple):
     """The name of the dead-letter topic; empty if there is none."""
     copies: bool = False
     """Whether dead letters carry the keys and values of the original records."""
+    backoff_ms: int = 0
+    """The pause between the first delivery of a record and the second (`share.retry.backoff.ms`)."""
+    backoff_max_ms: int = 0
+    """The longest pause, or 0 if the group sets no limit (`share.retry.backoff.max.ms`)."""
+    delay_ms: int = 0
+    """The age that a record must have before it is delivered (`share.delivery.delay.ms`)."""
+
+    def pause_ms(self, deliveries: int) -> int:
+        """Return the pause before the retry of a record that has been delivered this many times, at least once."""
+        return min(self.backoff_ms << (deliveries - 1), self.backoff_max_ms or INT_MAX)
 
 
 def settings_of(cluster: ClusterView, group: str) -> ShareSettings:
@@ -46,4 +57,7 @@ def settings_of(cluster: ClusterView, group: str) -> ShareSettings:
         renews=texts[names.RENEW].lower() == "true",
         dead_letters=texts[names.DEAD_LETTERS] if cluster.image.features.get(SHARE_VERSION, 0) >= 2 else "",
         copies=texts[names.COPY].lower() == "true",
+        backoff_ms=int(stored.get(names.RETRY_BACKOFF, 0)),
+        backoff_max_ms=int(stored.get(names.RETRY_BACKOFF_MAX, 0)),
+        delay_ms=int(stored.get(names.DELIVERY_DELAY, 0)),
     )

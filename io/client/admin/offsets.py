@@ -5,7 +5,12 @@ Invariant: the result has every requested partition.
 
 from collections.abc import Mapping
 
-from odradek.core.wire.offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
+from odradek.core.wire.offsets import (
+    ListOffsetsPartition,
+    ListOffsetsPartitionResponse,
+    ListOffsetsRequest,
+    ListOffsetsTopic,
+)
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.errors import ClientError, ServerError
 from odradek.io.client.link import Link
@@ -46,6 +51,19 @@ def offsets_on(
 ) -> tuple[dict[TopicPartition, int], dict[TopicPartition, int]]:
     """Send one ListOffsets request to one broker, without retries. Returns the offsets, and the error codes of the
     partitions that failed."""
+    offsets, errors = {}, {}
+    for partition, result in offset_results(link, wanted, committed).items():
+        if result.error_code:
+            errors[partition] = result.error_code
+        else:
+            offsets[partition] = result.old_style_offsets[0] if result.old_style_offsets else result.offset
+    return offsets, errors
+
+
+def offset_results(
+    link: Link, wanted: Mapping[TopicPartition, int], committed: bool = False
+) -> dict[TopicPartition, ListOffsetsPartitionResponse]:
+    """Send one ListOffsets request to one broker, and return each partition's entry of the response."""
     topics: dict[str, list[ListOffsetsPartition]] = {}
     for partition, timestamp in wanted.items():
         query = ListOffsetsPartition(partition_index=partition.partition, timestamp=timestamp)
@@ -57,13 +75,8 @@ def offsets_on(
         topics=tuple([ListOffsetsTopic(name=name, partitions=tuple(queries)) for name, queries in topics.items()]),
         timeout_ms=30_000,
     )
-    response = link.ask(request)
-    offsets, errors = {}, {}
-    for topic in response.topics:
-        for result in topic.partitions:
-            partition = TopicPartition(topic.name, result.partition_index)
-            if result.error_code:
-                errors[partition] = result.error_code
-            else:
-                offsets[partition] = result.old_style_offsets[0] if result.old_style_offsets else result.offset
-    return offsets, errors
+    return {
+        TopicPartition(topic.name, result.partition_index): result
+        for topic in link.ask(request).topics
+        for result in topic.partitions
+    }

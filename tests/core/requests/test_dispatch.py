@@ -117,7 +117,9 @@ PLAIN: dict[int, Any] = {
     **{key: APIS[key].request() for key in (76, 77, 78, 79, 83, 84, 85, 86, 87, 90, 91, 92)},
     80: AddRaftVoterRequest(),
     81: RemoveRaftVoterRequest(),
-    **{key: APIS[key].request() for key in (29, 30, 31, 48, 49, 20000, 20001, 20002, 20011, 20020, 20030, 20031)},
+    **{
+        key: APIS[key].request() for key in (29, 30, 31, 48, 49, 20000, 20001, 20002, 20011, 20020, 20021, 20030, 20031)
+    },
 }
 EVERY = [(key, version) for key in CLIENT_APIS for version in range(served_range(key)[0], served_range(key)[1] + 1)]
 

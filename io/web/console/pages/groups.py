@@ -13,6 +13,7 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.group_history import explain_group
 from odradek.io.client.admin.groups import by_topic, commit, delete_groups, describe_group, group_state
 from odradek.io.client.admin.share_groups import set_share_offsets
+from odradek.io.client.admin.share_waits import waiting_records
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.moments import AT, END, START, TIME, Moment
 from odradek.io.tools.offset_reset import SHIFT, new_offsets
@@ -27,6 +28,7 @@ from odradek.io.web.console.wording import plural, sentence
 SORTS = ("-lag", "name", "state", "members", "status", "seconds")
 TARGETS = {START: "The oldest message", END: "The end", TIME: "A time", AT: "An offset", SHIFT: "Shift by a number"}
 HISTORY_ROWS, HISTORY_WAIT_S = 30, 2.0
+WAITING_ROWS, WAITING_WAIT_S = 30, 2.0
 PREVIEWED = re.compile(r"([^:]+):([0-9]{1,9}):([0-9]{1,18})")
 
 
@@ -43,11 +45,30 @@ def single(visit: Visit) -> Response:
     table = listing(visit, group.detail.partitions.values(), ("place", "lag", "seconds"), lambda lag: str(lag.place))
     readers = Counter(partition for member in group.detail.group.members for partition in member.assigned or ())
     history = _history(visit, group)
+    waiting = _waiting(visit, group)
     if summary := history.get("summary"):
         group = group.with_rebalancing(summary.warning)
     return visit.render(
-        "group", group=group, table=table, by_topic=by_topic, verdict=verdict, readers=readers, **history
+        "group", group=group, table=table, by_topic=by_topic, verdict=verdict, readers=readers, **history, **waiting
     )
+
+
+def _waiting(visit: Visit, group: GroupRow) -> dict[str, Any]:
+    """Fetch the records of a share group that wait for a retry or a delay, and return them as values for the page's
+    template. An automatic refresh of the page fetches nothing."""
+    values: dict[str, Any] = {"waiting": [], "waiting_error": "", "waiting_max": WAITING_ROWS}
+    if visit.automatic or not group.detail.share:
+        return values
+    try:
+        with visit.client() as client, client.deadline.within(WAITING_WAIT_S):
+            positions = group_state(client, group.name).positions
+            starts = {partition: position.offset for partition, position in positions.items()}
+            results = waiting_records(client, group.name, starts)
+    except ClientError as error:
+        return values | {"waiting_error": sentence(error)}
+    rows = [(partition, records) for partition, ranges in results.succeeded.items() for records in ranges]
+    rows.sort(key=lambda row: row[1].until)
+    return values | {"waiting": rows, "waiting_error": next(map(sentence, results.errors.values()), "")}
 
 
 def _history(visit: Visit, group: GroupRow) -> dict[str, Any]:

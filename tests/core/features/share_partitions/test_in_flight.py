@@ -34,11 +34,11 @@ def test_every_record_has_the_state_of_the_model_and_is_finished_in_the_end(seed
         elif draw < 0.9:
             kinds = {at: rng.choice((0, 1, 2, 2, 2, 3, 4)) for at in held if rng.random() < 0.5}
             batches = [SimpleNamespace(first_offset=at, last_offset=at, acknowledge_types=(kinds[at],)) for at in kinds]
-            flight.acknowledge(flight.check(member, batches), SETTINGS, 9)
+            flight.acknowledge(flight.check(member, batches), SETTINGS, 9, now=0)
             for at, kind in kinds.items():
                 model[at] = model[at] if kind == RENEW else ended(model[at][1], kind)
         else:
-            assert flight.release(member, 0, SETTINGS) == len(held)
+            assert flight.release(member, 0, SETTINGS, now=0) == len(held)
             for at in held:
                 model[at] = ended(model[at][1], RELEASE)
 
@@ -57,7 +57,7 @@ def test_a_million_records_take_a_few_spans():
     flight.acquire(0, 1, "slow", 9)
     for first in range(1, 1_000_001, 500):
         flight.acquire(first, first + 500, "a", first)
-        flight.acknowledge([(first, first + 500, ACCEPT)], SETTINGS, 0)
+        flight.acknowledge([(first, first + 500, ACCEPT)], SETTINGS, 0, now=0)
     assert len(flight.spans) == 2
 
 
@@ -66,7 +66,7 @@ def portions_of_redelivery(flight, end, settings, accepted_count):
     sizes = []
     while pick := flight.pick(500, 500, end, settings.delivery_limit):
         for first, after, count in flight.acquire(pick.first, pick.after, "a", 9):
-            flight.acknowledge([(first, after, ACCEPT if count == accepted_count else RELEASE)], settings, 0)
+            flight.acknowledge([(first, after, ACCEPT if count == accepted_count else RELEASE)], settings, 0, now=0)
             if count == accepted_count:
                 sizes.append(after - first)
     return sizes
@@ -81,6 +81,6 @@ def test_neighbouring_batches_are_divided_each_by_its_own_size():
     flight, settings = Flight(0), ShareSettings()
     flight.acquire(0, 5, "a", 9)
     flight.acquire(5, 21, "a", 9)
-    flight.release("a", 0, settings)
+    flight.release("a", 0, settings, now=0)
 
     assert portions_of_redelivery(flight, 21, settings, 4) == [2, 2, 1, 8, 8]
