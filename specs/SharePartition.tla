@@ -13,13 +13,17 @@
 (* the coordinator has answered a question that is newer than the fetch,   *)
 (* so only the view of `stored.epoch` must know what is accepted.          *)
 (*                                                                         *)
+(* With `Backoff`, a released record pauses before its next delivery.      *)
+(* Pauses are not stored, so a leader that loads the state begins them     *)
+(* again, unless it has itself dropped its view after they had ended.      *)
+(*                                                                         *)
 (* Assumed: the coordinator's log loses nothing that is committed.         *)
 (* Not modelled: the group and its assignment, sessions, time, the choice  *)
 (* of the first offset, resets of offsets, the content of dead letters.    *)
 (***************************************************************************)
 EXTENDS Integers, FiniteSets
 
-CONSTANTS Members, Offsets, Epochs, Limit, Letters, Bug
+CONSTANTS Members, Offsets, Epochs, Limit, Letters, Backoff, Bug
 
 VARIABLES
     stored,    \* the coordinator's committed state: `start`, the leader `epoch`, and `records` that are not Fresh
@@ -28,9 +32,11 @@ VARIABLES
     over,      \* the leader epochs that have ended
     sent,      \* the writes that leaders have sent
     holds,     \* <<epoch, member, offset>>: deliveries that have not ended
+    pauses,    \* `running`: <<epoch, offset>> of paused records; `evicted`: the epochs that have dropped their views;
+               \* `served`: <<offset, delivery count>> of the pauses that have ended, which only the invariant reads
     accepted   \* the offsets from `stored.start` on whose acceptance a member was told
 
-vars == <<stored, answers, views, over, sent, holds, accepted>>
+vars == <<stored, answers, views, over, sent, holds, pauses, accepted>>
 
 \* The states of a record, by Kafka's numbers.
 Available == 0
@@ -72,6 +78,7 @@ Init ==
     /\ stored = [epoch |-> -1, start |-> 0, records |-> Nothing]
     /\ answers = Nothing /\ views = Nothing
     /\ over = {} /\ sent = {} /\ holds = {} /\ accepted = {}
+    /\ pauses = [running |-> {}, evicted |-> {}, served |-> {}]
 
 -----------------------------------------------------------------------------
 \* The share coordinator
@@ -80,7 +87,7 @@ Read(e) ==
     /\ e > stored.epoch
     /\ stored' = [stored EXCEPT !.epoch = e]
     /\ answers' = With(answers, e, stored')
-    /\ UNCHANGED <<views, over, sent, holds, accepted>>
+    /\ UNCHANGED <<views, over, sent, holds, pauses, accepted>>
 
 Store(w) ==
     /\ w \in sent  \* defensive: `Next` offers only these
@@ -88,14 +95,19 @@ Store(w) ==
     /\ stored' = [Merged(stored, w) EXCEPT !.epoch = stored.epoch]
     /\ answers' = With(answers, w.epoch, stored')
     /\ accepted' = {o \in accepted : o >= stored'.start}
-    /\ UNCHANGED <<views, over, sent, holds>>
+    /\ UNCHANGED <<views, over, sent, holds, pauses>>
 
 -----------------------------------------------------------------------------
 \* A leader
 
+Keys(e, offsets) == IF Backoff THEN {<<e, o>> : o \in offsets} ELSE {}
+
 Load(e) ==
     /\ e \notin DOMAIN views \cup over
     /\ views' = With(views, e, Tidy([start |-> answers[e].start, records |-> answers[e].records]))
+    /\ LET retries == {o \in DOMAIN answers[e].records : answers[e].records[o].state = Available}
+           again == IF e \in pauses.evicted \/ Bug = "unpaused" THEN {} ELSE Keys(e, retries)
+       IN  pauses' = [pauses EXCEPT !.running = @ \cup again, !.evicted = @ \ {e}]
     /\ UNCHANGED <<stored, answers, over, sent, holds, accepted>>
 
 Put(e, offsets, state, more, m) ==
@@ -108,19 +120,29 @@ Put(e, offsets, state, more, m) ==
 
 Acquire(e, m, offsets) ==
     /\ All(views[e], offsets, Available)
+    /\ Keys(e, offsets) \cap pauses.running = {}
     /\ Put(e, offsets, Acquired, 1, m)
     /\ holds' = holds \cup {<<e, m, o>> : o \in offsets}
+    /\ UNCHANGED pauses
+
+\* The pause of these records has ended.
+Resume(e, offsets) ==
+    /\ pauses' = [pauses EXCEPT !.running = @ \ Keys(e, offsets),
+                                !.served = @ \cup {<<o, At(views[e], o).count>> : o \in offsets}]
+    /\ UNCHANGED <<stored, answers, views, over, sent, holds, accepted>>
 
 \* There is no record to deliver at these offsets.
 Skip(e, offsets) ==
     /\ All(views[e], offsets, Available)
     /\ Put(e, offsets, Archived, 0, "")
+    /\ pauses' = [pauses EXCEPT !.running = @ \ Keys(e, offsets)]
     /\ UNCHANGED holds
 
 End(e, m, offsets, state) ==
     /\ \A o \in offsets : At(views[e], o).member = m
     /\ Put(e, offsets, state, 0, "")
     /\ holds' = holds \ {<<e, m, o>> : o \in offsets}
+    /\ pauses' = IF state = Available THEN [pauses EXCEPT !.running = @ \cup Keys(e, offsets)] ELSE pauses
 
 Accept(e, m, offsets) == End(e, m, offsets, Acknowledged)
 
@@ -138,16 +160,18 @@ Archive(e, offsets) ==
     /\ All(views[e], offsets, Archiving)  \* defensive: a second time changes nothing
     /\ All(answers[e], offsets, Archiving)  \* defensive: else a record with a letter could still be accepted
     /\ Put(e, offsets, Archived, 0, "")
-    /\ UNCHANGED holds
+    /\ UNCHANGED <<holds, pauses>>
 
 Send(e) ==
     /\ sent' = sent \cup {Copy(e)}
-    /\ UNCHANGED <<stored, answers, views, over, holds, accepted>>
+    /\ UNCHANGED <<stored, answers, views, over, holds, pauses, accepted>>
 
 Answer(e, offsets) ==
     /\ \A o \in offsets : Finished(IF Bug = "early" /\ e \in DOMAIN views THEN views[e] ELSE answers[e], o)
     /\ accepted' = accepted \cup {o \in offsets : o >= stored.start}
-    /\ UNCHANGED <<stored, answers, views, over, sent, holds>>
+    /\ UNCHANGED <<stored, answers, views, over, sent, holds, pauses>>
+
+Others(e) == {p \in pauses.running : p[1] # e}
 
 Forget(e) ==
     /\ views' = Only(views, DOMAIN views \ {e})
@@ -157,22 +181,26 @@ Forget(e) ==
 \* No session uses the view, and nothing that was sent can change the stored state any more.
 Evict(e) ==
     /\ \A w \in sent : w.epoch = e => Merged(answers[e], w) = answers[e]
+    /\ \A p \in pauses.running : p[1] # e
+    /\ Backoff => Merged(answers[e], Copy(e)) = answers[e]  \* The view is stored.
     /\ Forget(e)
+    /\ pauses' = [pauses EXCEPT !.running = Others(e), !.evicted = IF Backoff THEN @ \cup {e} ELSE @]
     /\ UNCHANGED over
 
 \* The process dies, or learns of another leader.
-Resign(e) == Forget(e) /\ over' = over \cup {e}
+Resign(e) == Forget(e) /\ over' = over \cup {e} /\ pauses' = [pauses EXCEPT !.running = Others(e)]
 
 \* A single node leads in the same epoch after a restart.  What it had sent to itself is stored by then, or lost.
 Return(e) ==
     /\ over' = over \ {e}
     /\ sent' = {w \in sent : w.epoch # e}
-    /\ UNCHANGED <<stored, answers, views, holds, accepted>>
+    /\ UNCHANGED <<stored, answers, views, holds, pauses, accepted>>
 
 Next ==
     \/ \E e \in Epochs : Read(e)
     \/ \E w \in sent : Store(w)
     \/ \E e \in over : Return(e)
+    \/ \E p \in pauses.running : Resume(p[1], {p[2]})
     \/ \E e \in DOMAIN answers : Load(e) \/ \E o \in Offsets : Answer(e, {o})
     \/ \E e \in DOMAIN views :
         \/ Send(e) \/ Evict(e) \/ Resign(e)
@@ -188,6 +216,9 @@ OneHolder == \A g, h \in holds : g[1] = h[1] /\ g[3] = h[3] => g = h
 HoldersHaveLocks == \A h \in holds : At(views[h[1]], h[3]).member = h[2]
 
 WithinLimit == \A e \in DOMAIN views : \A o \in DOMAIN views[e].records : views[e].records[o].count <= Limit
+
+RetryAfterPause ==
+    Backoff => \A h \in holds : LET n == At(views[h[1]], h[3]).count IN n > 1 => <<h[3], n - 1>> \in pauses.served
 
 AcceptedIsStored == \A o \in accepted : Finished(stored, o)
 

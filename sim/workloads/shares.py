@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 import attrs
 
+from odradek.core.config.shares import RETRY_BACKOFF
 from odradek.core.quorum.names import SHARE_STATE_TOPIC
 from odradek.sim.checkers.refinement.shares import SharePartitions
 from odradek.sim.clients.sharers import DEAD_LETTERS, GROUP, SharedQueue
@@ -30,6 +31,9 @@ SLOW_US: Final = 100_000
 records are delivered nearly one at a time, which takes too long on such a network."""
 
 LIMIT: Final = "group.share.delivery.count.limit"
+
+SETTINGS: Final = "settings"
+"""The option of a member in which another workload gives the group further settings."""
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
@@ -76,13 +80,18 @@ def _beside(client: ClientPlan) -> ClientPlan:
     )
 
 
+def added_settings(plan: Plan) -> dict[str, str]:
+    """Return the settings that other workloads have given to the group."""
+    return next((dict(client.options.get(SETTINGS, {})) for client in plan.clients if client.kind == KIND), {})
+
+
 def attach(run: "Run") -> None:
     """Give a run the programs of the members, and the check against the specification. `Model` does not check the
     dead-letter topic."""
     plan = run.plan
     partitions = [partition for partition in run.model.partitions if partition[0] == TOPIC]
     has_dead_letters = run.model.partitions.pop((DEAD_LETTERS, 0), None) is not None
-    settings = {"share.auto.offset.reset": "earliest"}
+    settings = {"share.auto.offset.reset": "earliest"} | added_settings(plan)
     if has_dead_letters:
         copies = any(client.kind == KIND and client.options["copies"] for client in plan.clients)
         settings["errors.deadletterqueue.topic.name"] = DEAD_LETTERS
@@ -96,6 +105,6 @@ def attach(run: "Run") -> None:
         }
         run.final_programs["q-last"] = queue.drainer
     if plan.tied:
-        tie = SharePartitions(run.world, GROUP, queue.limit, has_dead_letters)
+        tie = SharePartitions(run.world, GROUP, queue.limit, has_dead_letters, RETRY_BACKOFF in settings)
         queue.accepted = lambda partition, offsets: tie.accepted(partition[1], offsets)
         run.tie(tie, lasting=True)

@@ -38,6 +38,7 @@ from odradek.sim.workloads import (
     transactions,
     trespass,
     uneven,
+    waiting,
     zombies,
 )
 from odradek.sim.world.randomness import stream
@@ -91,6 +92,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "transactions": Workload(transactions.extend, transactions.attach, share=0.5),
     "trespass": Workload(trespass.extend, trespass.attach, share=0.7, fits=trespass.fits),
     "uneven": Workload(uneven.extend, fits=uneven.fits),
+    "waiting": Workload(waiting.extend, waiting.attach, share=0.5, fits=waiting.fits),
     "zombies": Workload(zombies.extend, zombies.attach, share=0.6, fits=zombies.fits),
 }
 

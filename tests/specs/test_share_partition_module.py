@@ -8,6 +8,7 @@ from tests.specs.test_consumer_group_module import HOME, configured
 
 COUNTS = {
     "SharePartition": 169,
+    "SharePartition_backoff": 136,
     "SharePartition_failover": 2565,
     "SharePartition_start": 2686,
     "SharePartition_two": 263,

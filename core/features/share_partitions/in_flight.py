@@ -314,6 +314,8 @@ class Flight:
         """End the pauses that are over. Returns whether there were any."""
         over = [span for span in self.paused_spans() if span.due <= now]
         for span in over:
+            if self.labels is not None:
+                self.labels.append(("Resume", span.first, span.after))
             self.paused -= span.after - span.first
             span.due = 0
         if over:

@@ -4,6 +4,7 @@
     stored                      the state of the share coordinator after the last committed record
     accepted                    the acknowledgements that responses have confirmed to members
     answers, over, sent, holds  not observable: only the actions change them
+    pauses                      likewise; a leader may pause a record more often than the specification requires
 
 Invariant: every change of a leader's in-flight records is compared, and so is every record of a share coordinator when
 it is committed.
@@ -37,9 +38,9 @@ BY_MEMBER: Final = ("Acquire", "Accept", "Reject", "Release")
 
 
 @lru_cache(maxsize=8)
-def module(limit: int, letters: bool) -> Spec:
-    """The specification for a delivery limit, with or without dead letters."""
-    constants = {"Limit": limit, "Letters": boolean(letters)}
+def module(limit: int, letters: bool, backoff: bool) -> Spec:
+    """The specification for a delivery limit, with or without dead letters and pauses before retries."""
+    constants = {"Limit": limit, "Letters": boolean(letters), "Backoff": boolean(backoff)}
     return Spec.load(Path(specs.__path__[0]) / "SharePartition.tla", constants=constants)
 
 
@@ -69,10 +70,10 @@ def _action(epoch: int, name: str, first: int = 0, after: int = 0, member: str =
 class SharePartitions:
     """This class checks the share partitions of one group against the TLA+ specification SharePartition."""
 
-    def __init__(self, world: World, group: str, limit: int, letters: bool) -> None:
+    def __init__(self, world: World, group: str, limit: int, letters: bool, backoff: bool = False) -> None:
         self.world = world
         self.group = group
-        self.spec = module(limit, letters)
+        self.spec = module(limit, letters, backoff)
         self.walks: dict[int, Walk] = {}
         self.epochs: dict[int, int] = {}
         self.flights: dict[str, dict[SharePartition, Flight]] = {}

@@ -1,0 +1,45 @@
+"""The workload `waiting` gives the share group of the workload `shares` a pause before retries, and often a delivery
+delay. `checkers.share_waits` checks the times, and the checkers of `shares` that no record is lost."""
+
+from random import Random
+from typing import TYPE_CHECKING
+
+import attrs
+
+from odradek.core.config.shares import DELIVERY_DELAY, RETRY_BACKOFF, RETRY_BACKOFF_MAX
+from odradek.sim.checkers.share_waits import ShareWaits
+from odradek.sim.clients.sharers import GROUP
+from odradek.sim.plans.plan import Plan
+from odradek.sim.workloads import shares
+from odradek.sim.world.randomness import chosen
+
+if TYPE_CHECKING:
+    from odradek.sim.run import Run
+
+
+def fits(plan: Plan) -> bool:
+    """The workload fits plans that have a share group."""
+    return "shares" in plan.workloads
+
+
+def extend(plan: Plan, rng: Random) -> Plan:
+    """Add the settings to the options of the group's members, which set them before they join."""
+    settings = {
+        RETRY_BACKOFF: str(chosen(rng, (100, 700, 2500))),
+        RETRY_BACKOFF_MAX: str(chosen(rng, (1000, 4000))),
+        DELIVERY_DELAY: str(chosen(rng, (0, 300, 3000))),
+    }
+    clients = [
+        attrs.evolve(client, options=client.options | {shares.SETTINGS: settings})
+        if client.kind == shares.KIND
+        else client
+        for client in plan.clients
+    ]
+    return attrs.evolve(plan, clients=tuple(clients))
+
+
+def attach(run: "Run") -> None:
+    """Attach the checker, unless the plan was shrunk until no member was left."""
+    if settings := shares.added_settings(run.plan):
+        drift_ppm = max(abs(node.drift_ppm) for node in run.plan.nodes)
+        run.watch.others.append(ShareWaits(GROUP, shares.TOPIC, settings, drift_ppm))
