@@ -17,6 +17,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from odradek.io.base.errors import Failed
+from odradek.io.base.installer import install_command
 from odradek.io.broker.compiled import MANIFEST, MODULES, ROOT, fingerprint, sources
 from odradek.io.cli.terminal import Parser, run
 
@@ -37,7 +38,7 @@ def _compile(argv: list[str]) -> int:
     parser.add_argument("directory", metavar="DIR", help="where the compiled modules are written")
     home = Path(parser.parse_args(argv).directory).absolute()
     if find_spec("mypyc") is None or find_spec("setuptools") is None:
-        raise Failed("mypyc or setuptools is missing: pip install 'odradek[compile]'")
+        raise Failed(f"mypyc or setuptools is missing: {install_command('compile')}")
 
     try:
         home.mkdir(parents=True, exist_ok=True)

@@ -8,6 +8,8 @@ from importlib.metadata import PackageNotFoundError, version
 
 import confluent_kafka
 
+from odradek.core.records.fields import COMPILED
+from odradek.io.broker.compiled import chosen_build
 from tests.bench.plan import Plan
 
 
@@ -18,6 +20,7 @@ def platform_lines() -> list[str]:
         f"machine: {os.cpu_count()} cores, {processor()}, Linux {platform.release()}, load {load:.2f} now",
         f"interpreter: CPython {platform.python_version()}, {os.path.realpath(sys.executable)}",
         f"software: {packages}, librdkafka {confluent_kafka.libversion()[0]}",
+        f"compiled: record kernel {COMPILED}, request path {chosen_build() is not None}",
     ]
 
 

@@ -1,6 +1,6 @@
 """Compares Odradek with Apache Kafka, which it starts, mostly under the Java client with its default settings.
 
-    python -m tests.bench.versus              the highest rates on one node (4 minutes)
+    python -m tests.bench.versus              the highest rates on one node (about half an hour)
     python -m tests.bench.versus replicas     the same with three replicas on three nodes
     python -m tests.bench.versus tails        p99 and p99.9 from produce to consume, at half of the highest rate
     python -m tests.bench.versus idle         start-up and idle memory, beside an earlier commit of Odradek
@@ -27,21 +27,22 @@ def chosen_options() -> argparse.Namespace:
     )
     parser.add_argument("measure", nargs="?", choices=(*WITH_JAVA, "idle"), default="rates")
     for name, allowed, usual in (
-        ("--rows", rates.ROWS, rates.USUAL),
+        ("--rows", rates.ROWS, rates.ROWS),
         ("--sides", SIDES, SIDES),
         ("--during", tails.DISTURBANCES, tails.DISTURBANCES),
     ):
         parser.add_argument(name, type=listed(tuple(allowed)), default=list(usual), help=", ".join(allowed))
-    parser.add_argument("--trials", type=int, default=3, help="of each load on each side (3)")
-    parser.add_argument("--seconds", type=float, default=0.8, help="of one trial; tails take five times as long (0.8)")
-    parser.add_argument("--warm-s", type=float, default=30, help="load that Kafka gets before the first trial (30)")
+    parser.add_argument("--runs", type=int, default=3, help="of rates and replicas, each with new brokers (3)")
+    parser.add_argument("--trials", type=int, default=3, help="of each load on each side in a run (3)")
+    parser.add_argument("--seconds", type=float, default=1.5, help="of one trial; tails take five times as long (1.5)")
+    parser.add_argument("--warm-s", type=float, default=8, help="for which Kafka gets each load before its trials (8)")
     parser.add_argument("--earlier", default="ba1a444", help="the commit for idle (ba1a444)")
     parser.add_argument("--quick", action="store_true", help="tiny sizes: shows that it works, measures nothing")
     options = parser.parse_args()
-    if options.trials < 1 or not 0 < options.seconds <= 60 or options.warm_s < 0:
-        parser.error("--trials must be 1 or more, --seconds above 0 and at most 60, --warm-s 0 or more")
+    if min(options.runs, options.trials) < 1 or not 0 < options.seconds <= 60 or options.warm_s < 0:
+        parser.error("--runs and --trials must be 1 or more, --seconds above 0 and at most 60, --warm-s 0 or more")
     if options.quick:
-        options.trials, options.seconds, options.warm_s = 1, 0.1, 0
+        options.runs, options.trials, options.seconds, options.warm_s = 1, 1, 0.1, 0
     return options
 
 

@@ -1,13 +1,16 @@
 """The highest rate of each load on each side, and the broker's processor time for a record.
 
-Invariant: the sides take turns, each trial has a new topic, and a ratio is the median of the trials' own ratios.
+A run starts both brokers anew, warms them on each load just before its trials, and keeps the median of these trials.
+
+Invariant: the sides take turns, each trial has a new topic, and a ratio is the median of the runs' own ratios.
 """
 
+import math
 import os
 import tempfile
 import time
 from argparse import Namespace
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from statistics import median
 from typing import NamedTuple
 
@@ -20,6 +23,7 @@ from tests.bench.versus.brokers import SIDES, JavaClient, Running, started
 BATCH_BYTES, IN_FLIGHT = 16_384, 5
 NATIVE_MB_PER_S = WARM_MB_PER_S = 600
 DISK_S = 0.25
+WARM_TRIAL_S = 3
 COMPACTED = {"cleanup.policy": "compact"}
 
 
@@ -39,10 +43,10 @@ class Row(NamedTuple):
 
 ROWS = {
     "1k": Row("plain", 1000, reads=True),
-    "100b": Row("plain", 100),
+    "100b": Row("plain", 100, reads=True),
     "compacted": Row("keyed", 200, topic=COMPACTED),
     "compacted-varied": Row("varied", 200, topic=COMPACTED),
-    "tls": Row("plain", 1000, tls=True),
+    "tls": Row("plain", 1000, reads=True, tls=True),
     "200-partitions": Row("keyed", 200, 200, reads=True),
     "one-by-one": Row("waiting", 200, 1, client={"linger.ms": "0"}, per_sync=1),
     "transactions": Row("transactions", 200, client={"transactional.id": "bench", "linger.ms": "0"}, per_sync=33),
@@ -52,12 +56,15 @@ ROWS = {
     "zstd": Row("keyed", 200, client={"compression.type": "zstd"}),
     "large-batches": Row("plain", 1000, client={"batch.size": "500000", "linger.ms": "10"}, per_sync=2500),
 }
-USUAL = list(ROWS)[:10]
 
 
 class Trial(NamedTuple):
     per_s: float
     cpu_us: float
+
+
+Results = dict[str, dict[str, list[Trial]]]
+"""For each load and each side, the median trial of each run."""
 
 
 def trial(java: JavaClient, broker: Running, side: str, row: Row, seconds: float, replicas: int = 1) -> list[Trial]:
@@ -107,13 +114,16 @@ def disk_limit(row: Row) -> float:
         return syncs * records / (time.perf_counter() - began)
 
 
-def warm(java: JavaClient, brokers: dict[str, Running], rows: list[Row], seconds: float, replicas: int = 1) -> None:
-    """A JVM compiles only the code that ran.  So Kafka gets every load, for about so long together; Odradek gets each
-    briefly, to load its modules."""
-    for row in rows if seconds else ():
-        for name, broker in brokers.items():
-            side, each = ("kafka", seconds / len(rows)) if name == "kafka" else ("replicated", 0.2)
-            trial(java, broker, side, row, each if row.kind != "native" else min(each, 1), replicas)
+def warm(java: JavaClient, brokers: dict[str, Running], row: Row, seconds: float, replicas: int = 1) -> None:
+    """A JVM compiles only the code that ran.  So Kafka gets the load for about so long, in several trials, because one
+    is bounded in bytes.  Odradek gets it briefly, to load its modules."""
+    for name, broker in brokers.items() if seconds else ():
+        if name == "kafka":
+            trials = math.ceil(seconds / WARM_TRIAL_S)
+            for _ in range(trials):
+                trial(java, broker, "kafka", row, seconds / trials, replicas)
+        else:
+            trial(java, broker, "replicated", row, 0.2, replicas)
 
 
 def turns(names: list[str], number: int) -> list[str]:
@@ -121,40 +131,65 @@ def turns(names: list[str], number: int) -> list[str]:
     return [name for name in names if name != "kafka-flush" or not number][:: -1 if number % 2 else 1]
 
 
+def one_run(java: JavaClient, options: Namespace, rows: dict[str, Row], nodes: int, found: Results) -> str:
+    """Start the brokers, measure these loads, and add the results to `found`.  Returns their memory at the end."""
+    with started(options.sides, nodes, quick=options.quick) as brokers:
+        warm(java, brokers, next(iter(rows.values())), options.warm_s, nodes)  # A new JVM needs twice as long.
+        for name, row in rows.items():
+            warm(java, brokers, row, options.warm_s, nodes)
+            trials: dict[tuple[str, str], list[Trial]] = {}
+            for number in range(options.trials):
+                for side in turns(options.sides, number):
+                    results = trial(java, brokers[SIDES[side].broker], side, row, options.seconds, nodes)
+                    for verb, result in zip(("produce", "consume"), results, strict=False):
+                        trials.setdefault((f"{verb} {name}", side), []).append(result)
+            for (load, side), results in trials.items():
+                middle = Trial(*map(median, zip(*results, strict=True)))
+                found.setdefault(load, {}).setdefault(side, []).append(middle)
+                progress(f"{load}, {side}: {middle.per_s:,.0f} records/s, {figure(middle.cpu_us)} µs each")
+        return ", ".join(f"{name} {gauge.memory_mb(broker.pids[0]):,.0f} MB" for name, broker in brokers.items())
+
+
 def measure(java: JavaClient, options: Namespace) -> str:
     """One node of each broker."""
-    found: dict[str, dict[str, list[Trial]]] = {}
+    found: Results = {}
     limits = {f"produce {name}": figure(disk_limit(ROWS[name]) / 1000) for name in options.rows}
-    with started(options.sides, quick=options.quick) as brokers:
-        warm(java, brokers, [ROWS[name] for name in options.rows], options.warm_s)
-        for number in range(options.trials):
-            for name in options.rows:
-                for side in turns(options.sides, number):
-                    made = trial(java, brokers[SIDES[side].broker], side, ROWS[name], options.seconds)
-                    for verb, one in zip(("produce", "consume"), made, strict=False):
-                        found.setdefault(f"{verb} {name}", {}).setdefault(side, []).append(one)
-            progress(f"rates: trial {number + 1}/{options.trials}")
-        memory = [f"{name} {gauge.memory_mb(one.pids[0]):,.0f} MB" for name, one in brokers.items()]
-    return f"{table(found, options.sides, limits)}\n\nresident memory at the end: {', '.join(memory)}"
+    for _ in range(options.runs):
+        memory = one_run(java, options, {name: ROWS[name] for name in options.rows}, 1, found)
+    lines = [table(found, options.sides, limits), "", *summary(found, options.sides)]
+    return "\n".join([*lines, f"resident memory at the end: {memory}"])
+
+
+def summary(found: Results, names: list[str]) -> Iterator[str]:
+    """For each side of Odradek, its worst and its median ratio to Kafka over all loads."""
+    for name in names:
+        if SIDES[name].broker != "odradek" or "kafka" not in names:
+            continue
+        rates, times = {}, {}
+        for load, by_side in found.items():
+            pairs = list(zip(by_side[name], by_side["kafka"], strict=True))
+            rates[load] = median(own.per_s / kafka.per_s for own, kafka in pairs)
+            times[load] = median(own.cpu_us / kafka.cpu_us if kafka.cpu_us else 0 for own, kafka in pairs)
+        slowest, costliest = min(rates, key=rates.get), max(times, key=times.get)
+        yield (
+            f"{name} / kafka: median rate {median(rates.values()):.2f}, worst rate {rates[slowest]:.2f} ({slowest}), "
+            f"worst processor time {times[costliest]:.2f} ({costliest})"
+        )
 
 
 def replicated(java: JavaClient, options: Namespace) -> str:
     """Three nodes of each broker: a topic with three replicas beside one with one replica on a single node."""
-    found: dict[str, dict[str, list[Trial]]] = {}
+    found: Results = {}
     row = ROWS["1k"]._replace(reads=False)
-    for nodes in (1, 3):
-        with started(options.sides, nodes, quick=options.quick) as brokers:
-            warm(java, brokers, [row], options.warm_s / 2, nodes)
-            for number in range(options.trials):
-                for side in turns(options.sides, number):
-                    (one,) = trial(java, brokers[SIDES[side].broker], side, row, 2 * options.seconds, nodes)
-                    found.setdefault(f"produce 1k, replicas: {nodes}", {}).setdefault(side, []).append(one)
+    for _ in range(options.runs):
+        for nodes in (1, 3):
+            one_run(java, options, {f"1k, replicas: {nodes}": row}, nodes, found)
     alone, three = ({side: [one.cpu_us for one in made] for side, made in each.items()} for each in found.values())
     factors = ", ".join(f"{side} {share(ratio(three[side], alone[side]))}" for side in options.sides)
     return f"{table(found, options.sides, {})}\n\nprocessor time with three replicas / with one: {factors}"
 
 
-def table(found: dict[str, dict[str, list[Trial]]], names: list[str], limits: dict[str, str]) -> str:
+def table(found: Results, names: list[str], limits: dict[str, str]) -> str:
     """For each side thousands of records per second, and in brackets the broker's microseconds for a record."""
     ours = [name for name in names if SIDES[name].broker == "odradek" and "kafka" in names]
     rows = [["load: thousand records/s (µs each)", *names, "disk's limit", *(f"{name} / kafka" for name in ours)]]

@@ -135,7 +135,7 @@ def measure(java: JavaClient, options: Namespace) -> str:
     rows = [["ms: p50, p99, p99.9", *names]]
     with started(names, tiered="upload" in options.during) as brokers:
         at = {name: brokers[SIDES[name].broker] for name in names}
-        rates.warm(java, brokers, [rates.ROWS["1k"]], options.warm_s / 2)
+        rates.warm(java, brokers, rates.ROWS["1k"], 2 * options.warm_s)
         rate = round(min(rates.trial(java, at[name], name, ROW, options.seconds)[0].per_s for name in names) / 2)
         for name in names if options.warm_s else ():
             paced(java, at[name], name, nothing, rate, options.seconds)
