@@ -181,7 +181,7 @@ async def forward_and_log(servers):
                 try:
                     await producer.send_and_wait("invoices", json.dumps({"for": id_of(record), "n": notes}).encode())
                 except KafkaError as error:
-                    print(f"giving up on {id_of(record)}: {type(error).__name__}")
+                    print(f"\x1b[31mgiving up\x1b[0m on {id_of(record)}: {type(error).__name__}")
             await consumer.commit(offsets)
 
 
