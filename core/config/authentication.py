@@ -129,7 +129,10 @@ _SASL = (
     _secret(f"{ASSERTION}private.key.passphrase", "The password of that key."),
     _text(f"{ASSERTION}algorithm", "RS256", "The algorithm that signs assertions.", "RS256", "ES256"),
     _text(f"{ASSERTION}template.file", None, "A JSON file with more 'header' fields and 'payload' claims."),
-    *(_text(f"{ASSERTION}claim.{one}", None, f"The claim '{one}' of assertions.") for one in ("aud", "iss", "sub")),
+    *(
+        _text(f"{ASSERTION}claim.{claim}", None, f"The claim '{claim}' of assertions.")
+        for claim in ("aud", "iss", "sub")
+    ),
     Setting(f"{ASSERTION}claim.exp.seconds", _INT, "300", "Seconds for which an assertion is valid.", 0, 86_400),
     Setting(f"{ASSERTION}claim.nbf.seconds", _INT, "60", "Seconds since which an assertion is valid.", 0, 3600),
     Setting(f"{ASSERTION}claim.jti.include", _BOOLEAN, "false", "Whether each assertion has a unique id."),

@@ -363,17 +363,19 @@ class Broker:
             self.timers.cancel(call)
             call.session.waited = True
 
-    def hand_back(self, asker: Any, body: Any, out: Out) -> None:
-        """Pass the result `body` to `asker.on_response`, after the caller has returned.
+    def hand_back(self, requester: Any, body: Any, out: Out) -> None:
+        """Pass the result `body` to `requester.on_response`, after the caller has returned.
 
         Normally that happens while the node still handles the current event, through the internal message (fact)
         `Returned`. If the event has caused many facts already, it is deferred until other work has run. Use this where
         one event may resume any number of waiters, because too many facts for one event halt the node.
         """
         if len(out.facts) < self.limits.facts_per_step // 10:
-            out.emit(Returned(asker, body))
+            out.emit(Returned(requester, body))
         else:
-            self.scheduler.add(Returned, CallbackTask(self.scheduler, RETURN_WORK, partial(asker.on_response, body)))
+            self.scheduler.add(
+                Returned, CallbackTask(self.scheduler, RETURN_WORK, partial(requester.on_response, body))
+            )
 
     def soon(self, action: Callable[[Now, Out], None], out: Out) -> None:
         """Call `action` after the caller has returned: while the node still handles the current event or, if that event

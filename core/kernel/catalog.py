@@ -291,7 +291,7 @@ class Catalog:
             now,
             out,
             min_isr=min_isr,
-            tells=topic.internal,
+            reports_high_watermark=topic.internal,
         )
         for hooks in self._hooks:
             hooks.after_role(broker, change, replica, now, out)

@@ -29,7 +29,7 @@ from odradek.core.log.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.metadata.addresses import address_of
 from odradek.core.metadata.backing import Backing
-from odradek.core.metadata.duties import ControllerTasks
+from odradek.core.metadata.controller_tasks import ControllerTasks
 from odradek.core.metadata.leaderless import LeaderlessWarning
 from odradek.core.metadata.loading import Loading, StoredMetadata
 from odradek.core.metadata.ports import MetadataServices

@@ -52,7 +52,7 @@ def act(raft: Raft, role: RaftFollower, now: Now, out: Out) -> Due:
                 body = m.update_voter_request(raft.cluster, raft.epoch, raft.me)
                 raft.send_request(role.leader, role.endpoints, body, now, out)
                 return (role.deadline,)
-        _ask_on(raft, role, now, out)
+        _continue_fetching(raft, role, now, out)
     return (role.deadline, role.update_at)
 
 
@@ -62,7 +62,7 @@ def needs_update(raft: Raft) -> bool:
     return raft.history.level > 0 and raft.is_voter and listed is not None and listed._replace(key=raft.key) != raft.me
 
 
-def _ask_on(raft: Raft, role: RaftFollower, now: Now, out: Out) -> None:
+def _continue_fetching(raft: Raft, role: RaftFollower, now: Now, out: Out) -> None:
     """Send the next FetchSnapshot during a download, and otherwise the next Fetch once the log is durable."""
     config = raft.config
     download = role.download

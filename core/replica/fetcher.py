@@ -41,7 +41,7 @@ class NodeLink(Protocol):
         returns."""
 
 
-def asked_by(follower: Follower, sent: PartitionRequest) -> bool:
+def was_sent_by(follower: Follower, sent: PartitionRequest) -> bool:
     """Whether the partition's entry `sent` in a Fetch request was made by this `Follower` object, and not by the object
     that followed the partition in an older leader epoch."""
     return sent.follower is follower
@@ -222,7 +222,7 @@ class Fetcher:
         epoch, or with another position."""
         sent = self._subscription.positions.get(partition)
         follower = self.followers.get(partition)
-        if sent is None or follower is None or sent.since > self._fetches_completed or not asked_by(follower, sent):
+        if sent is None or follower is None or sent.since > self._fetches_completed or not was_sent_by(follower, sent):
             return
         follower.on_response(sent.position, data, now, out)
         position = follower.position(now.mono)

@@ -98,12 +98,12 @@ class Replicas:
         out: Out,
         *,
         min_isr: int = 1,
-        tells: bool = False,
+        reports_high_watermark: bool = False,
     ) -> Leader | Follower:
         """Apply the committed metadata of a partition that has a replica here, and return its `Leader` or `Follower`.
 
-        With `tells`, a new `Leader` reports each change of its high watermark to the rest of the node. After assigning
-        all changed partitions, call `Following.settle`, which sends the fetches of new followers.
+        With `reports_high_watermark`, a new `Leader` reports each change of its high watermark to the rest of the node.
+        After assigning all changed partitions, call `Following.settle`, which sends the fetches of new followers.
         """
         current = self.by_partition.get(partition)
         if current is not None and current.epoch == state.leader_epoch:
@@ -122,7 +122,7 @@ class Replicas:
         replica: Leader | Follower
         if state.leader == self.context.id:
             replica = Leader(partition, name, log, state, self.context, min_isr)
-            replica.reports_high_watermark = tells
+            replica.reports_high_watermark = reports_high_watermark
         else:
             replica = Follower(partition, name, log, state.leader_epoch, self.context, self._reads)
         self.by_partition[partition] = self.by_log[log.name] = replica

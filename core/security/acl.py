@@ -80,7 +80,7 @@ def _named(operations: str) -> int:
     return bits(*(Operation[name] for name in operations.split()))
 
 
-EVERYTHING: Final = bits(*(one for one in Operation if one > Operation.ALL))
+EVERYTHING: Final = bits(*(operation for operation in Operation if operation > Operation.ALL))
 
 APPLICABLE: Final[dict[int, int]] = {
     ResourceType.TOPIC: _named("READ WRITE CREATE DELETE ALTER DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS"),

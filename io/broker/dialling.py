@@ -19,7 +19,7 @@ from odradek.core.effects import Dial
 from odradek.core.types import MS, ConnId, Instant
 from odradek.io.base.system import Poller, system
 
-Places = list[tuple[int, Any]]
+ResolvedAddresses = list[tuple[int, Any]]
 """The addresses to try for one connection, as (address family, socket address) pairs."""
 
 
@@ -62,7 +62,7 @@ class Dialler:
         self.failed = failed
         self.attempts: dict[ConnId, Attempt] = {}
         self.by_fd: dict[int, Attempt] = {}
-        self.found: deque[tuple[Attempt, Places]] = deque()
+        self.found: deque[tuple[Attempt, ResolvedAddresses]] = deque()
         """Finished name lookups that wait for `collect`."""
 
     def begin(self, dial: Dial, now: Instant) -> None:
@@ -76,7 +76,7 @@ class Dialler:
             trio.lowlevel.spawn_system_task(self._look_up, attempt)
 
     async def _look_up(self, attempt: Attempt) -> None:
-        addresses: Places = []
+        addresses: ResolvedAddresses = []
         with attempt.lookup:
             addresses = await trio.to_thread.run_sync(
                 _addresses, attempt.dial.host, attempt.dial.port, 0, abandon_on_cancel=True
@@ -172,7 +172,7 @@ class Dialler:
             self.give_up(conn)
 
 
-def _addresses(host: str, port: int, flags: int) -> Places:
+def _addresses(host: str, port: int, flags: int) -> ResolvedAddresses:
     """The addresses of a host and port; empty if there are none."""
     if not 0 < port < 65536:
         return []

@@ -225,7 +225,7 @@ def serve(args: argparse.Namespace, create: Callable[[str, bool], None] | None =
                 )
             if args.ready_json:
                 runner.json = _ready_json(config, clients, claim, http)
-            why = runner.run([*clients, *ipv6_sockets], quorum, owned=args.owned is not None, doomed=to_delete)
+            why = runner.run([*clients, *ipv6_sockets], quorum, owned=args.owned is not None, to_delete=to_delete)
             if runner.orphaned and args.owned:
                 to_delete = _directory_to_remove(args.owned, path)
         finally:
@@ -382,12 +382,12 @@ class _NodeRunner:
             self.tasks.append(systemd.run)
             self.report = systemd.report
 
-    def run(self, clients: list[socket.socket], quorum: list[socket.socket], owned: bool, doomed: str | None) -> str:
+    def run(self, clients: list[socket.socket], quorum: list[socket.socket], owned: bool, to_delete: str | None) -> str:
         for sock in clients:
             self.hub.listen(sock)
         for sock in quorum:
             self.hub.listen(sock, quorum=True)
-        return trio.run(self._run, owned, doomed)
+        return trio.run(self._run, owned, to_delete)
 
     async def _run(self, owned: bool, to_delete: str | None) -> str:
         why = ""

@@ -167,7 +167,7 @@ def _printed(form: str) -> tuple[str, ...]:
 
 
 def read_alone(connected: Client, order: Order, output: Output) -> None:
-    topic_partitions = places_of(connected, order)
+    topic_partitions = partitions_to_read(connected, order)
     fetcher = Fetcher(
         connected, positions_of(connected, order, topic_partitions), committed=order.committed, columns=True
     )
@@ -183,7 +183,7 @@ def complain(fetcher: Fetcher) -> None:
         print(f"odradek: {fetcher.skipped.pop(0)}", file=sys.stderr)
 
 
-def places_of(connected: Client, order: Order) -> list[TopicPartition]:
+def partitions_to_read(connected: Client, order: Order) -> list[TopicPartition]:
     """Return the partitions to read: those that the command line names, or else all partitions of its topics. Raises
     `Usage` for a partition that does not exist."""
     requested = []

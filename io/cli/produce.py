@@ -37,7 +37,7 @@ from odradek.io.tools.values.names import ENCODERS
 
 ACKS = {"all": -1, "-1": -1, "0": 0, "1": 1}
 CODECS = {**{name: number for number, name in enumerate(CODEC_NAMES)}, "none": 0}
-TOLD = "Produced to partition %p at offset %o with timestamp %d.\\n"
+DELIVERY_FORMAT = "Produced to partition %p at offset %o with timestamp %d.\\n"
 """The default format of the line that reports a delivered record."""
 READ_BYTES = 256 * 1024
 LINGER_S = 0.005
@@ -278,13 +278,13 @@ def _delivery_printer(chosen: argparse.Namespace) -> Callable[[Delivery], None] 
     if text is None:
         if not chosen.verbose and (chosen.files or sys.stdin is None or not sys.stdin.isatty()):
             return None
-        text = TOLD
+        text = DELIVERY_FORMAT
     try:
         show = record_line if text == "json" else printer(text)
     except BadFormat as error:
         raise Usage(f"-o: {error}") from None
 
-    def tell(delivery: Delivery) -> None:
+    def on_delivery(delivery: Delivery) -> None:
         out = []
         for index, record in enumerate(delivery.records):
             offset = -1 if delivery.base_offset < 0 else delivery.base_offset + index
@@ -292,7 +292,7 @@ def _delivery_printer(chosen: argparse.Namespace) -> Callable[[Delivery], None] 
             out.append(show(delivery.place, record._replace(offset=offset, timestamp=timestamp)))
         put(b"".join(out))
 
-    return tell
+    return on_delivery
 
 
 def _opened(stack: ExitStack, name: str) -> BinaryIO:

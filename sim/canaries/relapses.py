@@ -186,7 +186,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.replica.subscription", "del self.positions[partition]", "pass", "EveryoneFinishes"
     ),
     "stopped-before-it-was-known": _without(
-        "core.metadata.duties", "upto, *controller.image.live_brokers()", "upto", "StepAllowed"
+        "core.metadata.controller_tasks", "upto, *controller.image.live_brokers()", "upto", "StepAllowed"
     ),
     "time-lookup-across-a-cut": _without(
         "core.log.lookup", "self._base = -1  # The log changed during the read", "self._end(None)  #", "TimeLookup"

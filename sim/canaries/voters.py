@@ -29,14 +29,14 @@ WRITERS = ("plain", "consumer", "admin", "registrar")
 
 
 def _observers_do_not_flush() -> list[Patch]:
-    original, original_flushed = following._ask_on, following.flushed
+    original, original_flushed = following._continue_fetching, following.flushed
 
-    def ask_on(raft: Any, role: Any, now: Any, out: Any) -> None:
+    def continue_fetching(raft: Any, role: Any, now: Any, out: Any) -> None:
         vars(following)["flushed"] = original_flushed if raft.is_voter else always(True)
         original(raft, role, now, out)
         vars(following)["flushed"] = original_flushed
 
-    return [Patch(following, "_ask_on", ask_on)]
+    return [Patch(following, "_continue_fetching", continue_fetching)]
 
 
 def _disks_not_compared() -> list[Patch]:

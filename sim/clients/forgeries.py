@@ -60,20 +60,24 @@ def _hashed(data: bytes) -> bytes:
 AS_TOKEN: Final = ",tokenauth=true"
 
 SCRAM_FORGERIES: Final[dict[str, Callable[[ScramLogin], ScramLogin]]] = {
-    "another password": lambda one: one._replace(password=one.password[:-1]),
-    "an unknown name": lambda one: one._replace(user="nobody"),
-    "a token as a user, or a user as a token": lambda one: one._replace(extension="" if one.extension else AS_TOKEN),
-    "another authorization id": lambda one: one._replace(header=f"n,a={OTHER},"),
-    "a channel binding": lambda one: one._replace(header="p=tls-unique,,"),
-    "another header in the last message": lambda one: one._replace(bound="y,,"),
-    "a text before the nonce": lambda one: one._replace(nonce=lambda nonce: f"x{nonce}"),
-    "a text after the nonce": lambda one: one._replace(nonce=lambda nonce: f"{nonce}x"),
-    "a shorter nonce": lambda one: one._replace(nonce=lambda nonce: nonce[:-1]),
-    "a proof of zeros": lambda one: one._replace(proof=lambda key, signature: bytes(32)),
-    "half a proof": lambda one: one._replace(proof=lambda key, signature: _xor(key, signature)[:16]),
-    "a longer proof": lambda one: one._replace(proof=lambda key, signature: _xor(key, signature) + b"\0"),
-    "a proof by the stored key": lambda one: one._replace(proof=lambda key, signature: _xor(_hashed(key), signature)),
-    "the key instead of a proof": lambda one: one._replace(proof=lambda key, signature: key),
+    "another password": lambda login: login._replace(password=login.password[:-1]),
+    "an unknown name": lambda login: login._replace(user="nobody"),
+    "a token as a user, or a user as a token": lambda login: login._replace(
+        extension="" if login.extension else AS_TOKEN
+    ),
+    "another authorization id": lambda login: login._replace(header=f"n,a={OTHER},"),
+    "a channel binding": lambda login: login._replace(header="p=tls-unique,,"),
+    "another header in the last message": lambda login: login._replace(bound="y,,"),
+    "a text before the nonce": lambda login: login._replace(nonce=lambda nonce: f"x{nonce}"),
+    "a text after the nonce": lambda login: login._replace(nonce=lambda nonce: f"{nonce}x"),
+    "a shorter nonce": lambda login: login._replace(nonce=lambda nonce: nonce[:-1]),
+    "a proof of zeros": lambda login: login._replace(proof=lambda key, signature: bytes(32)),
+    "half a proof": lambda login: login._replace(proof=lambda key, signature: _xor(key, signature)[:16]),
+    "a longer proof": lambda login: login._replace(proof=lambda key, signature: _xor(key, signature) + b"\0"),
+    "a proof by the stored key": lambda login: login._replace(
+        proof=lambda key, signature: _xor(_hashed(key), signature)
+    ),
+    "the key instead of a proof": lambda login: login._replace(proof=lambda key, signature: key),
 }
 
 PLAIN_FORGERIES: Final = {

@@ -35,7 +35,7 @@ FORGOTTEN_MS: Final = SESSION_MS + 7000
 """The time after which an unused member id must have expired. It allows for a node that pauses for six seconds."""
 FINAL_ATTEMPTS: Final = 2
 BATCHED_LEAVE_SINCE: Final = 3
-MALFORMED_ERRORS: Final = frozenset({one.code for one in malformed.MALFORMED})
+MALFORMED_ERRORS: Final = frozenset({case.code for case in malformed.MALFORMED})
 """The errors of malformed heartbeats, which a correct heartbeat must never get."""
 
 Scene = Callable[[], Program]

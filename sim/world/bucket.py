@@ -145,7 +145,7 @@ class SimulatedBucket:
                 gets.hindered_until, self.world.now + min(request_ms + response_ms, timeout_ms) * MS
             )
 
-        def tell(event: ObjectDone | ObjectFailed, ms: int) -> None:
+        def complete_after(event: ObjectDone | ObjectFailed, ms: int) -> None:
             self.world.after(ms * MS, machine, lambda: disk.deliver(event) if disk.life == life else None)
 
         def leave() -> None:
@@ -155,7 +155,7 @@ class SimulatedBucket:
                     self.corrupt.add(effect.name)
                 self.world.after((request_ms - 1) * MS, machine, lambda: arrive(sent))
             elif not why:
-                tell(ObjectFailed(effect.then, LOCAL), 0)
+                complete_after(ObjectFailed(effect.then, LOCAL), 0)
 
         def arrive(sent: ObjectEffect) -> None:
             if why == DAMAGED and isinstance(sent, PutObject):
@@ -175,10 +175,10 @@ class SimulatedBucket:
                 for callback in self.on_change:
                     callback(sent)
             if not why:
-                tell(event, response_ms)
+                complete_after(event, response_ms)
 
         if why:
-            tell(ObjectFailed(effect.then, why), min(request_ms + response_ms, timeout_ms))
+            complete_after(ObjectFailed(effect.then, why), min(request_ms + response_ms, timeout_ms))
         if arrives:
             self.world.after(MS, machine, leave)
 

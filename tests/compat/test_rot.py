@@ -18,12 +18,12 @@ READ_S = 20
 
 def written(servers, replicas):
     """One record in one partition; the node that leads it."""
-    asker = admin.AdminClient({"bootstrap.servers": servers})
-    asker.create_topics([admin.NewTopic("t", 1, replicas)])["t"].result(READ_S)
+    requester = admin.AdminClient({"bootstrap.servers": servers})
+    requester.create_topics([admin.NewTopic("t", 1, replicas)])["t"].result(READ_S)
     producer = confluent_kafka.Producer({"bootstrap.servers": servers})
     producer.produce("t", RIGHT)
     assert producer.flush(READ_S) == 0
-    return asker.list_topics("t", timeout=READ_S).topics["t"].partitions[0].leader
+    return requester.list_topics("t", timeout=READ_S).topics["t"].partitions[0].leader
 
 
 def rot(broker):

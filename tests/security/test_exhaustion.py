@@ -292,7 +292,7 @@ def test_what_a_member_says_of_itself_stops_at_its_cap(victim):
 
 
 def held_by_groups(victim):
-    return GROUPS.of(victim.lab.node.broker).room.used
+    return GROUPS.of(victim.lab.node.broker).memory_budget.used
 
 
 def test_all_that_members_of_a_group_say_of_themselves_stops_at_its_cap():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.core.metadata.duties import ControllerTasks
+from odradek.core.metadata.controller_tasks import ControllerTasks
 from odradek.sim.checkers.waits import LONGEST
 from odradek.sim.plans.draw import draw_deaths
 from odradek.sim.report.box import box

@@ -15,7 +15,9 @@ from odradek.io.broker.first_users import first_users
 from tests.support.lab import IDENTITY, Lab
 
 SCRAM = "SCRAM-SHA-256"
-ADD_SCRAM = [f"SCRAM-SHA-{bits}=[name={one},password={one}-secret]" for one in ("alice", "bob") for bits in (256, 512)]
+ADD_SCRAM = [
+    f"SCRAM-SHA-{bits}=[name={user},password={user}-secret]" for user in ("alice", "bob") for bits in (256, 512)
+]
 USERS = first_users(ADD_SCRAM)
 PLAIN_USERS = 'PlainLoginModule required user_alice="alice-secret" user_bob="bob-secret";'
 SASL = {

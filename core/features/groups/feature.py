@@ -45,10 +45,10 @@ class GroupsFeature(Feature["GroupCoordinator"]):
         self.of(broker).topic_deleted(name, now, out)
 
     def totals(self, broker: Broker) -> Iterable[Total]:
-        yield total_of("limits.groups.bytes", self.of(broker).room.used, broker.limits)
+        yield total_of("limits.groups.bytes", self.of(broker).memory_budget.used, broker.limits)
 
     def memory(self, broker: Broker) -> Mapping[str, int]:
-        return {"groups": self.of(broker).room.used}
+        return {"groups": self.of(broker).memory_budget.used}
 
 
 GROUPS: Final = GroupsFeature()

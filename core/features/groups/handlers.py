@@ -174,7 +174,7 @@ def run_in_shard(
     step, size = ShardOut(), host.shard.size_of(group)
     operation(host.shard, step)
     host.perform(step, now, out)
-    memory_budget = GROUPS.of(broker).room
+    memory_budget = GROUPS.of(broker).memory_budget
     if memory_budget.became_nearly_full():
         out.note(
             NEARLY_FULL,
@@ -194,10 +194,10 @@ def join(broker: Broker, call: Call, now: Now, out: Out) -> None:
     def refusal(code: ErrorCode) -> JoinGroupResponse:
         return join_error(code, call.version, body.member_id)
 
-    def ask(shard: Shard, step: ShardOut) -> None:
+    def run_on_shard(shard: Shard, step: ShardOut) -> None:
         shard.join(body, call.version, client_of(call), ticket, now, step)
 
-    run_in_shard(broker, body.group_id, ticket, refusal, ask, now, out)
+    run_in_shard(broker, body.group_id, ticket, refusal, run_on_shard, now, out)
 
 
 def sync(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -205,10 +205,10 @@ def sync(broker: Broker, call: Call, now: Now, out: Out) -> None:
     body: SyncGroupRequest = call.body
     ticket = ShardCall(broker, call)
 
-    def ask(shard: Shard, step: ShardOut) -> None:
+    def run_on_shard(shard: Shard, step: ShardOut) -> None:
         shard.sync(body, call.version, ticket, now, step)
 
-    run_in_shard(broker, body.group_id, ticket, sync_error, ask, now, out)
+    run_in_shard(broker, body.group_id, ticket, sync_error, run_on_shard, now, out)
 
 
 def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -216,10 +216,10 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
     body: HeartbeatRequest = call.body
     ticket = ShardCall(broker, call)
 
-    def ask(shard: Shard, step: ShardOut) -> None:
+    def run_on_shard(shard: Shard, step: ShardOut) -> None:
         shard.heartbeat(body, ticket, now, step)
 
-    run_in_shard(broker, body.group_id, ticket, lambda code: HeartbeatResponse(error_code=code), ask, now, out)
+    run_in_shard(broker, body.group_id, ticket, lambda code: HeartbeatResponse(error_code=code), run_on_shard, now, out)
 
 
 def leave(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -227,10 +227,12 @@ def leave(broker: Broker, call: Call, now: Now, out: Out) -> None:
     body: LeaveGroupRequest = call.body
     ticket = ShardCall(broker, call)
 
-    def ask(shard: Shard, step: ShardOut) -> None:
+    def run_on_shard(shard: Shard, step: ShardOut) -> None:
         shard.leave(body, call.version, ticket, now, step)
 
-    run_in_shard(broker, body.group_id, ticket, lambda code: LeaveGroupResponse(error_code=code), ask, now, out)
+    run_in_shard(
+        broker, body.group_id, ticket, lambda code: LeaveGroupResponse(error_code=code), run_on_shard, now, out
+    )
 
 
 def run_for_each_group(
@@ -278,10 +280,10 @@ def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:
         _request_history(broker, call, body.groups[0], partial(_history_as_described, broker), now, out)
         return
 
-    def ask(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
+    def run_on_shard(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
         shard.describe(group, call.version, ticket, step)
 
-    run_for_each_group(broker, call, body.groups, partial(_described, broker), DescribedGroup, ask, now, out)
+    run_for_each_group(broker, call, body.groups, partial(_described, broker), DescribedGroup, run_on_shard, now, out)
 
 
 def describe_history(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -318,7 +320,7 @@ def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a DeleteGroups request (key 42)."""
     body: DeleteGroupsRequest = call.body
 
-    def ask(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
+    def run_on_shard(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
         if group in shard.groups and shard.groups[group].kind == "share":
             from odradek.core.features.groups.share import handlers as share_groups  # noqa: PLC0415 - start-up time
 
@@ -326,7 +328,7 @@ def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
         else:
             shard.delete_group(group, ticket, now, step)
 
-    run_for_each_group(broker, call, body.groups_names, _deleted, DeletableGroupResult, ask, now, out)
+    run_for_each_group(broker, call, body.groups_names, _deleted, DeletableGroupResult, run_on_shard, now, out)
 
 
 def _deleted(call: Call, parts: list[DeletableGroupResult]) -> DeleteGroupsResponse:

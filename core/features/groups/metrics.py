@@ -64,7 +64,7 @@ def _rebalances(kind: str, name: str, what: str) -> tuple[Metric, Metric]:
 
 
 REBALANCES = Table(
-    lambda source: (GROUPS.of(source.node.broker).room.rebalances,),
+    lambda source: (GROUPS.of(source.node.broker).memory_budget.rebalances,),
     each=(
         *_rebalances(CLASSIC, "group_completed", "Rebalances that classic groups completed"),
         *(

@@ -117,10 +117,10 @@ def commit(broker: Broker, call: Call, now: Now, out: Out) -> None:
     ticket.response = _committed(topics=tuple(topic_responses))
     body.topics = tuple(kept_topic for kept_topic in body.topics if kept_topic.partitions)
 
-    def ask(shard: Shard, step: ShardOut) -> None:
+    def run_on_shard(shard: Shard, step: ShardOut) -> None:
         shard.commit(body, call.version, ticket, now, step)
 
-    run_in_shard(broker, body.group_id, ticket, partial(commit_refused, body), ask, now, out)
+    run_in_shard(broker, body.group_id, ticket, partial(commit_refused, body), run_on_shard, now, out)
 
 
 def fetch(broker: Broker, call: Call, now: Now, out: Out) -> None:
@@ -218,10 +218,10 @@ def _fetch_group(
     def refusal(code: ErrorCode) -> OffsetFetchResponseGroup:
         return OffsetFetchResponseGroup(group_id=group.group_id, error_code=code)
 
-    def ask(shard: Shard, step: ShardOut) -> None:
+    def run_on_shard(shard: Shard, step: ShardOut) -> None:
         shard.fetch(group, ticket, step, require_stable)
 
-    work = run_in_shard(broker, group.group_id, ticket, refusal, ask, now, out)
+    work = run_in_shard(broker, group.group_id, ticket, refusal, run_on_shard, now, out)
     return work if group.topics is None else 1 + sum([len(topic.partition_indexes) for topic in group.topics])
 
 
@@ -262,7 +262,9 @@ def delete(broker: Broker, call: Call, now: Now, out: Out) -> None:
     ticket.response = OffsetDeleteResponse(topics=tuple(topic_responses))
     body.topics = tuple(kept_topic for kept_topic in body.topics if kept_topic.partitions)
 
-    def ask(shard: Shard, step: ShardOut) -> None:
+    def run_on_shard(shard: Shard, step: ShardOut) -> None:
         shard.delete_offsets(body, ticket, now, step)
 
-    run_in_shard(broker, body.group_id, ticket, lambda code: OffsetDeleteResponse(error_code=code), ask, now, out)
+    run_in_shard(
+        broker, body.group_id, ticket, lambda code: OffsetDeleteResponse(error_code=code), run_on_shard, now, out
+    )

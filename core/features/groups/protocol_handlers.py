@@ -103,11 +103,11 @@ def describe_groups(api: DescribeApi, broker: Broker, call: Call, now: Now, out:
         broker.reply(call, refusal(call.body, call.version, refused.code, refused.message), out)
         return
 
-    def ask(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
+    def run_on_shard(shard: Shard, group: str, ticket: GatheredPart, step: ShardOut) -> None:
         shard.describe_as(api.entry, api.described, group, ticket, shard.context(now, step))
 
     combine = partial(_with_rights, api, broker, call.body.include_authorized_operations)
-    run_for_each_group(broker, call, call.body.group_ids, combine, api.entry, ask, now, out)
+    run_for_each_group(broker, call, call.body.group_ids, combine, api.entry, run_on_shard, now, out)
 
 
 def _with_rights(api: DescribeApi, broker: Broker, operations: bool, call: Call, groups: list[Any]) -> Any:

@@ -31,7 +31,7 @@ exist."""
 class GroupCoordinator(ShardHosts["Shard"]):
     """The group coordinator of one node.  It has no shards until the node leads a partition of its topic."""
 
-    __slots__ = ("_cluster", "_config", "_services", "newest", "room")
+    __slots__ = ("_cluster", "_config", "_services", "memory_budget", "newest")
 
     def __init__(self, broker: GroupServices, config: GroupConfig, rng: Random) -> None:
         super().__init__(broker, ShardKind(OFFSETS_TOPIC, shard_of, self._new_shard, CHECKPOINT_KEY), rng)
@@ -41,7 +41,7 @@ class GroupCoordinator(ShardHosts["Shard"]):
         """The view of the metadata that all shards share; None until the first shard."""
         self.newest = NewestConnections(broker.limits.group_senders_max)
         """The newest connection of each member, by which a delayed heartbeat is recognised."""
-        self.room = CoordinatorMemory(broker.limits.group_bytes_total, broker.limits.group_histories_bytes)
+        self.memory_budget = CoordinatorMemory(broker.limits.group_bytes_total, broker.limits.group_histories_bytes)
         """The memory budget that all shards share."""
 
     def _new_shard(self, leader: Leader, rng: Random) -> Shard:
@@ -52,7 +52,7 @@ class GroupCoordinator(ShardHosts["Shard"]):
         if self._cluster is None:
             self._cluster = ClusterView(broker.metadata.image, lambda: broker.config, broker.authorizer)
         index = leader.partition.partition
-        return Shard(index, self._config, broker.limits, rng, self.room, leader.high_watermark, self._cluster)
+        return Shard(index, self._config, broker.limits, rng, self.memory_budget, leader.high_watermark, self._cluster)
 
     def topic_deleted(self, name: str, now: Now, out: Out) -> None:
         """Delete every group's offsets of a deleted topic."""

@@ -128,7 +128,7 @@ class Shard:
         limits: Limits,
         rng: Random,
         memory_budget: CoordinatorMemory,
-        high: Offset = 0,
+        high_watermark: Offset = 0,
         cluster: ClusterView | None = None,
     ) -> None:
         self.partition = partition
@@ -155,7 +155,7 @@ class Shard:
         self.deleted_topics = DeletedTopics(self.ledger)
         self.deleting: dict[str, Ticket] = {}
         """The groups that are too large to be deleted in one step, each with the ticket of its DeleteGroups request."""
-        self._high_watermark = high
+        self._high_watermark = high_watermark
         self._replayed = False
         self._has_topic: Callable[[str], bool] = bool if cluster is None else cluster.image.topics.__contains__
         self._deleted_meanwhile: dict[str, None] = {}

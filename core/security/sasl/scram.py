@@ -77,8 +77,8 @@ class Scram(NamedTuple):
         return hashlib.new(self.digest, data).digest()
 
 
-SCRAMS: Final = {one.name: one for one in (Scram(SCRAM_256, 1, "sha256", 32), Scram(SCRAM_512, 2, "sha512", 64))}
-BY_CODE: Final = {one.code: one for one in SCRAMS.values()}
+SCRAMS: Final = {scram.name: scram for scram in (Scram(SCRAM_256, 1, "sha256", 32), Scram(SCRAM_512, 2, "sha512", 64))}
+BY_CODE: Final = {scram.code: scram for scram in SCRAMS.values()}
 
 Account = tuple[ScramKeys, AuthenticatedIdentity | None]
 """The SCRAM keys of a user name, and the identity that a successful login proves. An unknown user name also gets keys,

@@ -60,10 +60,10 @@ def examine(client: Client, seconds: float, *, partitions: bool = True, also: It
         return Evidence(at, gaps=[Gap("the cluster", "; ".join(sorted(set(failures))))])
 
     examination = _Examination(client, by, *first)
-    examination.ask_nodes()
-    examination.ask_quorum()
+    examination.examine_nodes()
+    examination.examine_quorum()
     if partitions:
-        examination.ask_partitions()
+        examination.examine_partitions()
     return examination.found._replace(at=at, gaps=examination.gaps)
 
 
@@ -128,15 +128,17 @@ class _Examination:
     def _states(self) -> list[NodeState]:
         return [node.state for node in self._nodes.values() if node.state is not None]
 
-    def ask_nodes(self) -> None:
+    def examine_nodes(self) -> None:
         """Query the nodes that are listed, and then the voters that only these nodes report."""
-        self._ask(list(self._nodes.values()))
-        self._ask_voters({node: address for state in self._states for node, address in state.voters.items()})
+        self._request_states(list(self._nodes.values()))
+        self._examine_voters({node: address for state in self._states for node, address in state.voters.items()})
 
-    def _ask_voters(self, voters: Mapping[int, Address | None]) -> None:
-        self._ask([NodeEvidence(node, at, broker=False) for node, at in voters.items() if node not in self._nodes])
+    def _examine_voters(self, voters: Mapping[int, Address | None]) -> None:
+        self._request_states(
+            [NodeEvidence(node, at, broker=False) for node, at in voters.items() if node not in self._nodes]
+        )
 
-    def _ask(self, nodes: list[NodeEvidence]) -> None:
+    def _request_states(self, nodes: list[NodeEvidence]) -> None:
         self._nodes |= {evidence.id: evidence._replace(failure="its address is not known") for evidence in nodes}
         tasks = {
             evidence.id: (evidence.address, partial(_node, evidence))
@@ -160,7 +162,7 @@ class _Examination:
         usable = [node for node in self._nodes.values() if not node.failure and node.broker != self._at_controllers]
         return (min(usable, key=rank).address if usable else None) or self._seed
 
-    def ask_quorum(self) -> None:
+    def examine_quorum(self) -> None:
         """Send DescribeQuorum. A broker holds this request while no controller leads, so it is not sent if all nodes
         have reported that none does. From nodes that do not report their leader, a missing response means that none
         leads."""
@@ -182,9 +184,9 @@ class _Examination:
             if quorum is None:
                 self.gaps.append(Gap("the quorum", "this cluster does not describe it", essential=False))
             else:
-                self._ask_voters(_addresses(quorum))
+                self._examine_voters(_addresses(quorum))
 
-    def ask_partitions(self) -> None:
+    def examine_partitions(self) -> None:
         if self._at_controllers:
             self.gaps.append(Gap("brokers and partitions", "controllers do not list them: name a broker with -b"))
             return
@@ -192,12 +194,12 @@ class _Examination:
             with _noting(self.gaps, "partitions", True):
                 self.found = self.found._replace(topics=client.metadata().topics)
             if self.found.topics is not None:
-                self._ask_replicas(client, self.found.topics)
-                self._ask_transactions(client, self.found.topics)
+                self._examine_replicas(client, self.found.topics)
+                self._examine_transactions(client, self.found.topics)
                 with client.deadline.within(self._left_s / 2), _noting(self.gaps, "mirrored topics"):
                     self.found = self.found._replace(mirrors=read_standings(client))
 
-    def _ask_replicas(self, client: Client, topics: Mapping[str, Topic]) -> None:
+    def _examine_replicas(self, client: Client, topics: Mapping[str, Topic]) -> None:
         under_replicated = [
             name for name, topic in topics.items() if any(p.is_under_replicated() for p in topic.partitions)
         ]
@@ -238,7 +240,7 @@ class _Examination:
         settings = {entry.name: entry.value for entry in entries if entry.value and not entry.default}
         return [] if "broker.machine" in settings else shortfalls(replicas, settings, len(brokers))
 
-    def _ask_transactions(self, client: Client, topics: Mapping[str, Topic]) -> None:
+    def _examine_transactions(self, client: Client, topics: Mapping[str, Topic]) -> None:
         """Find hanging transactions. Partitions whose leader did not respond are skipped: they have a finding of their
         own."""
         responsive = {node.id for node in self._nodes.values() if not node.failure}

@@ -66,16 +66,19 @@ def verify(source: Client, target: Client, topics: Mapping[str, MirroredTopic], 
         copies, originals = extents(target, partitions[:count]), extents(source, partitions[:count])
         for partition, copy in copies.items():
             sides, difference = (originals[partition], copy), ""
-            behind = max(0, sides[SOURCE].high - max(copy.high, sides[SOURCE].start))
+            behind = max(0, sides[SOURCE].high_watermark - max(copy.high_watermark, sides[SOURCE].start))
             comparison = Comparison((source, target), partition, sides, rules, tally)
             try:
                 comparison.run()
             except Differs as found:
                 difference = str(found)
-            if topic.state == MIRRORING and copy.high > sides[SOURCE].high:
-                difference = difference or f"the source ends at offset {sides[SOURCE].high}, the copy at {copy.high}"
+            if topic.state == MIRRORING and copy.high_watermark > sides[SOURCE].high_watermark:
+                difference = (
+                    difference
+                    or f"the source ends at offset {sides[SOURCE].high_watermark}, the copy at {copy.high_watermark}"
+                )
             elif topic.state != MIRRORING and behind:
-                difference = difference or f"the promoted copy lacks the offsets from {copy.high} on"
+                difference = difference or f"the promoted copy lacks the offsets from {copy.high_watermark} on"
             yield Verdict(partition, comparison.records, behind, difference)
         yield from (Verdict(missing, 0, 0, "the copy lacks this partition") for missing in partitions[count:])
 
@@ -104,7 +107,7 @@ class Extent(NamedTuple):
 
     start: int
     stable: int
-    high: int
+    high_watermark: int
 
 
 def extents(client: Client, partitions: list[TopicPartition]) -> dict[TopicPartition, Extent]:
@@ -127,14 +130,14 @@ class _Reader:
 
     def __init__(self, client: Client, partition: TopicPartition, start: int, end: int, committed: bool) -> None:
         self.cut = start
-        self._client, self._place, self._end = client, partition, end
+        self._client, self._partition, self._end = client, partition, end
         self._batches: deque[memoryview] = deque()
         self._fetcher = Fetcher(
             client, {partition: start}, committed=committed, raw=lambda _, some: self._batches.extend(some), wait_ms=50
         )
 
     def peek(self) -> memoryview | None:
-        fetcher, partition = self._fetcher, self._place
+        fetcher, partition = self._fetcher, self._partition
         while not self._batches and fetcher.positions[partition] < min(
             self._end, fetcher.ends.get(partition, self._end)
         ):
@@ -161,16 +164,19 @@ class Comparison:
         tally: Tally,
     ) -> None:
         self.records = 0
-        self._clients, self._place, self._sides, self._rules, self._tally = clients, partition, sides, rules, tally
+        self._clients, self._partition, self._sides, self._rules, self._tally = clients, partition, sides, rules, tally
         self._transactional = False
         self._readers: list[_Reader] = []
 
     def run(self) -> None:
-        stable, high = min(side.stable for side in self._sides), min(side.high for side in self._sides)
+        stable, high_watermark = (
+            min(side.stable for side in self._sides),
+            min(side.high_watermark for side in self._sides),
+        )
         if self._rules.compacted:
             self._compare_keys(stable, 1, 0)
         else:
-            self._compare_all(high, committed=False)
+            self._compare_all(high_watermark, committed=False)
         if self._transactional and not self._rules.compacted:  # Markers are compared by what they make visible.
             self._compare_all(stable, committed=True)
         self._require_markers()
@@ -182,7 +188,7 @@ class Comparison:
         that both sides have in the same batch is skipped, unless the topic is compacted."""
         start = self._sides[SOURCE].start
         self._readers = source, target = [
-            _Reader(client, self._place, max(start, side.start), end, committed)
+            _Reader(client, self._partition, max(start, side.start), end, committed)
             for client, side, end in zip(self._clients, self._sides, ends, strict=True)
         ]
         while True:
@@ -201,10 +207,13 @@ class Comparison:
                 self._transactional |= header.is_transactional
             if source_batch is None or copy_batch is None or bytes(source_batch[CRC_AT:]) != bytes(copy_batch[CRC_AT:]):
                 yield from _merged(
-                    *(iter(() if it is None else unpacked(self._place, it, start)) for it in (source_batch, copy_batch))
+                    *(
+                        iter(() if it is None else unpacked(self._partition, it, start))
+                        for it in (source_batch, copy_batch)
+                    )
                 )
             elif self._rules.compacted:
-                yield from ((record, record) for record in unpacked(self._place, source_batch, start))
+                yield from ((record, record) for record in unpacked(self._partition, source_batch, start))
 
     def _is_deleted(self, record: Record, lacking: int) -> bool:
         """Whether retention explains that a side lacks a record."""
@@ -270,25 +279,27 @@ class Comparison:
         ended the transaction, the marker is before the source's high watermark.
         """
         there, here = self._sides
-        if here.stable >= min(here.high, there.stable) or there.stable <= there.start:
+        if here.stable >= min(here.high_watermark, there.stable) or there.stable <= there.start:
             return
-        high = here.high
-        if high < there.high:
+        high_watermark = here.high_watermark
+        if high_watermark < there.high_watermark:
             sleep(CATCH_UP_S)
-            high = self._extent(TARGET).high
-        if high >= there.high and self._extent(TARGET).stable == here.stable:
+            high_watermark = self._extent(TARGET).high_watermark
+        if high_watermark >= there.high_watermark and self._extent(TARGET).stable == here.stable:
             raise Differs(f"the copy has missed the end of the transaction at offset {here.stable}: {ANEW}")
 
     def _extent(self, side: int) -> Extent:
-        return extents(self._clients[side], [self._place])[self._place]
+        return extents(self._clients[side], [self._partition])[self._partition]
 
     def _newcomers(self) -> Iterator[Record]:
         """Yield the records that either side received during the comparison. Compaction may already have removed older
         records because of them."""
         for client, side in zip(self._clients, self._sides, strict=True):
-            reader = _Reader(client, self._place, side.stable, extents(client, [self._place])[self._place].stable, True)
+            reader = _Reader(
+                client, self._partition, side.stable, extents(client, [self._partition])[self._partition].stable, True
+            )
             while reader.peek() is not None:
-                yield from unpacked(self._place, reader.take(), side.stable)
+                yield from unpacked(self._partition, reader.take(), side.stable)
 
 
 def _digest(record: Record) -> bytes:

@@ -39,5 +39,5 @@ TEMPLATES = Environment(
     lstrip_blocks=True,
     auto_reload=False,
 )
-TEMPLATES.filters.update({one.__name__: one for one in (*WORDING, headline, hex_dump, indented)})
+TEMPLATES.filters.update({function.__name__: function for function in (*WORDING, headline, hex_dump, indented)})
 TEMPLATES.globals.update(url=url, chart=chart, MEANING=MEANING, OUTCOMES=OUTCOMES, VERSION=VERSION)

@@ -12,7 +12,7 @@ from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
 from odradek.io.web.registry.client import MEDIA_TYPE
-from odradek.io.web.registry.dispatch import Asked, Dispatcher
+from odradek.io.web.registry.dispatch import Dispatcher, RegistryRequest
 from odradek.io.web.registry.errors import Code, RegistryError, brief
 from odradek.io.web.registry.responses import JSON_MEDIA_TYPE, PROTOBUF_MEDIA_TYPE, HttpResponse, failure
 from odradek.io.web.registry.rules.artifacts import is_apicurio
@@ -44,7 +44,7 @@ class RegistryApp:
                 media_type = _negotiated(request.headers.get("accept") or "*/*")
             if reason := self._failure():
                 raise RegistryError(Code.STORE, f"The registry has stopped: {reason}")
-            response = await self._dispatcher.answer(await _asked(request, target))
+            response = await self._dispatcher.answer(await _registry_request(request, target))
         except RegistryError as error:
             response = failure(error, target)
         except Exception:
@@ -73,12 +73,12 @@ def _for_asgi(response: HttpResponse, media_type: str) -> Response:
     return Response(response.body, response.status, {**HEADERS, **response.headers}, media_type)
 
 
-async def _asked(request: Request, target: str) -> Asked:
+async def _registry_request(request: Request, target: str) -> RegistryRequest:
     body, sent_as = await request.body(), _bare(request.headers.get("content-type", ""))
     if body and sent_as not in READ and not (sent_as == PROTOBUF_MEDIA_TYPE and is_apicurio(target)):
         usual = JSON_MEDIA_TYPE if is_apicurio(target) else MEDIA_TYPE
         raise RegistryError(Code.MEDIA_TYPE, f"The Content-Type {brief(sent_as)} is not supported: use {usual}")
-    return Asked("GET" if request.method == "HEAD" else request.method, target, request.headers, body)
+    return RegistryRequest("GET" if request.method == "HEAD" else request.method, target, request.headers, body)
 
 
 def _negotiated(accept: str) -> str:

@@ -43,7 +43,7 @@ SUCCESSOR_CHECK_S = 0.5
 FORWARDED, TOPIC = "x-forward", "x-odradek-topic"
 
 
-class Asked(NamedTuple):
+class RegistryRequest(NamedTuple):
     """An HTTP request to the registry. The names of its headers are in lower case."""
 
     method: str
@@ -86,18 +86,18 @@ class Dispatcher:
         for lane in (self._deciding, self._deciding_slowly, self._forwarding, self._writing, self._probing):
             lane.close()
 
-    async def answer(self, asked: Asked) -> HttpResponse:
+    async def answer(self, request: RegistryRequest) -> HttpResponse:
         """Handle a request, and return its response. Raises `RegistryError`."""
         own = self._tail.place.topic
-        if asked.headers.get(TOPIC, own) != own:
-            why = f"the leader has the topic {own}, not {brief(asked.headers[TOPIC])}"
+        if request.headers.get(TOPIC, own) != own:
+            why = f"the leader has the topic {own}, not {brief(request.headers[TOPIC])}"
             raise RegistryError(Code.FORWARDING, f"Two registries share one group: {why}. Give each its own --group")
         budget = Budget()
-        decision = Decision(route(self._library, asked.method, asked.target, asked.body), self._tail, budget)
+        decision = Decision(route(self._library, request.method, request.target, request.body), self._tail, budget)
         try:
             async with asyncio.timeout(ANSWER_S):
-                change = await self._decide(decision, cautious=asked.method != "GET")
-                return await self._change(asked, decision) if change.entries else success(change.answer)
+                change = await self._decide(decision, cautious=request.method != "GET")
+                return await self._change(request, decision) if change.entries else success(change.answer)
         except TimeoutError:
             why = "a change may or may not have been stored"
             raise RegistryError(Code.TIMEOUT, f"The request took more than {ANSWER_S:.0f} s: {why}") from None
@@ -138,7 +138,7 @@ class Dispatcher:
             async with asyncio.timeout(CATCH_UP_S):
                 await self._probing.run(job)
 
-    async def _change(self, asked: Asked, decision: Decision) -> HttpResponse:
+    async def _change(self, request: RegistryRequest, decision: Decision) -> HttpResponse:
         deadline = time.monotonic() + LEADER_WAIT_S
         failure = RegistryError(Code.NO_LEADER, "The leader is not known: an election is in progress")
         while time.monotonic() < deadline:
@@ -154,10 +154,10 @@ class Dispatcher:
                     deadline = time.monotonic() + LEADER_WAIT_S
             elif term is not None:
                 try:
-                    return await self._forward(asked, term)
+                    return await self._forward(request, term)
                 except NoAnswer as error:
                     failure = RegistryError(Code.FORWARDING, f"Cannot forward the request to the leader: {error}")
-                    if not error.passing or (error.sent and asked.method == "DELETE"):  # `latest` may have moved.
+                    if not error.passing or (error.sent and request.method == "DELETE"):  # `latest` may have moved.
                         break
             await asyncio.sleep(PAUSE_S)
         raise failure
@@ -167,17 +167,17 @@ class Dispatcher:
             raise Deposed
         return self._writer.commit(decision.for_writer, term.generation)
 
-    async def _forward(self, asked: Asked, term: Term) -> HttpResponse:
-        if FORWARDED in asked.headers:
+    async def _forward(self, request: RegistryRequest, term: Term) -> HttpResponse:
+        if FORWARDED in request.headers:
             raise RegistryError(Code.NO_LEADER, "The leader has just changed: try again")
         if self._secure and not term.url.startswith("https:"):
             raise RegistryError(Code.FORWARDING, f"The leader {term.url} has no TLS: start it with --https-cert")
         headers = {FORWARDED: "true", TOPIC: self._tail.place.topic}
-        if "authorization" in asked.headers:
-            headers["authorization"] = asked.headers["authorization"]
+        if "authorization" in request.headers:
+            headers["authorization"] = request.headers["authorization"]
 
         def job() -> Reply:
-            return exchange(term.url, asked.method, asked.target, asked.body, headers, self._trust, LEADER_WAIT_S)
+            return exchange(term.url, request.method, request.target, request.body, headers, self._trust, LEADER_WAIT_S)
 
         reply = await self._while_leading(term.url, job)
         if reply.status == 500 and b'"error_code":%d' % Code.NO_LEADER in reply.body:

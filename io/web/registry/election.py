@@ -44,7 +44,7 @@ class Election:
         """Why the last election chose no leader."""
         self._say = say
         self._joined = False
-        self._said = url
+        self._last_status = url
         """The election result that was logged last: the leader's URL, or the reason why there is no leader. It is kept
         so that only changes are logged."""
         self.heartbeat_s = min(HEARTBEAT_S, session_ms / 6000)
@@ -66,8 +66,8 @@ class Election:
             self.vacancy = "no instance is eligible: start one without --follower"
         else:
             self.term = Term(generation, url, result.get("master") == own_id)
-        if (status := self.vacancy or str(url)) != self._said:
-            self._said = status
+        if (status := self.vacancy or str(url)) != self._last_status:
+            self._last_status = status
             self._say(f"there is no leader: {status}" if self.vacancy else f"the leader is {status}")
 
     def leave(self) -> None:

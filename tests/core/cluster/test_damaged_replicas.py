@@ -45,8 +45,8 @@ class Desk:
         partition = TopicPartition(self.broker.topics["t"].id, number)
         self.damaged.found(ReplicaDamaged(partition), self.now, Out())
 
-    def send_request(self, body: Any, timeout_ms: int, asker: Any, now: Now, out: Out) -> None:
-        assert asker is self.damaged
+    def send_request(self, body: Any, timeout_ms: int, requester: Any, now: Now, out: Out) -> None:
+        assert requester is self.damaged
         self.asked.append(body)
 
     def answer(self, code: ErrorCode = ErrorCode.NONE) -> None:

@@ -58,8 +58,8 @@ class Desk:
         self.wishes.propose(wanted, self.now, self.out)
         return wanted
 
-    def send_request(self, body: Any, timeout_ms: int, asker: Any, now: Now, out: Out) -> None:
-        assert asker is self.wishes
+    def send_request(self, body: Any, timeout_ms: int, requester: Any, now: Now, out: Out) -> None:
+        assert requester is self.wishes
         self.asked.append(body)
 
     def waits(self, ms: int = 0) -> None:

@@ -94,16 +94,16 @@ class Bench:
 
     # What the node does ------------------------------------------------------------------------------------------
 
-    def ask(self, asker: Asked | None = None, port: int = 1, lane: str = "a", timeout_ms: int = 1000) -> Asked:
-        if asker is None:
-            asker = Asked(self, len(self.asked))
-            self.asked.append(asker)
-        asker.asks += 1
-        body = HeartbeatRequest(group_id="g", generation_id=asker.number, member_id="m")
+    def ask(self, requester: Asked | None = None, port: int = 1, lane: str = "a", timeout_ms: int = 1000) -> Asked:
+        if requester is None:
+            requester = Asked(self, len(self.asked))
+            self.asked.append(requester)
+        requester.asks += 1
+        body = HeartbeatRequest(group_id="g", generation_id=requester.number, member_id="m")
         outer, self.asking = self.asking, True
-        self.do("send_request", lane, "there", port, body, timeout_ms, asker)
+        self.do("send_request", lane, "there", port, body, timeout_ms, requester)
         self.asking = outer
-        return asker
+        return requester
 
     def do(self, method: str, *arguments: Any) -> None:
         out = Out()

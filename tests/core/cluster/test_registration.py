@@ -45,8 +45,8 @@ class Desk:
         request = registration(self.broker, DIRECTORY, True, self.broker.rng)
         self.membership = BrokerRegistration(self.broker, request, self)
 
-    def send_request(self, body: Any, timeout_ms: int, asker: Any, now: Now, out: Out) -> None:
-        assert asker is self.membership
+    def send_request(self, body: Any, timeout_ms: int, requester: Any, now: Now, out: Out) -> None:
+        assert requester is self.membership
         self.asked.append(body)
 
     def takes(self) -> Any:

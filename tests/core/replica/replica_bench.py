@@ -139,9 +139,9 @@ class Ways:
         ways = self
 
         class Way:
-            def send_request(self, body: Any, timeout_ms: int, asker: ReplicaRequester, now: Now, out: Out) -> None:
+            def send_request(self, body: Any, timeout_ms: int, requester: ReplicaRequester, now: Now, out: Out) -> None:
                 ways.asked.append((node, body))
-                ways.askers[node] = asker
+                ways.askers[node] = requester
 
         return Way()
 

@@ -159,10 +159,10 @@ class Way:
         self.refused = self.broken = 0
         self.there_at = self.back_at = 0
 
-    def send_request(self, body: Any, timeout_ms: int, asker: ReplicaRequester, now: Now, out: Out) -> None:
+    def send_request(self, body: Any, timeout_ms: int, requester: ReplicaRequester, now: Now, out: Out) -> None:
         world, node = self.source.world, self.source
         self.number += 1
-        self.open[self.number] = asker
+        self.open[self.number] = requester
         if not self.conn:
             self.conn = world.connect(self)
             self.there = world.nodes[self.target].life
@@ -210,8 +210,8 @@ class Way:
         self.conn = self.there_at = self.back_at = 0
         world.later(world.delay() * 3, None, world.nodes[self.target].hang_up, conn)
         askers, self.open = self.open, {}
-        for asker in askers.values():
-            self.source.feed(asker.on_no_response, why)
+        for requester in askers.values():
+            self.source.feed(requester.on_no_response, why)
 
 
 class Node:

@@ -36,9 +36,11 @@ class Pair:
             self.fetcher.follow(self.followers[at])
         self.fetcher.fetch_if_due(self.world.now, Out())
 
-    def send_request(self, body: FetchRequest, timeout_ms: int, asker: ReplicaRequester, now: Now, out: Out) -> None:
+    def send_request(
+        self, body: FetchRequest, timeout_ms: int, requester: ReplicaRequester, now: Now, out: Out
+    ) -> None:
         self.asked.append(body)
-        self.askers.append(asker)
+        self.askers.append(requester)
 
     def expect_read(self, reader: object) -> Any:
         raise AssertionError("nothing is cut here")
@@ -47,7 +49,7 @@ class Pair:
         """Also performs what follows, but for syncs that are under way."""
         topics = tuple([FetchableTopicResponse(topic_id=at.topic_id, partitions=(one,)) for at, one in data])
         body = FetchResponse(error_code=code, session_id=session, responses=topics)
-        self.step(lambda asker, out: asker.on_response(body, self.world.now, out))
+        self.step(lambda requester, out: requester.on_response(body, self.world.now, out))
 
     def step(self, act: Any) -> None:
         out = Out()
@@ -138,7 +140,7 @@ def test_a_leader_that_is_no_longer_followed_is_forgotten() -> None:
 def test_a_lost_answer_is_followed_by_a_rest_and_a_new_session() -> None:
     pair = Pair()
     pair.answer((A, data()), (B, data()))
-    pair.step(lambda asker, out: asker.on_no_response("closed", pair.world.now, out))
+    pair.step(lambda requester, out: requester.on_no_response("closed", pair.world.now, out))
     assert pair.askers == []
     pair.pass_time(20)
     assert (pair.asked[-1].session_id, pair.asked[-1].session_epoch, pair.last) == (9, 0, {b"a": 0, b"b": 0})

@@ -25,7 +25,7 @@ class Site(Ways):
     def assign(self, leader: NodeId, epoch: int, partition_epoch: int = 1, **more: Any) -> Leader | Follower:
         known = PartitionImage((ME, SECOND), (ME, SECOND), leader, epoch, partition_epoch)._replace(**more)
         out = Out()
-        replica = self.replicas.assign(HERE, "t", self.log, known, self.world.now, out, tells=True)
+        replica = self.replicas.assign(HERE, "t", self.log, known, self.world.now, out, reports_high_watermark=True)
         self.replicas.following.settle(self.world.now, out)
         return replica
 

@@ -25,7 +25,7 @@ HASTY = {
     "DeletedForAReason": (1, "core.log.retention", "excess >= segment.size or", "excess > 0 or"),
     "AbortedInTime": (1, SHARD, "left_ms = min(entry.timeout_ms,", "left_ms = min(entry.timeout_ms // 20,"),
     "ForgottenInTime": (1, SHARD, "span = self.context.expiration_ms", "span = self.context.expiration_ms // 50"),
-    "FencedInTime": (3, "core.metadata.duties", "session_timeout_ms)", "session_timeout_ms // 2)"),
+    "FencedInTime": (3, "core.metadata.controller_tasks", "session_timeout_ms)", "session_timeout_ms // 2)"),
     "ShrunkInTime": (3, "core.replica.progress", "and self.caught_up_at < since", ""),
 }
 

@@ -59,7 +59,7 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
         body, client_of(call), Viewer(call.session.principal, call.session.peer), ticket
     )
 
-    def ask(shard: Shard, step: ShardOut) -> None:
+    def run_on_shard(shard: Shard, step: ShardOut) -> None:
         ctx = shard.context(now, step)
         try:
             heartbeats.check(ctx, body, call.version)
@@ -68,7 +68,7 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
         except Refused as refused:
             refuse(step, ticket, _refusal(refused.code, refused.message), refused.code)
 
-    run_in_shard(broker, body.group_id, ticket, _refusal, ask, now, out)
+    run_in_shard(broker, body.group_id, ticket, _refusal, run_on_shard, now, out)
 
 
 def describe(broker: Broker, call: Call, now: Now, out: Out) -> None:

@@ -59,18 +59,20 @@ class ConsumerRules(EpochRules[ConsumerGroup]):
     ) -> None:
         """Validate an offset commit against the partitions that its member holds (see `epochs.check_commit`)."""
 
-        def place_of(topic: str, partition: int) -> TopicPartition:
+        def partition_key(topic: str, partition: int) -> TopicPartition:
             shape = ctx.cluster.topic(topic)
             return TopicPartition(b"" if shape is None else shape.id, partition)
 
         def held_since(member: ConsumerMember, topic: str, partition: int) -> int | None:
-            key = place_of(topic, partition)
+            key = partition_key(topic, partition)
             return member.assigned.get(key, member.revoking.get(key))
 
         epochs.check_commit(ctx, group, request, version, transactional, held_since)
         if ctx.labels is not None and request.member_id in group.members:
             partitions = [
-                place_of(topic.name, entry.partition_index) for topic in request.topics for entry in topic.partitions
+                partition_key(topic.name, entry.partition_index)
+                for topic in request.topics
+                for entry in topic.partitions
             ]
             ctx.label(
                 group.id, "Consumer", "Commit", request.member_id, request.generation_id_or_member_epoch, partitions

@@ -57,14 +57,14 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
     incoming = heartbeats.ShareHeartbeat(body, client_of(call), ticket := ShardCall(broker, call))
     accepted: list[ShareGroup] = []
 
-    def ask(shard: Shard, step: ShardOut) -> None:
+    def run_on_shard(shard: Shard, step: ShardOut) -> None:
         try:
             shard.check_writable(body.group_id)
             accepted.append(heartbeats.heartbeat(shard.context(now, step), incoming))
         except Refused as refused:
             refuse(step, ticket, _refusal(refused.code, refused.message), refused.code)
 
-    run_in_shard(broker, body.group_id, ticket, _refusal, ask, now, out)
+    run_in_shard(broker, body.group_id, ticket, _refusal, run_on_shard, now, out)
     for group in accepted:
         if group.members and not group.working and (group.initializing or group.deleting or group.needs_state_check):
             Provision(broker, group.id, None).complete(now, out)
@@ -91,7 +91,7 @@ def _state_deleted(broker: Broker, ticket: ShardRequester, change: Provision, no
     def refusal(code: ErrorCode) -> DeletableGroupResult:
         return DeletableGroupResult(group_id=change.group_id, error_code=code)
 
-    def ask(shard: Shard, step: ShardOut) -> None:
+    def run_on_shard(shard: Shard, step: ShardOut) -> None:
         shard.delete_group(change.group_id, ticket, now, step)
 
     if change.refusal is not None or change.failures:
@@ -99,4 +99,4 @@ def _state_deleted(broker: Broker, ticket: ShardRequester, change: Provision, no
             refusal(change.refusal.code if change.refusal else ErrorCode.COORDINATOR_NOT_AVAILABLE), out
         )
     else:
-        run_in_shard(broker, change.group_id, ticket, refusal, ask, now, out)
+        run_in_shard(broker, change.group_id, ticket, refusal, run_on_shard, now, out)

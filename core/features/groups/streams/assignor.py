@@ -49,8 +49,8 @@ def assign(
         return []
     placement = TaskPlacement(members)
     yield from placement.collect_preferences(members)
-    yield from placement.place_active(stateful)
-    yield from placement.place_active(stateless)
+    yield from placement.assign_active(stateful)
+    yield from placement.assign_active(stateless)
     copies = min(standbys, len(placement.threads) - 1)
     if copies > 0:
         yield from placement.keep_standbys(stateful, copies)
@@ -98,7 +98,7 @@ class TaskPlacement:
         self.hosts.setdefault(task, []).append(self.process[index])
         self.placed += 1
 
-    def place_active(self, tasks: Sequence[Task]) -> Sliced[None]:
+    def assign_active(self, tasks: Sequence[Task]) -> Sliced[None]:
         """Assign active tasks in equal shares. The remainder is spread over the processes by their sizes."""
         role_tasks, count = self.assignments, len(self.assignments)
         share, remainder = divmod(self.placed + len(tasks), count)

@@ -66,7 +66,7 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
     accepted: list[StreamsGroup] = []
     creation_obstacle = cache(partial(_creation_obstacle, broker, call, now, out))
 
-    def ask(shard: Shard, step: ShardOut) -> None:
+    def run_on_shard(shard: Shard, step: ShardOut) -> None:
         incoming = StreamsHeartbeat(body, call.version, client_of(call), ticket, creation_obstacle)
         try:
             shard.check_writable(body.group_id)
@@ -74,7 +74,7 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
         except Refused as refused:
             refuse(step, ticket, _refusal(refused.code, refused.message), refused.code)
 
-    run_in_shard(broker, body.group_id, ticket, _refusal, ask, now, out)
+    run_in_shard(broker, body.group_id, ticket, _refusal, run_on_shard, now, out)
     if not accepted or body.member_epoch < 0 or not accepted[0].layout.missing:
         return
     if obstacle := creation_obstacle(accepted[0]):

@@ -40,7 +40,7 @@ def _choices(*members: IntEnum) -> dict[str, str]:
 CHOICES = {
     "resource_type": _choices(*ResourceType),
     "pattern_type": _choices(PatternType.LITERAL, PatternType.PREFIXED),
-    "operation": _choices(*(one for one in Operation if one != Operation.ALL), Operation.ALL),
+    "operation": _choices(*(operation for operation in Operation if operation != Operation.ALL), Operation.ALL),
     "permission": _choices(Permission.ALLOW, Permission.DENY),
 }
 

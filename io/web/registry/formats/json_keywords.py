@@ -86,17 +86,19 @@ UNTIL_7 = {
 ONLY_4 = {
     "id": URI,
     **dict.fromkeys(EXCLUSIVE, FLAG),
-    "items": Form("an object or an array of schemas", lambda one: isinstance(one, dict) or _is_schemas(one), "either"),
+    "items": Form(
+        "an object or an array of schemas", lambda value: isinstance(value, dict) or _is_schemas(value), "either"
+    ),
     "dependencies": Form(
-        "an object of objects or arrays", _each(dict, lambda one: isinstance(one, dict) or _is_names(one)), "many"
+        "an object of objects or arrays", _each(dict, lambda value: isinstance(value, dict) or _is_names(value)), "many"
     ),
 }
 FROM_6 = {**dict.fromkeys(EXCLUSIVE, NUMBER), **dict.fromkeys(("contains", "propertyNames"), SCHEMA)}
 ONLY_6_AND_7 = {
     "$id": URI,
-    "items": Form("a schema or an array of schemas", lambda one: _is_schema(one) or _is_schemas(one), "either"),
+    "items": Form("a schema or an array of schemas", lambda value: _is_schema(value) or _is_schemas(value), "either"),
     "dependencies": Form(
-        "an object of schemas or arrays", _each(dict, lambda one: _is_schema(one) or _is_names(one)), "many"
+        "an object of schemas or arrays", _each(dict, lambda value: _is_schema(value) or _is_names(value)), "many"
     ),
 }
 FROM_7 = {**dict.fromkeys(("if", "then", "else"), SCHEMA), **dict.fromkeys(("readOnly", "writeOnly"), FLAG)}

@@ -79,7 +79,7 @@ def schemas(call: Call) -> list[Document]:
 
 def by_id(call: Call) -> Document:
     check_no_tag_search(call)
-    name = split(_asked_subject(call))[1]
+    name = split(_requested_subject(call))[1]
     stored = max(_uses(call), key=lambda schema: (split(schema.subject)[1] == name, not schema.deleted, schema.version))
     fields = _schema_only(call, stored)
     if name and split(stored.subject)[1] == name:
@@ -123,13 +123,13 @@ def _prefixed(call: Call, prefix: str) -> list[str]:
     return sorted(subject for subject in call.state.subjects if has_prefix(subject, prefix))
 
 
-def _asked_subject(call: Call) -> str:
+def _requested_subject(call: Call) -> str:
     return call.unaliased(qualified(call.text("subject"), call.context))
 
 
 def _uses(call: Call) -> list[Stored]:
     """The versions with the id in the path.  The parameter `subject` selects the context."""
-    schema_id, subject = integer(call.path["id"]), _asked_subject(call)
+    schema_id, subject = integer(call.path["id"]), _requested_subject(call)
     if schema_id is None:
         raise RegistryError(Code.NO_PATH, f"'{brief(call.path['id'])}' is not the id of a schema")
     context, name = split(subject)

@@ -53,7 +53,7 @@ def test_offsets_outside_of_the_transaction_are_rejected() -> None:
     assert p.offset(1, index=2) == E.UNKNOWN_TOPIC_OR_PARTITION
     another(lab, "x")
     assert p.offset(1, add=False) == E.INVALID_PRODUCER_EPOCH
-    assert GROUPS.of(lab.node.broker).room.used == 0
+    assert GROUPS.of(lab.node.broker).memory_budget.used == 0
 
 
 def test_a_new_topic_does_not_get_the_open_offsets_of_a_deleted_one() -> None:
@@ -62,7 +62,7 @@ def test_a_new_topic_does_not_get_the_open_offsets_of_a_deleted_one() -> None:
     p.client.request(deletion("t"))
     create(p.client, "t")
     p.end()
-    assert (stable(p), GROUPS.of(lab.node.broker).room.used) == ((0, -1), 0)
+    assert (stable(p), GROUPS.of(lab.node.broker).memory_budget.used) == ((0, -1), 0)
 
 
 def test_an_offset_does_not_expire_under_an_open_transaction() -> None:
