@@ -13,11 +13,13 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Callable
+from functools import partial
 from struct import Struct
 from typing import Any, Final
 
 from odradek.core.base.work import Sliced, finished
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.records import lz4_fallback
 from odradek.core.records.batch import CODEC_NAMES, GZIP, LZ4, NONE, SNAPPY, ZSTD
 from odradek.core.types import Buffer
 
@@ -87,7 +89,7 @@ class _Output:
         self.buffer = bytearray(first)
         self.size = 0
 
-    def ask(self) -> int:
+    def next_read_size(self) -> int:
         """Return how many bytes to request from the codec next.
 
         At the cap this is one byte, which shows whether the data has ended.
@@ -193,6 +195,9 @@ def _stream(codec: int, level: int | None, size: int) -> tuple[bytes, Callable[[
         return b"", gzip.compress, gzip.flush
     if codec == SNAPPY:
         return XERIAL_HEAD, lambda piece: _snap(piece)[len(XERIAL_HEAD) :], bytes
+    if codec == LZ4 and lz4_fallback.is_needed():
+        compress_piece = partial(lz4_fallback.compressed_blocks, level=_lz4_level(level))
+        return lz4_fallback.HEADER, compress_piece, lambda: lz4_fallback.END_MARK
     if codec == LZ4:
         from lz4.frame import LZ4FrameCompressor  # type: ignore[import-untyped]  # noqa: PLC0415 (lazy)
 
@@ -240,7 +245,7 @@ def _gunzip(data: Buffer, cap: int) -> Sliced[bytearray]:
                 rest = view[at : at + PIECE_BYTES]
                 at += len(rest)
             try:
-                got = member.decompress(rest, out.ask())
+                got = member.decompress(rest, out.next_read_size())
             except zlib.error as error:
                 raise _unreadable(GZIP, error) from None
             out.put(got)
@@ -255,6 +260,8 @@ def _gunzip(data: Buffer, cap: int) -> Sliced[bytearray]:
 
 def _unlz4(data: Buffer, cap: int) -> Sliced[bytearray]:
     """Decompress exactly one LZ4 frame, which is all that Java's reader accepts."""
+    if lz4_fallback.is_needed():
+        return (yield from _unlz4_with_fallback(data, cap))
     from lz4.frame import LZ4FrameDecompressor  # noqa: PLC0415 (lazy)
 
     view = memoryview(data)
@@ -269,7 +276,7 @@ def _unlz4(data: Buffer, cap: int) -> Sliced[bytearray]:
             if not piece:
                 raise _unreadable(LZ4, "it ends early")
         try:
-            got = frame.decompress(piece, max_length=out.ask())
+            got = frame.decompress(piece, max_length=out.next_read_size())
         except (RuntimeError, ValueError, EOFError) as error:
             raise _unreadable(LZ4, error) from None
         out.put(got)
@@ -279,9 +286,24 @@ def _unlz4(data: Buffer, cap: int) -> Sliced[bytearray]:
     return out.take()
 
 
+def _unlz4_with_fallback(data: Buffer, cap: int) -> Sliced[bytearray]:
+    out = _Output(cap, len(data))
+    try:
+        for piece in lz4_fallback.decompressed_pieces(data, cap):
+            out.put(piece)
+            yield 10 + len(piece) // 500
+    except OverflowError:
+        raise _too_large(cap) from None
+    except ValueError as error:
+        raise _unreadable(LZ4, error) from None
+    return out.take()
+
+
 def _lz4(data: Buffer, level: int | None) -> bytes:
     """Compress into one LZ4 frame of independent 64 KiB blocks without the content size, because Java's reader accepts
     no other."""
+    if lz4_fallback.is_needed():
+        return lz4_fallback.HEADER + lz4_fallback.compressed_blocks(data, _lz4_level(level)) + lz4_fallback.END_MARK
     from lz4.frame import compress  # noqa: PLC0415 (lazy)
 
     packed: bytes = compress(data, store_size=False, **_lz4_options(level))
@@ -291,8 +313,12 @@ def _lz4(data: Buffer, level: int | None) -> bytes:
 def _lz4_options(level: int | None) -> dict[str, Any]:
     from lz4.frame import BLOCKSIZE_MAX64KB  # noqa: PLC0415 (lazy)
 
-    fast = level is None or level == LZ4_LEVEL_DEFAULT
-    return {"compression_level": 0 if fast else level, "block_size": BLOCKSIZE_MAX64KB, "block_linked": False}
+    return {"compression_level": _lz4_level(level), "block_size": BLOCKSIZE_MAX64KB, "block_linked": False}
+
+
+def _lz4_level(level: int | None) -> int:
+    """Translate Kafka's level into that of liblz4. Kafka's default level selects the fast mode, which is 0 there."""
+    return 0 if level is None or level == LZ4_LEVEL_DEFAULT else level
 
 
 class _ZstdInput:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from odradek.core.errors import Refused
 from odradek.core.records import batch as batches
-from odradek.core.records import compress
+from odradek.core.records import compress, lz4_fallback
 from odradek.core.records.batch import HEADER_BYTES, Header
 from odradek.core.records.read import Record, whole
 from odradek.core.types import Buffer
@@ -170,6 +170,9 @@ def _pieces(codec: int, data: memoryview) -> Iterator[Buffer]:
         return
     if codec == batches.SNAPPY:
         yield from _snappy_blocks(data)
+        return
+    if codec == batches.LZ4 and lz4_fallback.is_needed():
+        yield from lz4_fallback.decompressed_pieces(data, RECORD_BYTES_MAX)
         return
     if codec == batches.GZIP:
         from gzip import GzipFile  # noqa: PLC0415
