@@ -134,12 +134,10 @@ class Follower:
         self._kept = False
         """Whether the records that the pending truncation to `cut_to` removes have been saved by `keep_records`."""
 
-    def start(self, now: Now, out: Out, known_high_watermark: Offset = 0) -> None:
-        """Begin to follow. `known_high_watermark` is the partition's high watermark as this node knew it before, as
+    def start(self, now: Now, out: Out, committed: Offset = 0) -> None:
+        """Begin to follow. `committed` is the partition's high watermark as this node knew it before, as
         leader or follower."""
-        self.high_watermark = self.leader_high_watermark = max(
-            self.log.start, min(known_high_watermark, self.log.written)
-        )
+        self.high_watermark = self.leader_high_watermark = max(self.log.start, min(committed, self.log.written))
 
     # Fetch requests ----------------------------------------------------------------------------------------------
 
@@ -436,7 +434,7 @@ class Follower:
 
         self.cut_to = None
         level = "warning" if to < self.high_watermark else "info"
-        out.note(REPLICA_CUT, level=level, log=log.name, end=log.end, to=to, known_high_watermark=self.high_watermark)
+        out.note(REPLICA_CUT, level=level, log=log.name, end=log.end, to=to, committed=self.high_watermark)
         log.truncate(to, now, out)
         self.high_watermark = self.leader_high_watermark = max(log.start, min(self.high_watermark, log.end))
 

@@ -152,20 +152,18 @@ class Leader:
 
     # Metadata ----------------------------------------------------------------------------------------------------
 
-    def start(self, now: Now, out: Out, known_high_watermark: Offset = 0) -> None:
-        """Begin to lead. `known_high_watermark` is the high watermark that this node knew as a follower.
+    def start(self, now: Now, out: Out, committed: Offset = 0) -> None:
+        """Begin to lead. `committed` is the high watermark that this node knew as a follower.
 
         With a single replica, every record in the log is committed that is as safe as the topic's durability setting
-        promises. With more replicas, records beyond `known_high_watermark` are committed once the whole ISR has fetched
+        promises. With more replicas, records beyond `committed` are committed once the whole ISR has fetched
         them.
         """
         log = self.log
         self._begin_epoch()
         self.epoch_start_offset, self.leading_since = log.end, now.mono
         alone = self.replicas == (self.context.id,)
-        self.high_watermark = log.committed = max(
-            log.start, log.acked_end if alone else min(known_high_watermark, log.acked_end)
-        )
+        self.high_watermark = log.committed = max(log.start, log.acked_end if alone else min(committed, log.acked_end))
         self._assigned(now, out)
 
     @property

@@ -188,7 +188,7 @@ def _ineligible_replica_is_waited_for() -> list[Patch]:
 
 
 def _stale_responses_count() -> list[Patch]:
-    return [Patch(Follower, "stands_at", always(True)), Patch(fetcher, "asked_by", always(True))]
+    return [Patch(Follower, "stands_at", always(True)), Patch(fetcher, "was_sent_by", always(True))]
 
 
 def _fenced_replicas_join() -> list[Patch]:
