@@ -14,7 +14,6 @@ from collections.abc import Callable
 from contextlib import nullcontext
 from functools import partial
 from operator import attrgetter
-from typing import Protocol
 
 import attrs
 
@@ -26,13 +25,8 @@ from odradek.sim.checkers.late import Late
 from odradek.sim.checkers.model import Model
 from odradek.sim.checkers.owners import Owners
 from odradek.sim.checkers.refinement.backlog import batched
-from odradek.sim.checkers.refinement.changing import Changing
-from odradek.sim.checkers.refinement.controllers import Decided
-from odradek.sim.checkers.refinement.decisions import Decisions
-from odradek.sim.checkers.refinement.eligible import Eligible
-from odradek.sim.checkers.refinement.replication import Replication
 from odradek.sim.checkers.refinement.tied import Tied
-from odradek.sim.checkers.refinement.voters import Voters
+from odradek.sim.checkers.refinement.ties import Ties
 from odradek.sim.checkers.settled import lagging, unsettled
 from odradek.sim.checkers.waits import Waits
 from odradek.sim.checkers.watch import Watch
@@ -58,7 +52,7 @@ from odradek.sim.world import Step, Violation, World
 from odradek.sim.world.cues import CUES, Cues
 from odradek.sim.world.faults import AFTER_NOTE, Faults
 from odradek.sim.world.formatting import format_disks
-from odradek.sim.world.host import Host, Watcher, describe
+from odradek.sim.world.host import Host, describe
 from odradek.sim.world.net import Net
 
 OK, CRASH, WRONG, STUCK = 0, 1, 2, 3
@@ -106,17 +100,6 @@ class Outcome:
     """Processor time that the comparison with the specifications took."""
 
 
-class Tie(Watcher, Protocol):
-    """A tie is a refinement checker: it compares every step of the nodes with a specification."""
-
-    @property
-    def spent_ns(self) -> int:
-        """The elapsed time spent in this checker. The processor clock is too slow to read in each step."""
-
-    def ends(self) -> None:
-        """Finish the comparison when the run is over."""
-
-
 class Run:
     """A run holds everything that one plan needs: the world, the hosts, the faults, the clients and the checkers."""
 
@@ -138,21 +121,20 @@ class Run:
         self.watch.on_death += [self.owners.crashed]
         self.watch.on_groups_loaded += [self.owners.crashed]
         self.watch.on_group_removed += [self.owners.removed]
-        self.ties: list[Tie] = []
-        self.lasting_ties: list[Tie] = []
-        """The checkers against TLA+ specifications that stay active after a node has lost its disk."""
+        self.ties = Ties(self.faults)
+        """The checkers that compare the steps of the nodes with the TLA+ specifications."""
         if plan.tied and alone:
-            tied = self.model.witness = self.owners.witness = Tied(world, self.observed_offsets)
-            self.ties.append(tied)
+            tied = self.model.witness = self.owners.witness = Tied(world, self.observed_offsets, self.ties.damage)
+            self.ties.add(tied)
         elif plan.tied:
-            self._tie_cluster()
-        self.watch.others += self.ties
+            self.ties.add_cluster(self.model.partitions, self.watch.marks)
+        self.watch.others.append(self.ties)
         if not alone:
             cluster = ClusterChecks(world, self.watch.marks)
             cluster.agreement.led = self.model.led
             self.watch.others.append(cluster)
             self.faults.on_power_cut.append(cluster.agreement.power_cut)
-            self.faults.wiped += [self.watch.wiped, cluster.superset.wiped, cluster.quorum.wiped, self._untied]
+            self.faults.wiped += [self.watch.wiped, cluster.superset.wiped, cluster.quorum.wiped]
             self.faults.wiped.append(cluster.amnesia.wiped)
             self.model.in_sync = cluster.in_sync.has
         elif plan.beyond:
@@ -182,56 +164,10 @@ class Run:
         for name in plan.workloads:
             WORKLOADS[name].attach(self)
 
-    def _tie_cluster(self) -> None:
-        """Add the checkers that compare a cluster's steps with the TLA+ specifications. The checker of the controller's
-        decisions comes first, since replicas are checked against those decisions."""
-        world, plan = self.world, self.plan
-        if plan.voters:
-            changing = Changing(world, plan)
-            decisions = changing.decisions
-            self.ties.append(changing)
-            self.lasting_ties.append(changing)
-            self.faults.wiped.append(changing.wiped)
-        else:
-            cases = partial(Decided, count=world.count), partial(Eligible, count=world.count)
-            decisions = Decisions(world, range(1, len(plan.nodes) + 1), *cases)
-            self.ties.append(decisions)
-        brokers = sum(node.is_broker for node in plan.nodes)
-        replication = Replication(world, self.model.partitions, brokers, self.watch.marks)
-        decisions.on_state = replication.decided
-        self.faults.on_power_cut.append(replication.power_cut)
-        self.ties += [replication, Voters(world)]
-
-    def tie(self, tie: Tie, lasting: bool = False) -> None:
-        """Compare every step with one more specification. If `lasting` is true, the comparison continues after a node
-        has lost its disk."""
-        if lasting:
-            self.lasting_ties.append(tie)
-        self.ties.append(tie)
-        self.watch.others.append(tie)
-
     def _damaged(self) -> None:
-        """Relax the checkers, and stop all comparisons with TLA+ specifications: from now on a disk may lose or change
-        anything, which no specification models."""
+        """Relax the checkers: from now on a disk may lose or change anything."""
         self.model.beyond = self.owners.beyond = True
-        self.model.witness = self.owners.witness = None
         self.watch.damaged()
-        self.lasting_ties.clear()
-        self._untied(None)
-        self.faults.on_power_cut = [
-            callback for callback in self.faults.on_power_cut if getattr(callback, "__self__", None) not in self.ties
-        ]
-        self.faults.wiped = [
-            callback for callback in self.faults.wiped if getattr(callback, "__self__", None) not in self.ties
-        ]
-
-    def _untied(self, host: Host | None) -> None:
-        """Stop the comparisons with TLA+ specifications, except those in `lasting_ties`. The other specifications do
-        not model the loss of synced data."""
-        over = [tie for tie in self.ties if tie not in self.lasting_ties]
-        self.watch.others = [other for other in self.watch.others if other not in over]
-        for marks in self.watch.marks.values():
-            marks.changes.tied = lambda log: False
 
     def _client(self, plan: ClientPlan) -> Client:
         brokers = tuple([node.name for node in self.plan.nodes if node.is_broker])

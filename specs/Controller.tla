@@ -31,8 +31,8 @@
    Sources.  KIP-500, KIP-631 (the controller and its records), KIP-455, KIP-497, KIP-841, KIP-903; KAFKA-17333 (a controller
    knows everything that was decided), KAFKA-18106 (a restarted broker leads no epoch twice).
 
-   Not modelled.  Creation and deletion of topics; unregistered brokers; which replica is preferred; unclean elections
-   that an operator requests against the settings; time, so a session may expire at any moment.  KRaft describes how the
+   Not modelled.  Creation and deletion of topics; unregistered brokers; which replica is preferred;
+   time, so a session may expire at any moment.  KRaft describes how the
    log survives.  There a new controller may have decisions that another one had lost; here they are decided again, on the
    same state.  A partition whose only replica returns with a complete log continues in the same epoch. *)
 EXTENDS Elections, Sequences, TLC
@@ -42,7 +42,7 @@ CONSTANTS
     First,      \* the replicas at the beginning
     Target,     \* the small model: those that a reassignment wants
     Acts,       \* what may happen in the small model, of "learn", "restart", "fence", "leave", "isr", "elect",
-                \* "reassign", "failover", "return", "damage", "ease", "replace"
+                \* "reassign", "failover", "return", "damage", "ease", "replace", "force", "recover"
     MaxLog      \* bound of the small model: decisions
 
 VARIABLES
@@ -109,7 +109,9 @@ Becomes(d, isr, lost, live) ==
         Lead(l) == [Settled(new, sync, all, lost, l) EXCEPT
                        !.fresh = (@ \intersect all) \ (sync \union {l}),
                        !.since = [b \in Brokers |-> IF b \in sync THEN d.since[b] ELSE IF b = l THEN d.reg[b] ELSE 0]]
-    IN  {Lead(l) : l \in Leaders(new, sync, all, lost, live)}
+        \* If several replicas may have copied records since all lost their logs, only an operator can choose.
+        undecided == Whole(new, sync, all, lost) = {} /\ Cardinality(d.last \intersect d.fresh) > 1
+    IN  {Lead(l) : l \in Leaders(new, sync, all, lost, live) \union (IF undecided THEN {None} ELSE {})}
 
 (* b leaves the ISR and stops leading.  If it is in neither ISR nor ELR, nothing changes. *)
 Without(b, d, lost) == IF b \in d.isr \union d.elr THEN Becomes(d, d.isr \ {b}, lost, Live(d)) ELSE {d}
@@ -215,6 +217,14 @@ Elect(l) ==
     /\ \E s \in Becomes([Draft EXCEPT !.leader = l], Draft.isr, {}, Live(Draft)) :
            s.leader = l /\ Decide(s)     \* defensive: any other result is a valid election, too
 
+(* An operator requests an unclean election.  A replica that has lost its log is elected only if all candidates have. *)
+ElectUnclean(l) ==
+    LET candidates == ForcedLeaders(Draft, Draft.replicas, Live(Draft))
+    IN  /\ Draft.leader = None     \* defensive: the leader would stay
+        /\ l \in candidates
+        /\ l \in Draft.fresh => candidates \subseteq Draft.fresh     \* defensive: more records would be lost
+        /\ Decide([Settled(Draft, {}, Draft.replicas, {}, l) EXCEPT !.fresh = @ \ {l}, !.since[l] = Draft.reg[l]])
+
 (* A reassignment to target begins.  It is always a change, because the order of the replicas matters, too. *)
 Reassign(target) ==
     LET before == Draft.replicas \ Draft.adding
@@ -245,6 +255,20 @@ Failover(n) ==
     /\ n < Len(log)
     /\ log' = SubSeq(log, 1, n)
     /\ UNCHANGED <<high, life, seen, led>>
+
+(* An operator rebuilds the quorum on b, which has the first n decisions; committed ones may be lost.  Every broker is
+   fenced, the in-sync replicas become eligible, and the epochs jump beyond those of the lost decisions.  If b may have
+   lost records, the partition does not wait for the lost voters, and b counts as its last leader. *)
+RecoverQuorum(b, n, jump) ==
+    LET d     == log[n]
+        whole == d.isr \union d.elr
+        s     == [d EXCEPT !.fenced = Brokers, !.leader = None, !.isr = {}, !.elr = whole, !.last = LastLeaders(d),
+                           !.epoch = @ + jump, !.pepoch = @ + jump, !.since = [r \in Brokers |-> 0]]
+        alone == {[s EXCEPT !.elr = kept, !.last = {b}] : kept \in {k \in SUBSET whole : b \in k}}
+    IN  /\ \E t \in {s} \union alone : log' = <<t>>
+        /\ high' = 1
+        /\ seen' = [r \in Brokers |-> 1]
+        /\ UNCHANGED <<life, led>>
 
 (* b applies a committed decision.  It waits for the registration of its own process, not that of an earlier one.  From
    then on it acts on what it sees. *)
@@ -280,10 +304,13 @@ NextPartition ==
     \/ "damage" \in Acts /\ \E b \in Brokers : GiveUp(b)
     \/ "ease" \in Acts /\ Ease
     \/ "elect" \in Acts /\ \E l \in Brokers : Elect(l)
+    \/ "force" \in Acts /\ \E l \in Brokers : ElectUnclean(l)
     \/ "reassign" \in Acts /\ (Cancel \/ Reassign(Target))
 NextLog ==
     \/ Commit
     \/ "failover" \in Acts /\ \E n \in 1 .. MaxLog : Failover(n)
+    \/ "recover" \in Acts /\ log[1] = Start     \* defensive: one recovery is enough
+       /\ \E b \in Brokers, n \in DOMAIN log : RecoverQuorum(b, n, IF Bug = "jump" THEN 0 ELSE MaxLog)
     \/ "learn" \in Acts /\ \E b \in Brokers : Learn(b)
 
 Next == NextBroker \/ NextPartition \/ NextLog
@@ -346,4 +373,6 @@ Reassigned        == Last.replicas = Target
 Cancelled         == Len(log) > 1 /\ Prior.adding # {} /\ Last.replicas = First
 AllDisksReplaced  == Last.fresh = Last.replicas
 UnfencedAtOnce    == Len(log) > 1 /\ \E b \in Live(Last) : Last.reg[b] # Prior.reg[b]
+ElectedUnclean    == Last.risky
+LedAfterRecovery  == log[1].epoch = Start.epoch + MaxLog /\ Cardinality(led) = 3
 =============================================================================

@@ -40,6 +40,10 @@ Leaders(p, isr, all, lost, live) ==
           [] Unclean /\ all \intersect live # {}   -> all \intersect live
           [] OTHER                                 -> {None}
 
+(* The possible leaders when an operator requests an unclean election (KIP-460): any live replica, if there is no better one. *)
+ForcedLeaders(p, all, live) ==
+    LET usual == Leaders(p, p.isr, all, {}, live) IN IF usual = {None} THEN all \intersect live ELSE usual
+
 LastLeaders(p) == IF p.last # {} THEN p.last ELSE {p.leader}
 
 (* The partition with l, one of these, as its leader. *)

@@ -26,7 +26,8 @@
    order, the messages, and old leaders that still have followers.  A leader does learn late of the controller's decisions
    (seen).
 
-   Not modelled.  Replaced disks (see Controller).  Changes of settings: when a topic's durability becomes sync, the
+   Not modelled.  Which replica a partition waits for when its last leader has lost its log, and a rebuilt quorum (see
+   Controller).  Changes of settings: when a topic's durability becomes sync, the
    controller treats its replicas as complete shortly before they have flushed their older records.
 
    Sources.  KIP-966 and Kafka's PartitionChangeBuilder; KIP-704 (a leader that may lack records); KAFKA-18106;
@@ -37,7 +38,8 @@ EXTENDS Elections, TLC
 CONSTANTS
     Replicas,   \* brokers that have a replica
     Sync,       \* TRUE: durability sync; FALSE: replicated
-    Acts,       \* what may happen in the small model, of "fence", "isr", "full", "stop", "kill", "visit"; the other actions are always on
+    Acts,       \* what may happen in the small model, of "fence", "isr", "full", "stop", "kill", "visit", "replace", "rot", "force";
+                \* the other actions are always on
     MaxEpoch, MaxRecords,       \* bounds of the small model
     MaxCrashes, MaxLosses       \* crashes, and how many of them lose records
 
@@ -118,6 +120,30 @@ Register(r, l) ==
         /\ Settle(ctl.isr \ {r}, IF whole THEN {} ELSE {r}, Replicas \ (fenced \union {r}), l)
         /\ UNCHANGED <<seen, pos, logs, told, count>>
 
+(* A new process of r registers with an empty disk. *)
+Replace(r, l) ==
+    /\ r \notin up     \* defensive: a process registers once
+    /\ up' = up \union {r}
+    /\ sure' = sure \union {r}
+    /\ mute' = mute \union {r}
+    /\ fenced' = fenced \union {r}
+    /\ rot' = rot \ {r}
+    /\ has' = [has EXCEPT ![r] = {}]
+    /\ safe' = [safe EXCEPT ![r] = {}]
+    /\ count' = [count EXCEPT !.crashes = @ + 1, !.losses = @ + 1]
+    /\ Settle(ctl.isr \ {r}, {r}, Replicas \ (fenced \union {r}), l)
+    /\ UNCHANGED <<seen, pos, told>>
+
+(* An operator requests an unclean election, and so gives up the records that l lacks.  Former leaders commit no more. *)
+ElectUnclean(l) ==
+    /\ ctl.leader = None     \* defensive: the leader would stay
+    /\ l \in ForcedLeaders(ctl, Replicas, Replicas \ fenced)
+    /\ ctl' = [Settled(ctl, {}, Replicas, {}, l) EXCEPT !.risky = ctl.risky]
+    /\ told' = told \intersect has[l]
+    /\ seen' = [r \in Replicas |-> Follower]
+    /\ count' = [count EXCEPT !.crashes = @ + MinReplicas - 1]     \* l is the only complete replica
+    /\ UNCHANGED <<fenced, up, sure, mute, pos, logs>>
+
 (* The leader l asks for the ISR isr: it adds replicas that have caught up, and removes slow ones.  If its disk is full it
    removes itself, is not eligible, and next leads. *)
 AlterIsr(l, isr, next) ==
@@ -184,6 +210,12 @@ Commit(l, x) ==
     /\ told' = told \union {x}
     /\ UNCHANGED <<controller, up, sure, mute, seen, pos, logs, count>>
 
+(* A running broker finds its log damaged.  That counts as a crash with a loss. *)
+Rot(r) ==
+    /\ rot' = rot \union {r}
+    /\ count' = [count EXCEPT !.crashes = @ + 1, !.losses = @ + 1]
+    /\ UNCHANGED <<controller, up, sure, mute, seen, pos, has, safe, told>>
+
 (* A damaged log is replaced by an empty one.  The metadata of r may be old, so r asks the leader, which refuses while r
    may be in either set.  With Bug = "stale" the leader looks only at the ISR. *)
 Mend(r) ==
@@ -241,6 +273,7 @@ Next ==
     \/ \E r \in Replicas, l \in Replicas \union {None} :
            \/ Register(r, l) \/ Unfence(r, l) \/ GiveUp(r, l)
            \/ "fence" \in Acts /\ Fence(r, l)
+           \/ "replace" \in Acts /\ count.losses < MaxLosses /\ Replace(r, l)
     \/ "isr" \in Acts /\ \E l \in Replicas, isr \in SUBSET Replicas : l \in isr /\ AlterIsr(l, isr, l)
     \/ "full" \in Acts /\ \E l \in Replicas, next \in Replicas : AlterIsr(l, ctl.isr \ {l}, next)
     \/ \E r \in Replicas :
@@ -248,6 +281,8 @@ Next ==
            \/ "stop" \in Acts /\ Stop(r)
            \/ "kill" \in Acts /\ Kill(r)
            \/ "visit" \in Acts /\ Visit(r)
+           \/ "rot" \in Acts /\ Rot(r)
+           \/ "force" \in Acts /\ ElectUnclean(r)
     \/ \E f \in Replicas, l \in Replicas : Copy(f, l)
     \/ \E l \in Replicas, x \in 1 .. MaxRecords : Commit(l, x)
     \/ \E r \in Replicas : \E kept \in {{}, safe[r], has[r]} : Crash(r, kept)
@@ -292,4 +327,6 @@ EligibleElected  == told # {} /\ ctl'.leader \in ctl.elr
 ElectedAfterCrashes == count.crashes = 2 /\ told # {} /\ ctl.leader = None /\ ctl'.leader # None
 DamageMended     == told # {} /\ rot \ rot' # {}
 IsrGrows         == told # {} /\ ctl'.isr \ ctl.isr # {}
+DiskReplaced     == told # {} /\ \E r \in up' \ up : has'[r] # has[r]
+AckGivenUp       == told \ told' # {}
 =============================================================================

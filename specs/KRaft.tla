@@ -18,6 +18,9 @@
    as resigned, because it may have lost records that it had sent.  A full disk undoes appends that no other voter has
    read; a candidate that campaigned with them starts again.
 
+   A fixed voter that loses its disk (Wipe), or durable records through damage (Shorten), keeps its vote and breaks its
+   promises (KAFKA-14077).  The guards of these two actions are assumptions: they say when the quorum survives that.
+
    Messages.  Votes in flight are in sent.  For any other message, the receiver reads the state of the sender.  In the
    model that is the current state, which is enough to show the effect of a missing guard.  Real messages arrive late, so
    a real step is checked with the sender as it was when it sent the message.  For that, every action changes the state of
@@ -36,7 +39,7 @@ CONSTANTS
     None,
     Runners,    \* the small model: voters that may campaign
     Bug,        \* "none", or the row of the table of known bugs that is planted
-    Acts,       \* the small model: what may happen, of "log", "write", "miss", "resign", "full"; the other actions are always on
+    Acts,       \* the small model: what may happen, of "log", "write", "miss", "resign", "full", "wipe", "shorten"; the other actions are always on
     MaxEpoch, MaxLen, MaxCrashes   \* bounds of the small model
 
 VARIABLES
@@ -412,6 +415,35 @@ Crash(v, n) ==
         /\ count' = [count EXCEPT !.crashes = @ + 1]
         /\ UNCHANGED <<file, disk, sent, led, committed>>
 
+(* The other voters that have every durable record of v on their disks are a majority. *)
+LogIsSpare(v) == Majority({u \in Voters \ {v} : IsCut(Cut(log[v], disk[v]), Cut(log[u], disk[u]))})
+
+(* No other voter can lead or collect votes in an epoch that v has left, or collect votes in its current one. *)
+VoteIsSpare(v) == \A u \in Voters \ {v} : file[u].epoch >= vote[v].epoch /\ (role[u] = "candidate" => vote[u].epoch > vote[v].epoch)
+
+NoVote == [epoch |-> 0, voted |-> None, leader |-> None]
+
+(* The disk of v is replaced by an empty one. *)
+Wipe(v) ==
+    /\ LogIsSpare(v)
+    /\ VoteIsSpare(v)
+    /\ Becomes(v, "unattached", NoVote)
+    /\ file' = [file EXCEPT ![v] = NoVote]
+    /\ log' = [log EXCEPT ![v] = <<>>]
+    /\ disk' = [disk EXCEPT ![v] = 0]
+    /\ hw' = [hw EXCEPT ![v] = 0]
+    /\ sent' = {m \in sent : m.voter # v}
+    /\ count' = [count EXCEPT !.crashes = @ + 1]
+    /\ UNCHANGED <<led, committed>>
+
+(* The records of v after n are damaged in a way that looks like a torn tail: the next crash may lose them. *)
+Shorten(v, n) ==
+    /\ n < disk[v]     \* defensive: else nothing is lost
+    /\ LogIsSpare(v)
+    /\ disk' = [disk EXCEPT ![v] = n]
+    /\ count' = [count EXCEPT !.crashes = @ + 1]
+    /\ UNCHANGED <<election, file, start, pos, hw, log, committed>>
+
 -----------------------------------------------------------------------------
 NextElection ==
     \/ \E v \in Runners : Timeout(v) \/ (\E yes \in SUBSET Voters : Campaign(v, yes))
@@ -427,8 +459,9 @@ NextLog ==
            \/ Answer(f, l, IF Len(log[f]) < Len(log[l]) THEN 1 ELSE 0))
 NextFull  == "full" \in Acts /\ \E v \in Voters, n \in 0 .. MaxLen : Undo(v, n)
 NextCrash == \E v \in Voters : \E n \in {disk[v], Len(log[v])} : Crash(v, n)
+NextDisk  == \E v \in Voters : ("wipe" \in Acts /\ Wipe(v)) \/ ("shorten" \in Acts /\ Shorten(v, 0))
 
-Next == NextElection \/ NextLog \/ NextFull \/ NextCrash
+Next == NextElection \/ NextLog \/ NextFull \/ NextCrash \/ NextDisk
 
 Spec == Init /\ [][Next]_vars
 
@@ -473,7 +506,7 @@ ValidRoles == \A v \in Voters :
     /\ disk[v] <= Len(log[v])
 
 (* Action properties. *)
-EpochStep == \A v \in Voters : file'[v].epoch >= file[v].epoch
+EpochStep == \A v \in Voters : file'[v].epoch >= file[v].epoch \/ Wipe(v)
 HwStep    == \A v \in Voters : (hw'[v] < hw[v]) => count'.crashes > count.crashes
 CutStep   == count'.crashes = count.crashes => \A v \in Voters : Cut(log'[v], hw[v]) = Cut(log[v], hw[v])
 CommitStep == IsCut(committed, committed')
@@ -519,4 +552,7 @@ LongLogRefused    == LeaderResigned /\ \E c \in Runners : role[c] = "prospective
 StaleCandidate    == \E c \in Runners : polled[c] # {} /\ ~IsCut(committed, log[c])
 LeaderMissed      == \E v \in Voters : heard[v] /\ ~heard'[v] /\ role' = role
 RivalDefeated     == \E a, b \in Voters : role[a] = "leader" /\ role[b] = "candidate" /\ vote[a].epoch = vote[b].epoch
+CommittedWiped    == \E v \in Voters : disk[v] > 0 /\ Wipe(v)
+CommittedDamaged  == \E v \in Voters : Shorten(v, 0)
+VoteWiped         == \E v \in Voters : file[v].voted # None /\ Wipe(v)
 =============================================================================

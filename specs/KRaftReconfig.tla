@@ -36,7 +36,7 @@ CONSTANTS
     None,
     First,      \* the voters at the beginning
     Runners,    \* the small model: replicas that may be elected
-    Acts,       \* the small model: what may happen, of "add", "remove", "update", "lose", "crash", "hear", and the rest
+    Acts,       \* the small model: what may happen, of "add", "remove", "update", "lose", "crash", "hear", "recover", and the rest
     Bug,        \* "none", or the row of the table of known bugs that is planted
     MaxEpoch, MaxLen    \* bounds of the small model
 
@@ -274,9 +274,28 @@ Lose(r) ==
     /\ high' = [high EXCEPT ![r] = 0]
     /\ UNCHANGED <<led, committed>>
 
+(* An operator makes r the only voter, with a snapshot of the epoch e.  Committed records that r lacks are lost.  Every
+   other replica replaces its log by that snapshot before it takes part in the new quorum, so it counts as empty. *)
+RecoverQuorum(r, e) ==
+    /\ r \notin lost     \* defensive: a lost replica does nothing
+    /\ \A v \in Replicas : e > epoch[v]     \* defensive: Next chooses such an epoch
+    /\ committed' = <<[epoch |-> e, voters |-> {r}]>>
+    /\ log' = [v \in Replicas |-> IF v = r THEN committed' ELSE <<>>]
+    /\ disk' = [v \in Replicas |-> IF v = r THEN 1 ELSE 0]
+    /\ high' = [v \in Replicas |-> 0]
+    /\ epoch' = [v \in Replicas |-> e]
+    /\ voted' = [v \in Replicas |-> None]
+    /\ polled' = [v \in Replicas |-> {}]
+    /\ leads' = {}
+    /\ UNCHANGED <<lost, led>>
+
+(* The replica still has the metadata from before a recovery. *)
+IsOutdated(r) == log[r] = <<>> /\ committed # <<>> /\ \A x \in led : x[1] # committed[1].epoch
+
 -----------------------------------------------------------------------------
 Next ==
-    \/ \E c \in Runners : (\E e \in 1 .. MaxEpoch : Run(c, e)) \/ Elect(c, polled[c])
+    \/ "recover" \in Acts /\ \E r \in Runners : RecoverQuorum(r, MaxEpoch - 1)
+    \/ \E c \in {r \in Runners : ~IsOutdated(r)} : (\E e \in 1 .. MaxEpoch : Run(c, e)) \/ Elect(c, polled[c])
     \/ \E v \in Replicas, c \in Runners : Vote(v, c)
     \/ \E f \in Replicas, l \in Replicas : Fetch(f, l, Len(log[f]) + 1) \/ Diverge(f, l, Common(log[f], log[l]))
     \/ \E l \in Replicas, h \in 1 .. MaxLen : Commit(l, h)
@@ -315,7 +334,7 @@ OnlyVotersLead ==
 CommittedIsKept == lost # {} \/ \E v \in Voters(committed) : IsCut(committed, log[v])
 
 (* Action properties. *)
-CommitStep == IsCut(committed, committed')
+CommitStep == IsCut(committed, committed') \/ \E r \in Replicas : RecoverQuorum(r, epoch'[r])
 
 CommittedStable == [][CommitStep]_vars
 
@@ -327,4 +346,6 @@ VoterRemoved     == First \ Voters(committed) # {}
 LeaderRemoved    == \E l \in leads \ leads' : l \notin Voters(committed')
 VoterSetLost     == \E r \in Replicas : Voters(log[r]) # First /\ Voters(log'[r]) = First
 ElectedAfterLoss == lost # {} /\ committed # <<>> /\ leads' \ leads # {}
+CommittedLost    == ~IsCut(committed, committed')
+QuorumRegrown    == committed # <<>> /\ committed[1].voters # First /\ Voters(committed) = First
 =============================================================================

@@ -28,7 +28,7 @@ EXTENDS Integers, Sequences, FiniteSets, TLC
 CONSTANTS
     Replicas,
     Runners,    \* the small model: replicas that may be elected
-    Acts,       \* the small model: what may happen, of "elect", "crash", "power"; the other actions are always on
+    Acts,       \* the small model: what may happen, of "elect", "crash", "power", "recover"; the other actions are always on
     Bug,        \* "none", or what is planted
     MaxEpoch, MaxLen    \* bounds of the small model
 
@@ -268,6 +268,19 @@ Undo(r, n) ==
     /\ log' = [log EXCEPT ![r] = Cut(@, n)]
     /\ UNCHANGED <<start, disk, snap, image, epoch, leads, committed>>
 
+(* An operator rebuilds the quorum on r, with a snapshot of the epoch e that ends at n, beyond every log.  So every other
+   replica must fetch that snapshot, and its old log counts as empty. *)
+RecoverQuorum(r, e, n) ==
+    /\ \A v \in Replicas : e > epoch[v] /\ n > End(log[v])     \* defensive: else old logs could not be ignored
+    /\ committed' = Grown(<<>>, e, n)
+    /\ log' = [v \in Replicas |-> IF v = r THEN committed' ELSE <<>>]
+    /\ snap' = log'
+    /\ image' = log'
+    /\ start' = [v \in Replicas |-> IF v = r THEN n ELSE 0]
+    /\ disk' = start'
+    /\ epoch' = [v \in Replicas |-> e]
+    /\ leads' = {}
+
 -----------------------------------------------------------------------------
 NextEpoch == 1 + MaxOf({epoch[r] : r \in Replicas})
 
@@ -279,6 +292,7 @@ Next ==
            \/ Diverge(f, l, Agreed(f, l))
            \/ Download(f, l, End(snap[l]))
     \/ \E r \in Replicas : Install(r) \/ Take(r, End(IF Bug = "ahead" THEN log[r] ELSE image[r])) \/ Clean(r)
+    \/ "recover" \in Acts /\ \E r \in Runners : RecoverQuorum(r, NextEpoch, MaxLen - 1)
     \/ "crash" \in Acts /\ \E r \in Replicas : Crash(r, End(log[r]), start[r])
     \/ "power" \in Acts /\ \E f \in Replicas, l \in Replicas : Apply(f, l, End(log[f])) \/ Hear(f, NextEpoch)
     \/ "power" \in Acts /\ \E r \in Replicas : Flush(r, End(log[r])) \/ Crash(r, disk[r], 0) \/ Undo(r, disk[r])
@@ -320,7 +334,7 @@ LeaderCompleteness ==
         /\ Contains(l, snap[l])
 
 (* Action properties. *)
-CommitStep == IsCut(committed, committed')
+CommitStep == IsCut(committed, committed') \/ \E r \in Replicas : RecoverQuorum(r, epoch'[r], End(committed'))
 
 CommittedStable == [][CommitStep]_vars
 
@@ -330,4 +344,5 @@ CommittedStable == [][CommitStep]_vars
 SnapshotInstalled == \E r \in Replicas : start'[r] > End(log[r])
 DeletionUndone    == \E r \in Replicas : start'[r] < start[r]
 PartedLogReplaced == \E r \in Replicas : Parted(log[r], log'[r]) /\ start'[r] > start[r]
+RecoveryInstalled == committed # <<>> /\ committed' = committed /\ SnapshotInstalled /\ committed[1].epoch = 2
 =============================================================================

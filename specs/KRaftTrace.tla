@@ -76,6 +76,8 @@ TraceAllows(k) ==
         \/ name = "Answer"       /\ Answer(w(1), w(2), w(3))
         \/ name = "Undo"         /\ Undo(w(1), w(2))
         \/ name = "Crash"        /\ Crash(w(1), w(2))
+        \/ name = "Wipe"         /\ Wipe(w(1))
+        \/ name = "Shorten"      /\ Shorten(w(1), w(2))
 
 TraceNext ==
     IF at \in TraceEnds THEN UNCHANGED traceVars

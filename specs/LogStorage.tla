@@ -460,6 +460,13 @@ Quarantine ==
     /\ phase' = "quarantined"
     /\ UNCHANGED <<volatile, files, journal, cleanMark, leaderEpoch, acked>>
 
+(* A read of the log fails or returns damaged bytes, or the journal that describes the log is damaged. *)
+FindDamage ==
+    /\ Rots     \* defensive: NoFalseRot says the same
+    /\ phase \in {"up", "closing"}     \* defensive: Quarantine describes the start of a process
+    /\ phase' = "quarantined"
+    /\ UNCHANGED <<volatile, files, journal, cleanMark, leaderEpoch, acked>>
+
 -----------------------------------------------------------------------------
 (* Each action with the witnesses that small models try, including those that it must refuse. *)
 
@@ -500,7 +507,7 @@ Next ==
     \/ NextTruncate \/ RecordCut \/ CutFiles
     \/ NextDelete \/ NextStart \/ NextCertify
     \/ DiskError \/ Stop \/ CleanShutdown \/ NextKill \/ NextPowerCut \/ NextRot
-    \/ Boot \/ TakeMarkDown \/ NextRecover \/ Quarantine
+    \/ Boot \/ TakeMarkDown \/ NextRecover \/ Quarantine \/ FindDamage
 
 Spec == Init /\ [][Next]_vars
 

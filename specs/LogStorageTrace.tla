@@ -94,6 +94,7 @@ TraceAllows(k) ==
         \/ name = "TakeMarkDown"  /\ TakeMarkDown
         \/ name = "Recover"       /\ Recover(w(1), w(2), w(3))
         \/ name = "Quarantine"    /\ Quarantine
+        \/ name = "FindDamage"    /\ FindDamage
 
 TraceSteps ==
     /\ at \notin TraceEnds

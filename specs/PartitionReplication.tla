@@ -29,6 +29,12 @@
    that its followers have fetched, and write other records at their offsets.  The registration ends its leadership even
    if its log is complete: no broker leads an epoch twice.
 
+   Lost and damaged disks.  A broker whose disk was replaced (Wipe) registers with another directory id, and is not
+   eligible, whatever the durability.  A replica that finds its log damaged (Damage) serves nothing, and empties the log
+   only when neither the controller nor the leader relies on it (Recopy).  None of this may lose a record that clients
+   received.  Three actions may, and set count.unclean: damage to an eligible replica that recovery takes for a torn tail
+   (Shorten), an unclean election (ElectUnclean), and a quorum that is rebuilt from outdated metadata (RecoverQuorum).
+
    Two messages are modelled: ask, and one late fetch request.  A follower uses a fetch response only if its epoch, its
    log end and its last epoch are those of the request; then the delay does not matter.  Other responses are tried as
    witnesses of Answer, and must be refused.
@@ -38,14 +44,15 @@
    J. Vanlightly's public TLA+ models of Kafka replication showed which races matter; this one is written anew.
 
    Not modelled.  Retention and log start offsets; batches of several records; throttles; which replica is preferred; a
-   leader's unwritten appends, which no follower gets and a full disk undoes; reassignment (Controller); clean stops and
-   damaged logs (Elr).  KAFKA-7164 (R5) cannot occur: a follower validates its log with every fetch. *)
+   leader's unwritten appends, which no follower gets and a full disk undoes; reassignment (Controller); clean stops
+   (Elr).  KAFKA-7164 (R5) cannot occur: a follower validates its log with every fetch. *)
 EXTENDS Elections, Sequences, TLC
 
 CONSTANTS
     Replicas,   \* brokers that have a replica
     Sync,       \* TRUE: durability sync; FALSE: replicated
-    Acts,       \* what may happen in the small model, of "fence", "elect", "isr", "lag", "resign", "follow", "late"; the other actions are always on
+    Acts,       \* what may happen in the small model, of "fence", "elect", "isr", "lag", "resign", "follow", "late",
+                \* "wipe", "damage", "shorten", "force", "recover"; the other actions are always on
     MaxEpoch, MaxRecords, MaxCrashes, MaxChanges    \* bounds of the small model
 
 VARIABLES
@@ -55,7 +62,7 @@ VARIABLES
     fenced,     \* controller: brokers that are fenced
     ask,        \* in flight to the controller: one AlterPartition, or NoRequest
     late,       \* in flight to a leader: one old request to fetch, or NoRequest
-    phase,      \* "up"; "booting": restarted, and not registered yet
+    phase,      \* "up"; "booting": restarted, and not registered yet; "blank": the same with a new disk; "damaged"
     seen,       \* volatile: what a broker knows of ctl
     start,      \* volatile: where the log ended when the leader's epoch began
     pos,        \* volatile: pos[l][f] = [end, be]: from where, and as which process, f fetched last
@@ -157,15 +164,34 @@ Elect(l) ==
     /\ Settle(ctl.isr, l, {}, fenced, l)
     /\ UNCHANGED <<reg, fenced, ask, late, phase, belief, hw, log, disk, told>>
 
+(* An operator requests an unclean election. *)
+ElectUnclean(l) ==
+    LET p == Settled(Partition, {}, Replicas, {}, l)
+    IN  /\ ctl.leader = None
+        /\ l \in ForcedLeaders(Partition, Replicas, Replicas \ fenced)
+        /\ ctl' = [leader |-> l, epoch |-> p.epoch, isr |-> p.isr, pepoch |-> ctl.pepoch + 1]
+        /\ reserve' = [elr |-> p.elr, last |-> p.last]
+        /\ count' = [count EXCEPT !.unclean = p.risky]
+        /\ UNCHANGED <<reg, fenced, ask, late, phase, belief, hw, log, disk, told>>
+
+(* The quorum is rebuilt from metadata in which the replicas whole were in sync or eligible.  All brokers are fenced.  The
+   epochs jump beyond all that were used; here one step is enough. *)
+RecoverQuorum(whole) ==
+    /\ ctl' = [leader |-> None, epoch |-> ctl.epoch + 1, isr |-> {}, pepoch |-> ctl.pepoch + 1]
+    /\ reserve' = [elr |-> whole, last |-> LastLeaders(Partition)]
+    /\ fenced' = Replicas
+    /\ count' = [count EXCEPT !.unclean = @ \/ whole # ctl.isr \union reserve.elr]
+    /\ UNCHANGED <<reg, ask, late, phase, belief, hw, log, disk, told>>
+
 (* A restarted broker registers.  It is fenced until it has caught up with the metadata, so it leaves the ISR.  It stays
    eligible only if its log cannot have lost a promised record. *)
 Register(r, l) ==
-    /\ phase[r] = "booting"     \* defensive: a second registration only fences the broker for a while
+    /\ phase[r] \in {"booting", "blank"}     \* defensive: a second registration only fences the broker for a while
     /\ phase' = [phase EXCEPT ![r] = "up"]
     /\ reg' = [reg EXCEPT ![r] = @ + 1]
     /\ IF Bug = "R21" THEN UNCHANGED <<ctl, reserve, fenced, count>>
        ELSE /\ fenced' = fenced \union {r}
-            /\ Settle(ctl.isr \ {r}, ctl.leader, IF Sync THEN {} ELSE {r}, fenced \union {r}, l)
+            /\ Settle(ctl.isr \ {r}, ctl.leader, IF Sync /\ (phase[r] # "blank" \/ Bug = "blank") THEN {} ELSE {r}, fenced \union {r}, l)
     /\ UNCHANGED <<ask, late, belief, hw, log, disk, told>>
 
 (* What the leader asked for. *)
@@ -356,12 +382,11 @@ Doubt(r, h) ==
     /\ UNCHANGED <<controller, ask, late, phase, belief, log, disk, told, count>>
 
 -----------------------------------------------------------------------------
-(* r dies; n records are left. *)
-Crash(r, n) ==
-    /\ phase[r] = "up"     \* defensive: a second crash changes nothing
-    /\ n >= disk[r] \/ (~Sync /\ count.losses < MinIsr - 1)
-    /\ n <= Len(log[r])     \* defensive: no more is left than there was
-    /\ phase' = [phase EXCEPT ![r] = "booting"]
+(* Crashes and faults of disks. *)
+
+(* r loses its role and enters the phase next; n records are left. *)
+Stops(r, next, n) ==
+    /\ phase' = [phase EXCEPT ![r] = next]
     /\ log' = [log EXCEPT ![r] = Cut(@, n)]
     /\ hw' = [hw EXCEPT ![r] = 0]
     /\ seen' = [seen EXCEPT ![r] = Nothing]
@@ -369,8 +394,50 @@ Crash(r, n) ==
     /\ pos' = [pos EXCEPT ![r] = Forget]
     /\ pend' = [pend EXCEPT ![r] = {}]
     /\ disk' = [disk EXCEPT ![r] = Min2(@, n)]
-    /\ count' = [count EXCEPT !.crashes = @ + 1, !.losses = IF n < disk[r] THEN @ + 1 ELSE @]
     /\ UNCHANGED <<controller, ask, late, told>>
+
+(* r dies; n records are left.  A log that could not be read may be readable for the next process. *)
+Crash(r, n) ==
+    /\ phase[r] \in {"up", "damaged"}     \* defensive: a second crash changes nothing
+    /\ n >= disk[r] \/ (~Sync /\ count.losses < MinIsr - 1)
+    /\ n <= Len(log[r])     \* defensive: no more is left than there was
+    /\ Stops(r, "booting", n)
+    /\ count' = [count EXCEPT !.crashes = @ + 1, !.losses = IF n < disk[r] THEN @ + 1 ELSE @]
+
+(* The disk of r is replaced by an empty one. *)
+Wipe(r) ==
+    /\ count.losses < MinIsr - 1
+    /\ Stops(r, "blank", 0)
+    /\ count' = [count EXCEPT !.crashes = @ + 1, !.losses = @ + 1]
+
+(* r dies, and its next process takes damage for a torn tail: only n records are left, although more were promised. *)
+Shorten(r, n) ==
+    /\ n < disk[r]     \* defensive: else it is a crash
+    /\ Stops(r, "booting", n)
+    /\ count' = [count EXCEPT !.crashes = @ + 1, !.unclean = @ \/ r \in ctl.isr \union reserve.elr \/ ask # NoRequest]
+
+(* r finds its log damaged, and quarantines it.  The records stay in log, because they are not served or deleted. *)
+Damage(r) ==
+    /\ Stops(r, "damaged", Len(log[r]))
+    /\ count' = [count EXCEPT !.crashes = @ + 1]
+
+(* The damaged replica f fetches as if its log were empty. *)
+ReportDamage(f, l) ==
+    /\ phase[f] = "damaged"     \* defensive: a lower position is safe
+    /\ Leads(l)     \* defensive: a new leader resets the positions
+    /\ pos' = [pos EXCEPT ![l][f] = [end |-> 0, be |-> reg[f]]]
+    /\ UNCHANGED <<controller, ask, late, phase, seen, start, pend, hw, log, disk, told, count>>
+
+(* The current leader may have r added to the ISR, because of what r had before its log was damaged. *)
+MayJoin(r) == \E l \in {ctl.leader} \ {None} : seen[l].epoch = ctl.epoch /\ (pos[l][r].end > 0 \/ r \in pend[l])
+
+(* r empties its damaged log, to copy the leader's. *)
+Recopy(r) ==
+    /\ phase[r] = "damaged"     \* defensive: an intact log is kept
+    /\ (r \in ctl.isr \union reserve.elr) => count.unclean
+    /\ ~MayJoin(r)
+    /\ Stops(r, "up", 0)
+    /\ UNCHANGED count
 
 -----------------------------------------------------------------------------
 Offsets == 0 .. MaxRecords
@@ -396,8 +463,17 @@ NextFollower ==
         \/ \E n \in Offsets, e \in 0 .. MaxEpoch, k \in 0 .. 1 : Answer(f, l, n, e, k)
 NextUndone == \E r \in Replicas, n \in Offsets : GiveUp(r, n) \/ Doubt(r, n)
 NextCrash == \E r \in Replicas : \E n \in {0} \union {disk[r], Len(log[r])} : Crash(r, n)
+NextDisk ==
+    \E r \in Replicas :
+        \/ "wipe" \in Acts /\ Wipe(r)
+        \/ "shorten" \in Acts /\ Shorten(r, 0)
+        \/ "damage" \in Acts /\ (Damage(r) \/ Recopy(r) \/ \E l \in Replicas : ReportDamage(r, l))
+NextOperator ==
+    \/ "force" \in Acts /\ \E l \in Replicas : ElectUnclean(l)
+    \/ "recover" \in Acts /\ RecoverQuorum(Replicas)
 
 Next == NextControl \/ NextIsr \/ NextLeader \/ NextTell \/ NextFollower \/ FetchLate \/ NextUndone \/ NextCrash
+        \/ NextDisk \/ NextOperator
 
 Spec == Init /\ [][Next]_vars
 
@@ -429,7 +505,8 @@ Kept(r) == Cut(log[r], Promised(r))
 
 (* Every running replica that may be elected has everything that clients were told. *)
 CandidateCompleteness ==
-    \A r \in ctl.isr \union reserve.elr : (phase[r] = "up" \/ Sync) => (IsCut(told, Kept(r)) \/ count.unclean)
+    \A r \in ctl.isr \union reserve.elr :
+        (phase[r] = "up" \/ (Sync /\ phase[r] # "blank")) => (IsCut(told, Kept(r)) \/ count.unclean)
 
 (* So has the leader. *)
 ToldInLeader == \A r \in Replicas : (Leads(r) /\ seen[r].epoch = ctl.epoch) => (IsCut(told, log[r]) \/ count.unclean)
@@ -460,9 +537,13 @@ EpochStep ==
     /\ ctl'.epoch >= ctl.epoch
     /\ ctl' # ctl => ctl'.pepoch > ctl.pepoch
     /\ ctl'.leader # ctl.leader => ctl'.epoch > ctl.epoch
-(* The invariants of loss end with an unclean election, so it needs a cause: the setting, or as many crashes as replicas
-   had to acknowledge. *)
-UncleanStep == (count'.unclean /\ ~count.unclean) => Unclean \/ (~Sync /\ count.crashes >= Enough(Replicas))
+(* The invariants of loss end with an unclean election, so it needs a cause: the setting, as many crashes as replicas had
+   to acknowledge, an operator, or damage that cannot be detected. *)
+UncleanStep == (count'.unclean /\ ~count.unclean) =>
+    \/ Unclean
+    \/ ~Sync /\ count.crashes >= Enough(Replicas)
+    \/ NextOperator
+    \/ "shorten" \in Acts /\ \E r \in Replicas : Shorten(r, 0)
 ToldStep == IsCut(told, told') \/ count.unclean
 
 HwMonotonePerLeader == [][HwStep]_vars
@@ -482,4 +563,8 @@ FetchOfDeadProcess == late # NoRequest /\ late' = NoRequest /\ late.be < reg[lat
 FetchOfOldEpoch    == late # NoRequest /\ Leads(late.to) /\ late.epoch < seen[late.to].epoch
 UnsyncedLost       == count'.crashes > count.crashes /\ log' # log
 LeaderLacksTold    == \E r \in Replicas : Leads(r) /\ seen[r].epoch = ctl.epoch /\ ~IsCut(told, log[r])
+BlankCatchesUp     == count.losses > 0 /\ \E r \in fenced : ~IsCut(told, log[r]) /\ IsCut(told, log'[r])
+DamagedRecopies    == ReplicaLosesTold /\ \E r \in Replicas : Recopy(r)
+ForcedLoss         == \E l \in Replicas : ~IsCut(told, log[l]) /\ ElectUnclean(l)
+OutdatedRecovery   == ~count.unclean /\ count'.unclean /\ RecoverQuorum(Replicas)
 =============================================================================

@@ -83,6 +83,11 @@ TraceAllows(k) ==
         \/ name = "GiveUp"         /\ GiveUp(w(1), w(2))
         \/ name = "Doubt"          /\ Doubt(w(1), w(2))
         \/ name = "Crash"          /\ Crash(w(1), w(2))
+        \/ name = "Wipe"           /\ Wipe(w(1))
+        \/ name = "Shorten"        /\ Shorten(w(1), w(2))
+        \/ name = "Damage"         /\ Damage(w(1))
+        \/ name = "ReportDamage"   /\ ReportDamage(w(1), w(2))
+        \/ name = "Recopy"         /\ Recopy(w(1))
 
 TraceNext ==
     IF at \in TraceEnds THEN UNCHANGED traceVars

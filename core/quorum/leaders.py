@@ -61,7 +61,7 @@ def _elect_one(
     old = changes.partition(topic, number)
     if old.leader != NO_LEADER if kind == UNCLEAN else old.leader == old.replicas[0]:
         return ErrorCode.ELECTION_NOT_NEEDED, None
-    changes.label(topic, number, "Elect")
+    changes.label(topic, number, "ElectUnclean" if kind == UNCLEAN else "Elect")
     if changes.change(topic, number, old, live, Electable.UNCLEAN if kind == UNCLEAN else Electable.PREFERRED) != old:
         return ErrorCode.NONE, None
     if kind == UNCLEAN:

@@ -87,9 +87,8 @@ class Atomicity:
         request."""
 
     def damaged(self) -> None:
-        """Record that a fault has occurred that the broker need not tolerate. From now on no violation is reported, and
-        `witness`, the observer of the producers' requests, is no longer called."""
-        self.beyond, self.witness = True, None
+        """Record that a fault has occurred that the broker need not tolerate. From now on no violation is reported."""
+        self.beyond = True
 
     def broken(self, rule: str, what: str) -> None:
         if not self.beyond:

@@ -110,8 +110,7 @@ class Plan:
     net: Options
     disk: Options
     tied: bool = False
-    """Whether every step of the nodes is also checked against the TLA+ specifications. That check ends at the first
-    fault that even a correct broker cannot survive without loss."""
+    """Whether every step of the nodes is also checked against the TLA+ specifications."""
     dead: tuple[str, ...] = ()
     """Nodes that are gone for good when the faults stop: the others must do without them."""
     next_ack_ms: int = 0
@@ -164,8 +163,7 @@ def described(plan: Plan) -> list[str]:
         f"seed {plan.seed}" + ("  BEYOND the fault budget: detect and refuse, never wrong data" if plan.beyond else ""),
         f"phases {plan.safety_ms / 1000:g} s with faults, then at most {plan.liveness_ms / 1000:g} s to finish",
         "off " + (" ".join(plan.off) or "nothing"),
-        f"{'every' if plan.tied else 'no'} step is judged by the specifications"
-        + (", until a disk is damaged" if plan.tied and plan.beyond else ""),
+        f"steps are {'' if plan.tied else 'not '}compared with the specifications",
         "net " + _options(plan.net),
         "disk " + _options(plan.disk),
     ]

@@ -99,9 +99,7 @@ def attach(run: "Run") -> None:
     if has_table:
         run.final_programs["table-auditor"] = auditor
     if run.plan.tied:
-        tie = Compacting(run.world)
-        run.faults.wiped.append(tie.wiped)
-        run.tie(tie, lasting=True)
+        run.ties.add(Compacting(run.world, run.ties.damage))
 
 
 def _has_table(host: Host) -> bool:

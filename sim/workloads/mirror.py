@@ -155,7 +155,7 @@ def attach(run: "Run") -> None:
     world, target = run.world, _target(run.plan, operator)
     names = tuple(node.name for node in target.nodes)
     tie = Mirrored(_tied(run, target), names)
-    run.tie(tie, lasting=True)
+    run.ties.add(tie)
     hosts = {node.name: Host(world, run.net, node, target.disk, TargetWatch(tie)) for node in target.nodes}
     for host in hosts.values():
         host.identity = host.identity._replace(cluster_id="the-second-cluster-id")
@@ -209,7 +209,8 @@ class TargetWatch:
         self.tie.began(host)
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        self.tie.stepped(host, event, effects)
+        if not self.tie.stopped:
+            self.tie.stepped(host, event, effects)
 
     def dies(self, host: Host, power: bool) -> None:
         if host.node is not None and host.halted and not host.timed_disk.halt_reason:

@@ -101,6 +101,5 @@ def attach_group(
     run.programs[kind] = lambda client: program(client, holders)
     if plan.tied:
         is_last_reader = len(plan.nodes) > 1 and not any(isinstance(tie, ConsumerGroups) for tie in run.ties)
-        run.tie(ConsumerGroups(run.world, group, clears=is_last_reader), lasting=True)
         # It reads the labels of a shard before an earlier tie clears them.
-        run.watch.others.insert(0, run.watch.others.pop())
+        run.ties.add(ConsumerGroups(run.world, group, clears=is_last_reader), first=True)

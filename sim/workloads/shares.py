@@ -107,4 +107,4 @@ def attach(run: "Run") -> None:
     if plan.tied:
         tie = SharePartitions(run.world, GROUP, queue.limit, has_dead_letters, RETRY_BACKOFF in settings)
         queue.accepted = lambda partition, offsets: tie.accepted(partition[1], offsets)
-        run.tie(tie, lasting=True)
+        run.ties.add(tie)

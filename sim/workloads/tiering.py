@@ -99,7 +99,6 @@ def attach(run: "Run") -> None:
     Described(bucket)
     run.programs[SWITCH] = switch
     if run.plan.tied:
-        tie = Tiers(run.world, len(run.plan.nodes), bucket, run.watch.marks, run.model.deletions)
-        # After damage the tie no longer sees the metadata, so it cannot judge the bucket.
-        bucket.on_change.append(lambda effect: tie.changed(effect) if tie in run.lasting_ties else None)
-        run.tie(tie, lasting=True)
+        tie = Tiers(run.world, len(run.plan.nodes), bucket, run.watch.marks, run.model.deletions, run.ties.damage)
+        bucket.on_change.append(tie.changed)
+        run.ties.add(tie)

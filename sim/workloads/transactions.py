@@ -145,6 +145,6 @@ def attach(run: "Run") -> None:
     if plan.tied:
         topics = {topic.name: "cleanup.policy" in topic.config for topic in plan.topics if topic.name in TOPICS}
         epoch_max = plan.nodes[0].lives[0].limits.get("producer_epoch_max", Limits().producer_epoch_max)
-        tie = Transactions(run.world, topics, epoch_max)
+        tie = Transactions(run.world, topics, epoch_max, run.ties.damage)
         atomicity.witness = tie.ids
-        run.tie(tie, lasting=True)
+        run.ties.add(tie)

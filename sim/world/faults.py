@@ -78,6 +78,10 @@ class Faults:
         elsewhere."""
         self.wiped: list[Callable[[Host], None]] = []
         """Called for each machine that lost its disk."""
+        self.quorum_recovered: list[Callable[[Host], None]] = []
+        """Called for a stopped machine on which the quorum was recovered."""
+        self.repaired: list[Callable[[Host, str], None]] = []
+        """Called for a stopped machine, with the name of a log that was repaired there."""
         self.partitioned_until: Instant = -STABLE_MS * MS
         """The time at which the latest network partition ends."""
         self.gone: dict[str, None] = {}

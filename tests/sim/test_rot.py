@@ -50,10 +50,8 @@ def test_a_run_beyond_the_budget_has_every_rule_until_the_first_damage():
     plan = attrs.evolve(draw_plan("s1", safety_ms=10_000, within=True), beyond=True, faults=(late,))
     run, lenient = Run(plan, hashed=False), []
     for at_ms in (8999, 9001):
-        run.world.at(
-            at_ms * MS, "test", lambda: lenient.append((run.model.beyond, run.ties[0] not in run.watch.others))
-        )
+        run.world.at(at_ms * MS, "test", lambda: lenient.append((run.model.beyond, run.ties.all[0].stopped)))
 
     run.all()
 
-    assert lenient == [(False, False), (True, True)]
+    assert lenient == [(False, False), (True, False)]

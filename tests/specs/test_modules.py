@@ -27,7 +27,7 @@ COUNTS = {
     "LogStorage_cut2": (50_190, 4_466, 24),
     "LogStorage_delete": (207_526, 27_959, 31),
     "LogStorage_kill": (125_465, 14_698, 20),
-    "LogStorage_rot": (8_300, 1_321, 26),
+    "LogStorage_rot": (10_200, 1_841, 26),
 }
 """States generated, distinct states, depth.  TLC finds as many distinct ones, and the same depth."""
 

@@ -6,8 +6,9 @@
     now, horizon  milliseconds since the run began, because TLC's integers have 32 bits
     Record        the first old file of a swap is removed
 
-A walk begins again where a log is emptied or loses compacted records, and where a crash interrupts a truncation or
-moves the start back.  The module's follower is not mapped: the history checker compares the replicas.
+A walk begins again where a log is emptied or loses compacted records, where a crash interrupts a truncation or moves
+the start back, and where a process starts on damaged files.
+The module's follower is not mapped: the history checker compares the replicas.
 """
 
 from collections import deque
@@ -23,8 +24,12 @@ from odradek.core import events as ev
 from odradek.core.base.notes import LOG_COMPACTED
 from odradek.core.log.log import Log
 from odradek.core.log.tokens import Appended, Copied
+from odradek.core.raft.ports import SnapshotId
 from odradek.core.records.batch import Header, scan
 from odradek.core.records.read import records
+from odradek.sim.checkers.files import parsed_file
+from odradek.sim.checkers.refinement.damage import Damage, intact
+from odradek.sim.checkers.refinement.tie import Tie
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.world import Violation, World
 from odradek.sim.world.disk import Disk
@@ -79,8 +84,9 @@ def _in_batch(header: Header, data: bytes) -> dict[int, Stored]:
 
 
 def _in_files(log: Log, disk: Disk, upto: int) -> dict[int, Stored]:
+    files = [(disk.files.get(segment.file), segment.size) for segment in log.segments if segment.base < upto]
     return stored(
-        [disk.read(segment.file, 0, segment.size) or b"" for segment in log.segments if segment.base < upto], log.start
+        [bytes(parsed_file(intact(file)).data[:size]) for file, size in files if file and file.cache], log.start
     )
 
 
@@ -191,14 +197,16 @@ class ReplicaWalk:
         self.walk.take([("Crash", (kept, self.end, self.dirty))], self._seen())
 
 
-class Compacting:
+class Compacting(Tie):
     """This class checks all compacted logs of one run against the specification Compaction."""
 
-    def __init__(self, world: World) -> None:
+    modules = ("Compaction",)
+
+    def __init__(self, world: World, damage: Damage) -> None:
+        self.damage = damage
         self.world = world
         self.walks: dict[str, dict[str, ReplicaWalk]] = {}
         self.booting: dict[str, None] = {}
-        self.spent_ns = 0
 
     def began(self, host: Host) -> None:
         self.booting[host.name] = None
@@ -208,6 +216,9 @@ class Compacting:
 
     def wiped(self, host: Host) -> None:
         self.walks.pop(host.name, None)
+
+    def quorum_recovered(self, host: Host, snapshot: SnapshotId) -> None:
+        """Do nothing: the specification describes one replica, whatever the metadata says."""
 
     def ends(self) -> None:
         """Do nothing at the end of the run: the checker of each log has already counted the specification's actions
@@ -241,7 +252,8 @@ class Compacting:
         walks = self.walks[host.name]
         for name, walk in list(walks.items()):
             log = logs.get(name)
-            if log is not None and not log.quarantined and walk.steady and log.start == walk.start:
+            is_sound = walk.steady and not self.damage.affects(host, name)
+            if log is not None and not log.quarantined and is_sound and log.start == walk.start:
                 walk.recovered(log, host.disk)
             else:
                 del walks[name]

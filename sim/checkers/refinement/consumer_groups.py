@@ -25,6 +25,7 @@ from odradek.core.features.groups.output import GroupAction
 from odradek.core.features.groups.streams.group import StreamsGroup
 from odradek.core.features.groups.streams.schema import ACTIVE, Task
 from odradek.core.types import TopicPartition
+from odradek.sim.checkers.refinement.tie import Tie
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.checkers.refinement.walk_trace import Label
 from odradek.sim.world import World
@@ -94,8 +95,10 @@ def action(name: str, *given: Any) -> Label:
     return name, given
 
 
-class ConsumerGroups:
+class ConsumerGroups(Tie):
     """This `Tie` checks the group `group_id` on every node that coordinates it."""
+
+    modules = ("GroupConsumer",)
 
     def __init__(self, world: World, group_id: str, clears: bool) -> None:
         self.world = world
@@ -104,7 +107,6 @@ class ConsumerGroups:
         """Whether this checker empties the list in which each group coordinator reports its actions (`labels`). It does
         so if no other checker reads that list."""
         self.walks: dict[str, tuple[ConsumerGroup | StreamsGroup, Walk]] = {}
-        self.spent_ns = 0
 
     def began(self, host: Host) -> None: ...
 

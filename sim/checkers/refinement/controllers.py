@@ -131,6 +131,8 @@ class Decided:
     def decided(self, label: DecisionAction, upto: int, image: Image, partition: PartitionImage) -> None:
         """Check a decision of the controller, which ends at offset `upto` and led to this image and this partition
         state."""
+        if label.action == "RecoverQuorum":
+            self.ends.clear()
         self.ends.append(upto)
         now = shown(image, self.brokers, partition)
         self.walk.take([(label.action, self._witnesses(label, now))], {"log": Fn(now)}, newest)
@@ -138,7 +140,7 @@ class Decided:
             self._forget()
 
     def _witnesses(self, label: DecisionAction, now: dict[str, Value]) -> tuple[Any, ...]:
-        if label.action == "Elect":
+        if label.action in ("Elect", "ElectUnclean"):
             return (now["leader"],)
         if label.action != "AlterIsr":
             return label.witnesses

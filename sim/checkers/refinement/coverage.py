@@ -30,14 +30,18 @@ from odradek.specs.checker.spec import Spec
 MIN_ISR: Final = 2
 """The `min.insync.replicas` of the topics of simulated clusters."""
 
+AFTER_DAMAGE: Final = "it needs a damaged disk, which few seeds have"
+BY_OPERATOR: Final = "only the workload `operator` does that"
+
 UNSEEN: Final[dict[str, dict[str, str]]] = {
     "LogStorage": {
         "AdvanceStart": "a part of DeleteRecords and Retention",
         "Forget": "a part of CleanShutdown, Kill and PowerCut",
         "RecordCut": "the journal's entries are not read: the files are cut in the step that follows",
         "Certify": "the journal's entries are not read",
-        "Rot": "beyond the fault budget, where nothing is tied",
-        "Quarantine": "beyond the fault budget, where nothing is tied",
+        "Rot": "a walk begins again at damaged files",
+        "Quarantine": "every quarantine is explained by FindDamage",
+        "FindDamage": AFTER_DAMAGE,
         "DiskError": "the node halts in the same step",
         "CutFiles": "a leader cuts off only what is not durable; followers are not tied yet",
         'phase = "closing" /\\ e = leaderEpoch)': "the disk is full just while the node stops: too rare to wait for",
@@ -51,6 +55,7 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
     },
     "KRaft": {
         "Becomes": "a part of the actions that change a role",
+        "Shorten": "damage to the newest metadata meets a crash: too rare to wait for",
         "vote[c].epoch > vote[v].epoch": "a voter that learns of a higher epoch moves to it first, and votes then",
         'Becomes(v, "unattached", vote[v])': "a disk is full just while its node asks for votes: too rare to wait for",
         'Becomes(v, "resigned", vote[v])': "a disk is full just when its node begins to lead: too rare to wait for",
@@ -69,7 +74,8 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
         "Write": "a part of all decisions",
         "Decide": "a part of all decisions but Reassign",
         "Decide([Draft EXCEPT !.reg[b] = e, !.leaving = @ \\ {b}])": "a planted bug",
-        "GiveUp": "logs are damaged beyond the fault budget, where nothing is tied",
+        "GiveUp": AFTER_DAMAGE,
+        **dict.fromkeys(("ElectUnclean", "RecoverQuorum"), BY_OPERATOR),
         "Ease": "only the workload `insync` lowers min.insync.replicas",
         "Unclean \\/ isr # {}": "simulated clusters have unclean elections switched off",
     },
@@ -77,8 +83,9 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
         "Settle": "a part of all decisions",
         "Ends": "a part of Stop, Kill and Crash",
         'r \\notin ctl.elr \\/ Bug = "stale"': "a part of Mend",
-        "GiveUp": "logs are damaged beyond the fault budget, where nothing is tied",
-        "Mend": "see GiveUp",
+        **dict.fromkeys(("Rot", "GiveUp"), AFTER_DAMAGE),
+        "ElectUnclean": BY_OPERATOR,
+        "Mend": "it is judged as Recopy of PartitionReplication",
         **dict.fromkeys(("Learn", "Produce", "Flush", "Copy", "Commit"), "logs are tied to PartitionReplication"),
         "pos[l][f] # has[l] \\/ has[f] # has[l]": "a part of Copy",
         "has[f] # has[l]": "a part of Copy",
@@ -86,19 +93,22 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
     },
     "PartitionReplication": {
         **dict.fromkeys(
-            ("Fence", "Unfence", "Elect", "Settle", "Register", "AlterPartition"),
+            ("Fence", "Unfence", "Elect", "Settle", "Register", "AlterPartition", "ElectUnclean", "RecoverQuorum"),
             "the controller's own steps are judged as those of the modules Controller and Elr",
         ),
         "UNCHANGED <<ctl, reserve, fenced, count>>": "a planted bug",
         "fenced' = fenced \\union {r}": "a part of Register",
         "log' = [log EXCEPT ![r] = Cut(@, hw[r])] /\\ disk' = [disk EXCEPT ![r] = Min2(@, hw[r])]": "a planted bug",
         "hw' = [hw EXCEPT ![f] = Min2(hw[l], n)] /\\ UNCHANGED <<log, disk>>": "a planted bug",
+        **dict.fromkeys(("Damage", "ReportDamage", "Recopy", "Shorten"), AFTER_DAMAGE),
+        "Stops": "a part of the crashes and the faults of disks",
         "Counts": "a part of Fetch and FetchLate",
         "Delay": "a follower learns of another leader while its fetch is on its way: too rare to wait for",
         "FetchLate": "the same",
         "Doubt": "a follower gets another role while records that it knows to be committed are not written: too rare",
     },
     "KRaftReconfig": {
+        "RecoverQuorum": BY_OPERATOR,
         "Enter": "a part of all that change the epoch",
         "Follow": "a part of Fetch and Diverge",
         "Change": "a part of Add, Remove and Update",
@@ -121,6 +131,7 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
     "KRaftSnapshot": {
         "n = Agreed(f, l) \\/ (n < Agreed(f, l) /\\ Cut(log[f], n + 1) # Cut(log[l], n + 1))": "Diverge says it",
         "n < Agreed(f, l) /\\ Cut(log[f], n + 1) # Cut(log[l], n + 1))": "a batch lies across that place: too rare",
+        "RecoverQuorum": BY_OPERATOR,
         "Hears": "a part of what a follower does",
         "Undo": "the metadata log may use the reserve of a full disk: too rare to wait for",
     },

@@ -44,6 +44,17 @@ class ReplicaViews:
         self.uncut: dict[str, list[Value]] = {}
         """By replica: its log before each truncation."""
 
+    def add_replica(self, name: str, spec: Spec) -> None:
+        """Add an empty replica. `spec` is the same module with that replica among its constants."""
+        self.views[name] = self._blank
+        self.spec = spec
+        self.walk = Walk(spec, self.walk.name, self.among({}), self.count)
+
+    def all_do(self, action: str, *witnesses: Value) -> None:
+        """Take an action that changes the views of all replicas."""
+        self.walk.take([(action, witnesses)], {})
+        self.views = {name: self.view(self.walk.state, name) for name in self.views}
+
     def view(self, state: State, name: str) -> View:
         """Extract one replica's value of each variable from a state of the specification."""
         values: View = {}

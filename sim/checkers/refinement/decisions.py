@@ -5,7 +5,8 @@ or a log is truncated, the decisions that are missing are undone, and additional
 decision may therefore come back. The decisions of a deposed controller count only when they are found in the log of a
 newer controller, or are committed. Decisions are recorded when they are made, so snapshots do not matter.
 
-Invariant: a decision is passed on when it is the next one in the log, and a committed decision is never undone.
+Invariant: a decision is passed on when it is the next one in the log, and only a recovery of the quorum undoes a
+committed decision.
 """
 
 from collections.abc import Callable, Collection, Iterator
@@ -16,17 +17,21 @@ from typing import NamedTuple, Protocol
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.configs import BrokerConfig, with_dynamic
+from odradek.core.log.log import Log
 from odradek.core.metadata.metadata_log import MetadataLog
 from odradek.core.metadata.waiting import WrittenDecision
 from odradek.core.node import Node
 from odradek.core.quorum import records as r
 from odradek.core.quorum.controller import Controller
 from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image, PartitionImage, TopicImage
+from odradek.core.quorum.jumps import EPOCH_JUMP, OFFSET_JUMP
 from odradek.core.quorum.partitions import ElectionSettings, terms_of
 from odradek.core.quorum.view import DecisionAction
+from odradek.core.raft.ports import SnapshotId
 from odradek.core.replica.leader import Leader
 from odradek.core.types import NodeId, TopicPartition
 from odradek.sim.checkers.refinement.branches import Branches
+from odradek.sim.checkers.refinement.tie import Tie, Unspecified
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.world import Violation, World
 from odradek.sim.world.host import AMONG_NODES, Host
@@ -102,9 +107,22 @@ class File(NamedTuple):
     """The end offset of the decision that created the partition."""
 
 
-class Decisions:
+class Recovery(NamedTuple):
+    """This class describes a recovery of the quorum."""
+
+    end: int
+    """The end offset of its snapshot. A node that has applied less still belongs to the old quorum."""
+    old_high_watermark: int
+    """The end of the metadata that the old quorum had committed."""
+    survived: Image
+    """The metadata that the surviving controller had."""
+
+
+class Decisions(Tie):
     """This class follows the controller's decisions in the metadata log, and passes them to checkers. Each function in
     `opens` creates, for each new partition, its checker against one specification (a `Case`)."""
+
+    modules = ("Controller", "Elr")
 
     def __init__(self, world: World, brokers: Collection[int], *opens: Callable[[Start], Case]) -> None:
         self.world = world
@@ -127,10 +145,15 @@ class Decisions:
         self.high_watermark = 0
         self.epoch = 0
         self.controller: Controller | None = None
+        self.logs: dict[str, Log] = {}
+        """By machine: the metadata log of its latest process."""
+        self.is_at_risk = False
+        """Whether the quorum may lose committed decisions (see `quorum_at_risk`)."""
+        self.recovery: Recovery | None = None
+        """The last recovery of the quorum."""
         self.on_state: Callable[[TopicPartition, PartitionImage], None] = lambda partition, state: None
         """This callback receives every state of a partition. A state that is lost is followed by another with the same
         epoch."""
-        self.spent_ns = 0
 
     def ends(self) -> None:
         """At the end of the run, add the branches of the specifications that it passed to the run's counters."""
@@ -168,14 +191,19 @@ class Decisions:
             self.joined.add(node.broker.config.node_id)
             metadata.written = []
             self.config = node.broker.config
-            if not self.log and not metadata.applied and (metadata.image.features or not self.first.cluster_id):
+            self.logs[host.name] = metadata.log
+            is_new = not self.log and not metadata.applied and self.recovery is None
+            if is_new and (metadata.image.features or not self.first.cluster_id):
                 self.first, self.image = metadata.image.copy(), metadata.image.copy()
+        if self.recovery is not None and not self._is_in_new_quorum(node, self.recovery):
+            return
         known = self.brokers[node.broker.config.node_id]
         has_learned = metadata.applied > known.applied or (not known.life and self._life(node))
         if not has_learned and not metadata.written and metadata.controller in (None, self.controller):
             return
         began = perf_counter_ns()
         if metadata.controller not in (None, self.controller):
+            self._check_risk(metadata)
             self._refused(metadata)
         for decision in metadata.written:
             self.written[metadata.log.epochs.at(decision.upto - 1), decision.upto] = decision
@@ -202,6 +230,64 @@ class Decisions:
             decision_id for decision_id in self.written if decision_id[0] == epoch and decision_id[1] > end
         ]:
             del self.written[decision_id]
+
+    # Lost quorums ----------------------------------------------------------------------------------------------------
+
+    def quorum_at_risk(self) -> None:
+        """Record that KRaft no longer vouches for the quorum. Decisions are still checked, until one is really lost."""
+        self.is_at_risk = True
+
+    def _check_risk(self, metadata: MetadataLog) -> None:
+        """Raise Unspecified if the quorum is at risk, and this controller lacks a committed decision."""
+        if self.is_at_risk and not all(_has(metadata.log, decision) for decision in self._committed()):
+            raise Unspecified("fixed voters have lost committed metadata")
+
+    def _committed(self) -> list[DecisionId]:
+        return [decision_id for decision_id in self.log if decision_id[1] <= self.high_watermark]
+
+    def quorum_recovered(self, host: Host, snapshot: SnapshotId) -> None:
+        """Compute the metadata that has survived on `host`. The snapshot is compared with it when the node starts."""
+        log, survived = self.logs[host.name], self.first.copy()
+        kept = [decision_id for decision_id in self.log if decision_id[1] <= log.start]
+        kept += sorted(decision_id for decision_id in self.written if decision_id[1] > log.start)
+        for decision_id in kept:
+            if decision_id[1] <= snapshot.end - OFFSET_JUMP and _has(log, decision_id):
+                for record in self.written[decision_id].records:
+                    survived.apply(record)
+        self.recovery = Recovery(snapshot.end, self.high_watermark, survived)
+
+    def _is_in_new_quorum(self, node: Node, recovery: Recovery) -> bool:
+        """Return whether the node has the metadata of the recovered quorum. The first such node is the survivor."""
+        applied = node.broker.metadata.applied
+        if recovery.old_high_watermark < applied < recovery.end:
+            raise Unspecified("the old quorum goes on beside the recovered one")
+        if self.high_watermark < recovery.end <= applied:
+            self._recover(node, recovery)
+        return applied >= recovery.end
+
+    def _recover(self, survivor: Node, recovery: Recovery) -> None:
+        """Begin again at the metadata that has survived, and check that RecoverQuorum leads to the survivor's image."""
+        self.log, self.written, self.partitions, self.ended = [], {}, {}, {}
+        self.high_watermark = recovery.end
+        self.is_at_risk = False
+        self.image = recovery.survived
+        registered = {broker.epoch for broker in self.image.brokers.values()}
+        for broker, known in self.brokers.items():
+            if known.life not in registered:
+                self.brokers[broker] = known._replace(life=0)
+        for topic, number, _ in self.image.partitions():
+            self._begin(topic, number, recovery.end)
+
+        self.first = survivor.broker.metadata.image.copy()
+        self.image = self.first.copy()
+        label = DecisionAction(None, "RecoverQuorum", (survivor.broker.config.node_id, 1, EPOCH_JUMP))
+        for partition, file in self.partitions.items():
+            state = self.image.partition(partition)
+            if state is None:
+                raise Violation("StepAllowed", f"the recovery of the quorum has dropped {partition}")
+            self.on_state(partition, state)
+            for case in file.cases:
+                case.decided(label, recovery.end, self.image, state)
 
     # Brokers ---------------------------------------------------------------------------------------------------------
 
@@ -233,7 +319,7 @@ class Decisions:
     def _follow(self, metadata: MetadataLog, end: int, whole: bool) -> None:
         """Bring the checked sequence of controller decisions in line with this node's metadata log up to offset `end`.
         With `whole`, that log is complete, so checked decisions beyond `end` are undone."""
-        settled = [decision_id for decision_id in self.log if decision_id[1] <= self.high_watermark]
+        settled = self._committed()
         epochs = metadata.log.epochs
         uncommitted = [
             position
@@ -328,6 +414,12 @@ class Decisions:
                 for case in self.partitions[TopicPartition(topic.topic_id, number)].cases:
                     case.settings_changed(terms)
                     self.branches.follow(case.walk.spec)
+
+
+def _has(log: Log, decision_id: DecisionId) -> bool:
+    """Return whether a metadata log has a decision, or a snapshot that covers its offsets."""
+    epoch, end = decision_id
+    return end <= log.start or (end <= log.end and log.epochs.at(end - 1) == epoch)
 
 
 def _end_of(host: Host, power: bool) -> End:

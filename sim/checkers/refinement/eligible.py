@@ -7,12 +7,12 @@
     sure      the brokers whose logs have lost nothing since they registered
 
 Logs stay empty here, so CandidateCompleteness and LeaderCompleteness hold trivially. The content of logs, and what a
-leader knows when it requests an ISR change, are checked against PartitionReplication. `seen`, `mute` and `rot` are set
-to what AlterIsr and GiveUp need.
+leader knows when it requests an ISR change, are checked against PartitionReplication. `seen` and `mute` are set to
+what AlterIsr needs. When a replica loses its log, `ctl.last` is taken from the controller.
 
 Replicas is the set of all brokers; a broker without a replica is in neither the ISR nor the ELR. Elr has no action for
-a reassignment, a preferred election, a replaced disk or a change of settings. In those cases its invariants check the
-new state, and the specification Controller checks the step.
+a reassignment, a preferred election, a recovered quorum or a change of settings. In those cases its invariants check
+the new state, and the specification Controller checks the step.
 
 A broker that has lost nothing may still register as unclean. It is then treated as if it had lost power. The
 registration of a process may also arrive after its machine has lost power. The crash is then treated as coming after
@@ -28,7 +28,7 @@ from typing import Any, Final
 
 from odradek import specs
 from odradek.core.quorum.image import Image, PartitionImage
-from odradek.core.quorum.partitions import ElectionSettings
+from odradek.core.quorum.partitions import ElectionSettings, is_undecidable
 from odradek.core.quorum.view import DecisionAction
 from odradek.sim.checkers.refinement.controllers import NO_ONE, registrations
 from odradek.sim.checkers.refinement.decisions import End, Known, Start
@@ -107,10 +107,11 @@ class Eligible:
         seen = self._shown(image, partition)
         replicas, self.replicas = self.replicas, frozenset(partition.replicas)
         steps = self._steps(label, seen["ctl"]["leader"]) if replicas == self.replicas else None
-        if label.action == "Replace":
-            self.walk.stand({name: self.walk[name] | {label.witnesses[0]} for name in ("up", "sure")})
-        if steps is None:
-            self.walk.stand({"ctl": Fn({**self.walk["ctl"], **seen["ctl"]}), "fenced": seen["fenced"]})
+        if label.action in ("Replace", "GiveUp"):
+            last = seen["ctl"]["last"] or frozenset([partition.leader])
+            self.walk.stand({"ctl": Fn({**self.walk["ctl"], "last": last})})
+        if steps is None or is_undecidable(partition):
+            self._assume(label, seen)
         elif self._is_overdue(label, image):
             broker = label.witnesses[0]
             self.walk.stand({"up": self.walk["up"] - {broker}, "sure": self.walk["sure"] | {broker}})
@@ -119,6 +120,18 @@ class Eligible:
         else:
             self._take(steps, seen, label)
         self.past.append((upto, self.walk.state, self.replicas))
+
+    def _assume(self, label: DecisionAction, seen: Seen) -> None:
+        """Take over the result of a decision for which Elr has no action."""
+        walk = self.walk
+        state = {"ctl": Fn({**walk["ctl"], **seen["ctl"]}), "fenced": seen["fenced"]}
+        if label.action in ("Register", "Return", "Replace"):
+            state |= {name: walk[name] | {label.witnesses[0]} for name in ("up", "sure")}
+        if label.action in ("Replace", "RecoverQuorum"):
+            # Each replica that is no longer eligible counts as crashed.
+            lost = (walk["ctl"]["isr"] | walk["ctl"]["elr"]) - seen["ctl"]["isr"] - seen["ctl"]["elr"]
+            state["count"] = Fn({**walk["count"], "crashes": walk["count"]["crashes"] + len(lost)})
+        walk.stand(state)
 
     def _is_overdue(self, label: DecisionAction, image: Image) -> bool:
         """Whether the controller's decision `label` registers a broker process that had lost no records, but whose
@@ -132,9 +145,9 @@ class Eligible:
         try:
             self.walk.take(steps, seen, bare)
         except Violation:
-            (broker, *_) = label.witnesses
-            if label.action not in ("Register", "Return") or broker not in self.walk["sure"]:
+            if label.action not in ("Register", "Return") or label.witnesses[0] not in self.walk["sure"]:
                 raise
+            broker = label.witnesses[0]
             self.walk.state = began
             crash: Step = ("Crash", (broker, frozenset()))
             self.walk.take([crash, *[step for step in steps if step[0] in JOINS]], seen, bare)
@@ -152,10 +165,13 @@ class Eligible:
                 return [("Unfence", (broker, leader if before == NO_ONE else NO_ONE)), *late]
             case "Register", (broker, _):
                 return [*self._gone(broker), ("Register", (broker, leader))]
-            case "Return", (broker, _):
+            case "Replace", (broker, _, False):
+                return [*self._gone(broker), ("Replace", (broker, leader))]
+            case "Return" | "Replace", (broker, *_):
+                joins = "Register" if label.action == "Return" else "Replace"
                 other = NO_ONE if leader == broker else leader
                 last = leader if other == NO_ONE else NO_ONE
-                return [*self._gone(broker), ("Register", (broker, other)), ("Unfence", (broker, last))]
+                return [*self._gone(broker), (joins, (broker, other)), ("Unfence", (broker, last))]
             case "AlterIsr", (asks, _, isr):
                 now = Fn({"epoch": walk["ctl"]["epoch"], "isr": walk["ctl"]["isr"]})
                 known = function({node: now if node == asks else apply(walk["seen"], node) for node in self.brokers})
@@ -163,8 +179,9 @@ class Eligible:
                 late = self._late(asks)
                 return [("AlterIsr", (asks, frozenset([member.broker_id for member in isr]), leader)), *late]
             case "GiveUp", (broker,) if broker in walk["ctl"]["isr"] | walk["ctl"]["elr"]:
-                walk.stand({"rot": frozenset([broker])})
-                return [("GiveUp", (broker, leader))]
+                return [("Rot", (broker,)), ("GiveUp", (broker, leader)), *self._late(broker)]
+            case "ElectUnclean", ():
+                return [("ElectUnclean", (leader,))]
         return None
 
     def _late(self, broker: int) -> list[Step]:

@@ -272,11 +272,18 @@ class ShardWalk:
         self.count = count
         self.groups: dict[str, GroupWalk] = {}
         self.left_alone: dict[str, None] = {}
+        self.compared_once: dict[str, None] = {}
+        """The groups that are compared, or were before they were left alone."""
         self.host: ShardHost[Shard] | None = None
         self.shard: Shard | None = None
         self.serving = False
         self.end = 0
         self.high_watermark = -1
+
+    def leave_all(self) -> None:
+        """Stop comparing the groups that exist, because damage has taken committed records from the shard's log."""
+        self.left_alone |= dict.fromkeys(self.groups)
+        self.groups.clear()
 
     def same(self, host: ShardHost[Shard]) -> bool:
         """Whether nothing has happened since the last step."""
@@ -337,6 +344,7 @@ class ShardWalk:
             walk = self.groups.get(group)
             if walk is None:
                 walk = self.groups[group] = GroupWalk(group, f"{self.title} group {group}", self.count)
+                self.compared_once[group] = None
             walk.go(labels, ends.get(group, []), host.leader.high_watermark, shard)
         self._committed(shard, host.leader.high_watermark)
 

@@ -11,7 +11,8 @@ Invariant: it reads the node, its effects and the files after a crash; the ghost
     start, written, durable, active, epochCache   the attributes of those names
     stale, diskStart, proven, cleanMark, trusted  cannot be seen: the actions alone move them
 
-What a crash left is known only when the next process has read the files.  The crash is labelled then.
+What a crash left is known only when the next process has read the files.  The crash is labelled then.  If the
+faults allow the log to have lost what it promised, the walk begins again at the files that are left.
 
 A log may grow for a whole run, and the specification reads all of it at each step.  So the specification's own actions
 remove old segments from the walk, as if a client had deleted their records.
@@ -35,6 +36,7 @@ from odradek.core.records.batch import Header, scan
 from odradek.core.types import made
 from odradek.sim.checkers.files import parsed_file
 from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.checkers.refinement.damage import intact
 from odradek.sim.checkers.refinement.stages import Piece, SegmentMarks, Stages
 from odradek.sim.checkers.refinement.walk import Seen, Walk, whole
 from odradek.sim.checkers.refinement.walk_trace import Label
@@ -56,11 +58,11 @@ class Acked(NamedTuple):
     offsets: frozenset[int]
 
 
-@lru_cache(maxsize=2)
-def module(sync: bool) -> Spec:
-    """LogStorage for one durability; its coverage counts over all runs of this process."""
+@lru_cache(maxsize=4)
+def module(sync: bool, damaged: bool = False) -> Spec:
+    """LogStorage for one durability, on a sound or damaged disk; its coverage counts over all runs of this process."""
     path = Path(specs.__path__[0]) / "LogStorage.tla"
-    return Spec.load(path, constants={"Sync": sync, "Powers": True, "Cuts": True, "Deletes": True})
+    return Spec.load(path, constants={"Sync": sync, "Powers": True, "Cuts": True, "Deletes": True, "Rots": damaged})
 
 
 @lru_cache(maxsize=2048)
@@ -101,7 +103,7 @@ def held(log: Log, disk: Disk, floor: int, upto: int) -> list[Piece]:
         file = disk.files.get(segment.file)
         if file is None or not file.cache:
             continue
-        read = parsed_file(file)
+        read = parsed_file(intact(file))
         for header, (end, position) in zip(read.headers, read.batch_ends, strict=True):
             if end > upto:
                 return found
@@ -161,6 +163,10 @@ class LogWalk:
     def followed(self) -> bool:
         return self.walk is not None
 
+    def has_lost(self, log: Log) -> bool:
+        """Return whether the log, as a new process has found it, ends below its former high watermark."""
+        return self.walk is not None and log.end < self.walk["hw"]
+
     # Restarts --------------------------------------------------------------------------------------------------------
 
     def begin(self, log: Log, partition: NamedPartition | None) -> None:
@@ -178,21 +184,23 @@ class LogWalk:
         self.deaths.append(power)
         self.acked |= acked
 
-    def recovered(self, log: Log, disk: Disk, clean: bool, new: list[Piece]) -> None:
-        """Check what survived a crash, after the next process has read the log's files."""
+    def recovered(self, log: Log, disk: Disk, clean: bool, new: list[Piece], damaged: bool) -> None:
+        """Check what survived a crash, after the next process has read the log's files. `damaged` means that a silent
+        fault may have affected them."""
         walk = self.walk
         assert walk is not None
-        if log.quarantined or (any(self.deaths) and not self.sync):
-            # Nothing was promised of it; or that is for the run to judge.
-            self.walk = None
-            return
         end = min([item.base for item in new], default=log.end)
+        may_have_lost = damaged or (any(self.deaths) and not self.sync)
+        if may_have_lost:
+            self.floor = 0
         pieces = held(log, disk, self.floor, end)
         self.stages = Stages(pieces)
         self.generation = log.generation
         read = self.stages.mem
         found = frozenset(read)
-        labels = [*self._acks(walk), *self._crash(walk, log, found, clean)]
+        if may_have_lost:
+            walk = self._begin_again(log, found, walk["leaderEpoch"])
+        labels = [] if may_have_lost else [*self._acks(walk), *self._crash(walk, log, found, clean)]
         last_disk = self._disk_after(walk, found)
         known = frozenset(
             [item.batch for item in pieces if item.batch in last_disk and item.ends_at <= _covered(log, item)]
@@ -202,6 +210,26 @@ class LogWalk:
         walk.take(labels, {"mem": read})
         self.deaths = []
         self.count("spec recoveries allowed")
+
+    def _begin_again(self, log: Log, batches: frozenset[Value], leader_epoch: int) -> Walk:
+        """Begin a new walk, in which a process is about to recover these batches, and none was acknowledged."""
+        spec = module(self.sync)
+        files = {"cache": batches, "disk": batches, "diskStart": log.start}
+        state = spec.state(spec.initial()[0], phase="loading", leaderEpoch=leader_epoch, **files)
+        self.walk = Walk(spec, self.title, state, self.count)
+        self.acked = frozenset()
+        self.count("spec logs begun again after a possible loss")
+        return self.walk
+
+    def quarantined(self, new: list[Piece], damaged: bool) -> None:
+        """Check a step after which the log is quarantined. That needs a `damaged` disk, and ends all appends."""
+        walk = self.walk
+        assert walk is not None
+        if walk["phase"] == "quarantined":
+            walk.take([("LeaderAppend", (item.batch,)) for item in new], {})
+        else:
+            self.walk = Walk(module(self.sync, damaged), self.title, walk.state, self.count)
+            self.walk.take([("FindDamage", ())], {})
 
     def _acks(self, walk: Walk) -> list[Label]:
         high_watermark = walk["hw"]
@@ -240,10 +268,6 @@ class LogWalk:
         """Take the actions that explain what a step of the node did to this log, and compare the result."""
         walk = self.walk
         assert walk is not None
-        if log.quarantined:
-            self.count("spec logs left alone: quarantined")
-            self.walk = None
-            return
         first = min([item.base for item in new]) if new else log.end
         stages, marks = self.stages, self._marks(log)
         stages.keep(first, marks)

@@ -33,6 +33,7 @@ from odradek.core.replica.leader import Leader
 from odradek.core.types import TopicPartition
 from odradek.core.wire import mirrors as wire
 from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.checkers.refinement.tie import Tie
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.world import Violation, World
 from odradek.sim.world.host import Host
@@ -183,9 +184,11 @@ class MirroredPartition:
         self.walk.stand({"acked": acked | {described(record, header)}})
 
 
-class Mirrored:
+class Mirrored(Tie):
     """This `Tie` observes the hosts of both clusters. `partitions` are those of which neither cluster may lose
     records."""
+
+    modules = ("Mirror",)
 
     def __init__(self, partitions: dict[NamedPartition, MirroredPartition], targets: tuple[str, ...]) -> None:
         self.partitions = partitions
@@ -194,7 +197,6 @@ class Mirrored:
         self.last_bounds: dict[str, dict[object, tuple[int, int]]] = {}
         """By node: the high watermark and log start of each replica of its process, when it was last read."""
         self.applied = -1
-        self.spent_ns = 0
 
     def began(self, host: Host) -> None:
         self.last_bounds[host.name] = {}

@@ -97,6 +97,16 @@ class Moves:
         losses = allowed if may_lose else TOO_MANY
         self.take("Crash", self.here, left, count=Fn({**self.walk["count"], "losses": losses}))
 
+    def is_wiped(self) -> None:
+        """Explain that the replica's disk was replaced. `PartitionWalk` judges whether the partition can bear that."""
+        self.take("Wipe", self.here, count=Fn({**self.walk["count"], "losses": -1}))
+
+    def is_damaged(self, epoch: Value) -> None:
+        """Explain that the log is quarantined, in the process with this broker epoch."""
+        if self.part.phase != "damaged":
+            self.take("Damage", self.here)
+        self.part = self.part._replace(reg=epoch)
+
     def registers(self, epoch: Value) -> None:
         """Explain that the replica's broker has registered, which is a step of the controller. The broker epoch must be
         a new one."""
@@ -134,6 +144,9 @@ class Moves:
     def _hears(self, node: int) -> None:
         if node not in self.message:
             raise self._wrong(f"{self.here} counts a fetch of {node} that it did not get")
+        if self.message[node].phase == "damaged":
+            self.take("ReportDamage", node, self.here, others=self.message)
+            return
         if self.message[node] == self.parts[node - 1]:
             self.take("Fetch", node, self.here)
             return

@@ -10,9 +10,15 @@ step.
 Only the action properties check the controller's steps here. The specification does not describe reassignments: a node
 without a replica has an empty log.
 
-With durability `replicated`, a replica may lose records in a power cut. The partition must not lose them, as long as
-one electable replica has kept its power since it had all records. Otherwise the invariants about loss are suspended
-until the replicas agree on what has survived. From then on, those records must not be lost.
+A replica may lose records with its disk, or in a power cut if the durability is `replicated`. The partition must not
+lose them, nor those of a quarantined log. The invariants about loss are suspended for a partition only if:
+
+* every electable replica has lost its disk or its power, and the controller does not know that yet;
+* a leader was elected that was not eligible;
+* damage has shortened the log of an electable replica, and recovery could not notice it;
+* the quorum was recovered from metadata that lacks a change of this partition.
+
+Steps are still compared then. When the replicas agree on what has survived, those records must not be lost any more.
 
 A long prefix that all replicas have, and that clients received, is left out. This changes the result of no rule.
 
@@ -34,7 +40,7 @@ from odradek.sim.checkers.model import PartitionKnowledge
 from odradek.sim.checkers.refinement.copies import BATCHES_KEPT, BATCHES_MAX, Batches, alike
 from odradek.sim.checkers.refinement.moves import Moves, layout
 from odradek.sim.checkers.refinement.past import Past
-from odradek.sim.checkers.refinement.replicas import ABSENT, NO_ONE, NO_REQUEST, NOTHING, Part, Role, Shown, seen
+from odradek.sim.checkers.refinement.replicas import ABSENT, NO_ONE, NO_REQUEST, NOTHING, Loss, Part, Role, Shown, seen
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.world import Violation
 from odradek.specs.checker.config import read_config
@@ -112,8 +118,9 @@ class PartitionWalk:
         """For each advance of the committed prefix: the number of committed batches, the first node that showed it, and
         that node's state. Entries below what clients have received are dropped."""
         self.unclean = False
-        """Whether records may be lost: too many machines lost power with durability `replicated`, or an election was
-        unclean."""
+        """Whether the faults allow the partition to lose records. The head of this file lists the cases."""
+        self.lost_end = 0
+        """The highest offset that was committed before such a loss. Responses with lost records may still arrive."""
         self.lost: dict[int, Value] = {}
         """Replicas that may lack records after a power cut or a disk failure, with their broker epochs at that time.
         They stay here until they have everything that clients received."""
@@ -171,7 +178,16 @@ class PartitionWalk:
     def may_lack(self, node: int) -> None:
         """Record that a node has lost power or its disk has failed. If the topic's durability does not require a sync,
         its replica may have lost any record."""
-        if not self.terms.sync and self.roles[node].shown is not ABSENT:
+        if not self.terms.sync:
+            self._lacks(node)
+
+    def wiped(self, node: int) -> None:
+        """Record that the disk of a node was replaced."""
+        self.roles[node].wiped()
+        self._lacks(node)
+
+    def _lacks(self, node: int) -> None:
+        if self.roles[node].shown is not ABSENT:
             self.lost[node] = apply(self.walk["reg"], node)
             self.unclean |= self._is_excused(self.walk["reg"])
 
@@ -203,6 +219,9 @@ class PartitionWalk:
         living = [replica.shown for replica in self.roles.values() if not replica.deaths]
         if any(alike([replica.batches, role.shown.batches]) < replica.high_watermark for replica in living):
             return  # A replica has not heard of the loss, and still serves the lost records.
+        if any(0 < replica.seen["epoch"] < now.ctl["epoch"] and replica.seen["isr"] for replica in living):
+            return  # A former leader may still commit records with its own followers.
+        self.lost_end = max([self.lost_end, *self.committed.ends[-1:]])
         ended = [
             (replica, replica.shown)
             for replica in self.roles.values()
@@ -274,6 +293,7 @@ class PartitionWalk:
         """Clear a replica's list of crashes, after the specification's actions for them have been taken."""
         if any(role.deaths):
             role.stale = []
+        role.loss = Loss.NONE
         role.deaths = []
 
     def _explained(self, here: int, before: Shown, ctl: Value, sender: int, view: Shown | None) -> Value:
@@ -286,8 +306,15 @@ class PartitionWalk:
         goal, parts[here - 1] = parts[here - 1], before.part(first, nodes)
         senders = {sender: view.part(first, nodes)} if view is not None else {}
         moves = Moves(self.walk, here, parts, senders, self.isr_requests.get(here, NO_REQUEST))
-        if role.deaths:
+        if goal.phase == "damaged":
+            moves.is_damaged(goal.reg)
+            moves.ends(goal)
+            return NO_REQUEST
+        if role.deaths and role.loss is not Loss.QUARANTINE:
             self._dies(moves, role, before, first, goal)
+        elif role.deaths or before.phase == "damaged":
+            moves.is_damaged(goal.reg)
+            moves.take("Recopy", here)
         if moves.part.phase != "up":
             moves.registers(goal.reg)
         if moves.leads:
@@ -306,18 +333,28 @@ class PartitionWalk:
         moves.ends(goal)
         return moves.isr_request
 
-    @staticmethod
-    def _dies(moves: Moves, role: Role, before: Shown, first: int, goal: Part) -> None:
+    def _dies(self, moves: Moves, role: Role, before: Shown, first: int, goal: Part) -> None:
         """Take the actions that explain the log that survived a crash. It may have more records than the replica last
         showed, or records that had been truncated."""
+        if role.loss is Loss.WIPE:
+            moves.is_wiped()
+            return
         power, left = any(role.deaths), len(goal.log)
         again = before.uncut if left > len(moves.part.log) else []
-        if power and alike([moves.part.log, goal.log]) < left:
+        if (power or role.loss is Loss.DAMAGE) and alike([moves.part.log, goal.log]) < left:
             again = next((old_log for old_log in role.stale if tuple(old_log[first : first + left]) == goal.log), again)
         if again:
             moves.part = moves.part._replace(log=tuple(again[first:]))
-        moves.produces((*moves.part.log, *before.batches[before.length : role.shown.length]))
-        moves.dies(left, power)
+        unwritten = before.batches[before.length : role.shown.length]
+        if before.phase == "damaged":
+            moves.part = moves.part._replace(log=(*moves.part.log, *unwritten))
+        else:
+            moves.produces((*moves.part.log, *unwritten))
+        if role.loss is Loss.DAMAGE and left < moves.part.disk:
+            moves.take("Shorten", moves.here, left)
+            self.unclean |= moves.here in self.eligible
+        else:
+            moves.dies(left, power)
 
     def _learns(self, moves: Moves, goal: Part, ctl: Value) -> None:
         """Explain that the replica has learned decisions of the controller.
@@ -332,7 +369,7 @@ class PartitionWalk:
             return
         if news["epoch"] == known["epoch"]:
             ctl = self.controls[news["pepoch"]]
-        for epoch in range(known["pepoch"] + 1, ctl["pepoch"]):
+        for epoch in sorted(epoch for epoch in self.controls if known["pepoch"] < epoch < ctl["pepoch"]):
             moves.may_commit(goal.hw)
             if self.controls[epoch]["epoch"] == known["epoch"]:
                 moves.learns(self.controls[epoch], goal.hw)
@@ -403,7 +440,7 @@ class PartitionWalk:
                 self.received_end = max(self.received_end, offset + 1)
         self.counted = counts
         high_watermark = self.committed.ends[-1] if self.committed.ends else 0
-        if self.received_end > high_watermark and not self.unclean:
+        if self.received_end > max(high_watermark, self.lost_end) and not self.unclean:
             message = f"clients were told of what lies below {self.received_end}, {high_watermark} is committed"
             raise Violation("StepAllowed", f"{self.walk.name}: {message}")
         return self.received_end > before_received

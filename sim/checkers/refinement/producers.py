@@ -61,7 +61,6 @@ class ProducerWalk:
         self.unpacked: dict[int, Producer] = {}
         self.rereading = False
         self.deaths: list[bool] = []
-        self.sync = True
 
     # What clients did ------------------------------------------------------------------------------------------------
 
@@ -99,8 +98,8 @@ class ProducerWalk:
         the deleted segments."""
         walk = self.walk
         assert walk is not None
-        if log.quarantined or len(walk["log"]) > BATCHES_MAX:
-            self.count("spec producers left alone: too many batches or quarantined")
+        if len(walk["log"]) > BATCHES_MAX:
+            self.count("spec producers left alone: too many batches")
             self.walk = None
             return
         if new and any(header.is_transactional for header in new):
@@ -203,15 +202,15 @@ class ProducerWalk:
         """Record that the process has died, and whether the power was cut."""
         self.deaths.append(power)
 
-    def recovered(self, log: Log, end: int) -> None:
+    def recovered(self, log: Log, end: int, damaged: bool) -> None:
         """Check the state of the producers after the next process has read the files. `end` is the log end offset
-        before that process appended anything."""
+        before that process appended anything. `damaged` means that a silent fault may have affected the files."""
         walk = self.walk
         if walk is None:
             return
-        self.sync = log.config.durability is Durability.SYNC
-        if log.quarantined or (any(self.deaths) and not self.sync):
-            # Nothing was promised of it; or that is for the run to judge.
+        may_have_lost = damaged or (any(self.deaths) and log.config.durability is not Durability.SYNC)
+        if may_have_lost and (end < walk["hw"] or log.start):
+            self.count("spec producers left alone: acknowledged batches were lost")
             self.walk = None
             return
         self.deaths = []

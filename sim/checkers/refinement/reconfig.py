@@ -15,7 +15,6 @@ Invariant: actions of the specification explain every change of a node's view, a
 from bisect import bisect_left
 from functools import lru_cache
 from pathlib import Path
-from time import perf_counter_ns
 from typing import Final, NamedTuple
 
 from odradek import specs
@@ -23,10 +22,11 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.log.log import Log
 from odradek.core.raft.leader import RaftLeader
+from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.raft import Raft
 from odradek.core.raft.roles import Candidate
 from odradek.sim.checkers.refinement.crowd import Replica, ReplicaViews, View, common
-from odradek.sim.checkers.refinement.sent_states import LEADS, RUNS, THERE, SentStates, vote_of
+from odradek.sim.checkers.refinement.sent_states import LEADS, RUNS, THERE, SentStates
 from odradek.sim.plans.plan import Plan
 from odradek.sim.world import World
 from odradek.sim.world.host import AMONG_NODES, Host
@@ -69,19 +69,25 @@ class Reconfig:
 
     def __init__(self, world: World, plan: Plan) -> None:
         self.sent_states = SentStates(world, plan)
-        spec = module(self.sent_states.replicas, frozenset(plan.voters))
+        self.first_voters = frozenset(plan.voters)
+        spec = module(self.sent_states.replicas, self.first_voters)
         self.crowd = ReplicaViews(spec, "voters", ("leads", "lost"), ("led", "committed"), world.count)
         self.changed_logs: dict[str, object] = {}
         """For each node, a fingerprint that changes whenever the node's values of the specification's variables may
         have changed."""
         self.committed = Records((), ())
-        self.spent_ns = 0
 
     def wiped(self, host: Host) -> None:
         """Take the action Lose for the replica of a node that has lost its disk."""
         before, lost = self.crowd.walk.state, self.sent_states.wiped(host)
         self.crowd.does(lost, "Lose", (lost,))
         self.crowd.settle(lost, {}, before)
+        self.crowd.add_replica(self.sent_states.here[host.name], module(self.sent_states.replicas, self.first_voters))
+
+    def quorum_recovered(self, host: Host, snapshot: SnapshotId) -> None:
+        """Take the action RecoverQuorum. The snapshot counts as one record, which has the new voter set."""
+        self.crowd.all_do("RecoverQuorum", self.sent_states.here[host.name], snapshot.epoch)
+        self.committed = Records((snapshot.end - 1,), self.crowd.ghost("committed"))
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         """Check a step of a node against the specification."""
@@ -89,7 +95,6 @@ class Reconfig:
         raft = node.broker.metadata.raft if node is not None and node.stage in AMONG_NODES else None
         if node is None or raft is None:
             return
-        began = perf_counter_ns()
         self.sent_states.hears(host, event, raft, bool(self.crowd.views[self.sent_states.here[host.name]]["leads"]))
         log, ballot = node.broker.metadata.log, raft.ballot
         starts = log.epochs.starts
@@ -101,7 +106,6 @@ class Reconfig:
         if fingerprint != self.changed_logs.get(host.name):
             self.changed_logs[host.name] = fingerprint
             self._moves(host, raft, log, isinstance(event, ev.Failed))
-        self.spent_ns += perf_counter_ns() - began
 
     def _moves(self, host: Host, raft: Raft, log: Log, failed: bool) -> None:
         """If a node's values of the specification's variables have changed, take the specification's actions that lead
@@ -121,7 +125,7 @@ class Reconfig:
     # What a node shows -------------------------------------------------------------------------------------------
 
     def _view(self, host: Host, raft: Raft, log: Log, records: Records) -> View:
-        me, election = self.sent_states.here[host.name], vote_of(host)
+        me, election = self.sent_states.here[host.name], self.sent_states.vote_of(host)
         runs = isinstance(raft.role, Candidate | RaftLeader) and election.epoch == raft.epoch
         before = self.crowd.views[me]
         same = common(before["log"], records.values)

@@ -1,19 +1,21 @@
 """This module maps one replica of a partition to the variables of the specification PartitionReplication.
 
-    phase        "up" while the node has a role in the partition
+    phase        "up" while the node has a role in the partition; "damaged" while its log is quarantined
     seen, pend   a `Leader`'s epochs and ISR, and the ISR that it has requested; a follower's epoch and leader
     start, pos   `Leader.epoch_start_offset`; the `Progress` of each follower
     hw           `Leader.high_watermark`; for a follower, the leader's high watermark as far as the follower has the
-    records (`Follower.high_watermark` catches up as soon as they are written) log          the appended batches; in its
-    own epoch a leader counts only the written ones, because no follower gets the others, and a full disk undoes them
-    disk         how much of the log is durable, or written if the topic's durability requires no more reg          the
-    epoch of the node's own registration
+                 records (`Follower.high_watermark` catches up as soon as they are written)
+    log          the appended batches; in its own epoch a leader counts only the written ones, because no follower gets
+                 the others, and a full disk undoes them
+    disk         how much of the log is durable, or written if the topic's durability requires no more
+    reg          the epoch of the node's own registration
 
 Invariant: the mapping only reads a node and the batches of its `Append` effects. A mapped state is never changed.
 """
 
 from collections.abc import Sequence
 from copy import copy
+from enum import Enum
 from functools import lru_cache
 from typing import Final, NamedTuple
 
@@ -114,6 +116,13 @@ class Shown:
         shown.seen, shown.pend, shown.start, shown.ends, shown._part = seen(leader, epoch), frozenset(), 0, {}, None
         return shown
 
+    def damaged(self, broker_epoch: int) -> "Shown":
+        """Return this state after the log was quarantined: the replica keeps its batches, and has no role."""
+        shown = Shown()
+        shown.phase, shown.epoch = "damaged", broker_epoch
+        shown.batches, shown.length, shown.durable, shown.uncut = self.batches, self.length, self.durable, self.uncut
+        return shown
+
     def dead(self) -> "Shown":
         """Returns this state after the end of the process. The high watermark is 0, because no client can read
         there."""
@@ -125,16 +134,27 @@ class Shown:
 ABSENT: Final = Shown()
 
 
+class Loss(Enum):
+    """A fault of a disk by which a replica may have lost durable records while it was down."""
+
+    NONE = "none"
+    WIPE = "the disk was replaced"
+    DAMAGE = "a silent fault may have affected the log"
+    QUARANTINE = "the new process has quarantined the log"
+
+
 class Role:
     """This class maps one node's replica of a partition, across restarts."""
 
-    __slots__ = ("_fingerprint", "_own", "cut_by", "deaths", "kept", "log", "shown", "stale")
+    __slots__ = ("_fingerprint", "_own", "cut_by", "deaths", "kept", "log", "loss", "shown", "stale")
 
     def __init__(self) -> None:
         self.log = Copy()
         self.shown = ABSENT
         self.deaths: list[bool] = []
         """For each end of a process since the replica was last mapped: whether power was cut."""
+        self.loss = Loss.NONE
+        """What has happened to the disk since the replica was last mapped."""
         self.cut_by: Sent | None = None
         """The sender of the response that makes a follower truncate its log, while the follower is still looking for
         the position."""
@@ -171,6 +191,9 @@ class Role:
         """Map a replica that has changed to the variables of the specification."""
         log = replica.log
         self.kept = log
+        if log.quarantined:
+            self.shown = self.shown.damaged(node.broker.epoch)
+            return
         self.log.look(log, disk, new, committed)
         at = self.log.batches.at
         shown = Shown()
@@ -224,6 +247,12 @@ class Role:
         if self.shown is not ABSENT:
             self.deaths.append(power)
         self._fingerprint = self.cut_by = self.kept = None
+
+    def wiped(self) -> None:
+        """Record that the disk was replaced. `dies` was called before."""
+        self.log = Copy()
+        self.stale = []
+        self.loss = Loss.WIPE
 
 
 @lru_cache(maxsize=1024)

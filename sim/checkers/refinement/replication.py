@@ -2,8 +2,8 @@
 PartitionReplication.
 
 It tracks how much metadata each node has applied, and the sender of each frame. `replicas.py` maps a replica, and
-`partitions.py` checks a partition. A partition is no longer checked once records are deleted or damaged, or its topic
-is deleted.
+`partitions.py` checks a partition. A partition is no longer checked once records are deleted, a replica is repaired
+offline, or its topic is deleted.
 
 Invariant: it only reads nodes, their appends, and what clients have received.
 """
@@ -18,16 +18,21 @@ from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.config import Durability
 from odradek.core.node import Node
 from odradek.core.quorum.image import Image, PartitionImage
+from odradek.core.quorum.jumps import EPOCH_JUMP
+from odradek.core.raft.ports import SnapshotId
 from odradek.core.replica.follower import Follower
 from odradek.core.types import TopicPartition
 from odradek.sim.checkers.changes import Changes
 from odradek.sim.checkers.invariants import Marks
 from odradek.sim.checkers.model import NamedPartition, PartitionKnowledge
 from odradek.sim.checkers.refinement.branches import Branches
+from odradek.sim.checkers.refinement.compared_time import LOSS_RULES
+from odradek.sim.checkers.refinement.damage import Damage
 from odradek.sim.checkers.refinement.logs import appended_pieces
 from odradek.sim.checkers.refinement.partitions import Committed, PartitionWalk, Terms, control
-from odradek.sim.checkers.refinement.replicas import ABSENT, NO_ONE, Replica, Role
+from odradek.sim.checkers.refinement.replicas import ABSENT, NO_ONE, Loss, Replica, Role
 from odradek.sim.checkers.refinement.stages import Piece
+from odradek.sim.checkers.refinement.tie import Compared, Tie
 from odradek.sim.checkers.refinement.untaken import Untaken
 from odradek.sim.checkers.refinement.written import Written
 from odradek.sim.world import World
@@ -38,15 +43,20 @@ from odradek.specs.tla.values import Value, function
 RETURNED: Final = "removals of replicas that a crash undid"
 
 
-class Replication:
-    """This class checks all partitions that the clients of one run use, while the cluster is within its fault
-    budget."""
+class Replication(Tie):
+    """This class checks all partitions that the clients of one run use."""
 
     def __init__(
-        self, world: World, knowledge: Mapping[NamedPartition, PartitionKnowledge], nodes: int, marks: dict[str, Marks]
+        self,
+        world: World,
+        knowledge: Mapping[NamedPartition, PartitionKnowledge],
+        nodes: int,
+        marks: dict[str, Marks],
+        damage: Damage,
     ) -> None:
         self.world = world
         self.marks = marks
+        self.damage = damage
         self.knowledge = knowledge
         self.brokers = range(1, nodes + 1)
         self.walks: dict[str, PartitionWalk | None] = {}
@@ -63,6 +73,8 @@ class Replication:
         self.removed: dict[tuple[str, int], Role] = {}
         """By log and node: replicas that were moved away.  A crash may undo their removal."""
         self.newest = -1
+        self.recovered_end = -1
+        """The end offset of the snapshot with which the quorum was last recovered."""
         self.image: Image | None = None
         """The newest image of any node."""
         self.reg: Value = ()
@@ -72,12 +84,19 @@ class Replication:
         self.sent: Sent | None = None
         """While a node handles a frame of another node: its sender, and the step in which it was written."""
         self.branches = Branches()
-        self.spent_ns = 0
 
     def ends(self) -> None:
         """At the end of the run, add the branches of the specification that it passed to the run's counters."""
         for name, count in self.branches.passed().items():
             self.world.count(name, count)
+
+    def compared(self) -> Compared:
+        """Return which of the partitions that were ever compared still are."""
+        walks = [self.walks[name] for name in self.partitions]
+        return {
+            "PartitionReplication": [walk is not None for walk in walks],
+            LOSS_RULES: [walk is not None and not walk.unclean for walk in walks],
+        }
 
     def began(self, host: Host) -> None:
         """Begin to observe a process that has started."""
@@ -99,6 +118,8 @@ class Replication:
         if host.sent is not None and type(event) is ev.Received and event.conn > 0:
             self.sent = self.written.of(host.sent, event.frame)
         changed: dict[str, None] = {}
+        if host.name not in self.applied:
+            self._inspect_logs(host, node)
         if changes.node_changed and (metadata.applied, node.broker.ready) != self.applied.get(host.name):
             self.applied[host.name] = metadata.applied, node.broker.ready
             changed = self._learn(metadata.image, metadata.applied)
@@ -110,6 +131,15 @@ class Replication:
         for name in changed:
             self._go(name)
         self.spent_ns += perf_counter_ns() - began
+
+    def _inspect_logs(self, host: Host, node: Node) -> None:
+        """Record which logs of a new process may be damaged, before any of them gets a role and can be emptied."""
+        here = node.broker.config.node_id
+        for name, walk in self.walks.items():
+            role = self.removed.get((name, here)) or (walk.roles.get(here) if walk is not None else None)
+            if role is not None and role.deaths and role.loss is not Loss.WIPE and self.damage.affects(host, name):
+                log = node.store.logs.get(name)
+                role.loss = Loss.QUARANTINE if log is not None and log.quarantined else Loss.DAMAGE
 
     def _looked(
         self, host: Host, node: Node, changes: Changes, effects: list[ef.Effect], changed: dict[str, None]
@@ -173,8 +203,8 @@ class Replication:
         assert host.node is not None
         role = walk.roles[here]
         log = replica.log
-        if log.start or log.quarantined:
-            self._leave(log.name, "records were deleted, or damaged")
+        if log.start and not log.quarantined:
+            self._leave(log.name, "records were deleted")
             return
         removed = self.removed.pop((log.name, here), None)
         if removed is not None and removed.deaths and log.end and not new:
@@ -185,6 +215,8 @@ class Replication:
             # It was removed and added again within one step: it is a new replica.
             role = walk.roles[here] = Role()
             role.has_changed(replica)
+        if role.loss is not Loss.NONE or role.shown.phase == "damaged":
+            self._go(log.name)  # Shorten and Recopy depend on the metadata that this very step may have brought.
         before = role.shown
         role.look(host.node, replica, host.disk, new, walk.committed)
         sent = role.cut_by or self.untaken.taken.get(replica.partition) or self.sent
@@ -224,6 +256,8 @@ class Replication:
                 self._leave(name, "its topic was deleted")
                 continue
             state = topic.partitions[partition.partition]
+            if applied == self.recovered_end:
+                walk.unclean |= state.partition_epoch - EPOCH_JUMP < self.states[name].partition_epoch
             if state is not self.states[name]:
                 self.states[name] = state
                 changed[name] = None
@@ -248,5 +282,19 @@ class Replication:
                 if power or host.timed_disk.failed:
                     walk.may_lack(node)
 
-    def power_cut(self, elsewhere: bool) -> None:
-        """Does nothing: `dies` handles the loss of power for each machine."""
+    def wiped(self, host: Host) -> None:
+        """Record that a disk was replaced. Like a crash, that is explained when the next process has its roles."""
+        node = self.nodes.get(host.name, NO_ONE)
+        self.removed = {(name, owner): role for (name, owner), role in self.removed.items() if owner != node}
+        for walk in self.walks.values():
+            if walk is not None and node in walk.roles:
+                walk.wiped(node)
+
+    def repaired(self, host: Host, log: str) -> None:
+        """Stop checking a partition whose log was repaired, because that log has batches that no leader has written."""
+        if self.walks.get(log) is not None:
+            self._leave(log, "a replica was repaired offline")
+
+    def quorum_recovered(self, host: Host, snapshot: SnapshotId) -> None:
+        """Record a recovery of the quorum. Its effect on each partition shows when the survivor starts."""
+        self.recovered_end = snapshot.end

@@ -35,12 +35,12 @@ class SentStates:
 
     def __init__(self, world: World, plan: Plan) -> None:
         self.world = world
-        self._disks = {node.name: [node.name] for node in plan.nodes}
-        for fault in plan.faults:
-            if fault.kind == "wipe":
-                self._disks[fault.on].append(f"{fault.on} disk {len(self._disks[fault.on]) + 1}")
-        self.replicas = frozenset([name for some in self._disks.values() for name in some])
-        self.here = {name: some.pop(0) for name, some in self._disks.items()}
+        self._disks = {node.name: 1 for node in plan.nodes}
+        """By machine: the number of disks that it has had."""
+        self._recovered_epoch = 0
+        """The epoch of the snapshot with which the quorum was last recovered, or 0."""
+        self.replicas = frozenset(self._disks)
+        self.here = {name: name for name in self._disks}
         """By machine: the name of its current replica."""
         self.names: dict[bytes, str] = {}
         """The name of the replica for each directory id."""
@@ -66,8 +66,22 @@ class SentStates:
     def wiped(self, host: Host) -> str:
         """Give a node that has lost its disk a new replica name. Returns the name of the lost replica."""
         lost = self.here[host.name]
-        self.here[host.name] = self._disks[host.name].pop(0)
+        self._disks[host.name] += 1
+        self.here[host.name] = f"{host.name} disk {self._disks[host.name]}"
+        self.replicas |= {self.here[host.name]}
         return lost
+
+    def quorum_recovered(self, epoch: int) -> None:
+        """Forget the processes and fetches of the old quorum. The new quorum begins in `epoch`."""
+        self._recovered_epoch = epoch
+        self.lives.clear()
+        self._counted.clear()
+
+    def vote_of(self, host: Host) -> VoteState:
+        """Return the election state that is durable on the host's disk. A vote from before a recovery of the quorum
+        does not count."""
+        vote = vote_of(host)
+        return vote if vote.epoch >= self._recovered_epoch else VoteState(epoch=self._recovered_epoch)
 
     def named(self, key: ReplicaKey) -> str:
         """Return the name under which the specification knows a replica."""

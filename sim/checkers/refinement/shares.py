@@ -27,6 +27,7 @@ from odradek.core.features.share_partitions.service import Shares, StateWritten
 from odradek.core.features.share_partitions.states import ACQUIRED, AVAILABLE, StateRange, ranges_in
 from odradek.core.quorum.names import SHARE_STATE_TOPIC
 from odradek.core.replica.leader import Leader
+from odradek.sim.checkers.refinement.tie import Tie
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.checkers.refinement.walk_trace import Label
 from odradek.sim.world import World
@@ -67,8 +68,10 @@ def _action(epoch: int, name: str, first: int = 0, after: int = 0, member: str =
     return name, (epoch, member, offsets) if name in BY_MEMBER else (epoch, offsets) if offsets else (epoch,)
 
 
-class SharePartitions:
+class SharePartitions(Tie):
     """This class checks the share partitions of one group against the TLA+ specification SharePartition."""
+
+    modules = ("SharePartition",)
 
     def __init__(self, world: World, group: str, limit: int, letters: bool, backoff: bool = False) -> None:
         self.world = world
@@ -82,7 +85,6 @@ class SharePartitions:
         """The uncommitted records of share coordinators, by their partition, leader epoch and offset."""
         self.committed: dict[int, int] = {}
         """For each partition of the share state topic, the offset up to which commits have been processed."""
-        self.spent_ns = 0
 
     def began(self, host: Host) -> None: ...
 
@@ -94,7 +96,8 @@ class SharePartitions:
 
     def accepted(self, index: int, offsets: list[int]) -> None:
         """A member has received the confirmation that it has accepted these records."""
-        self._walk(index).take([("Answer", (self.epochs[index], frozenset(offsets)))], {})
+        if not self.stopped:
+            self._walk(index).take([("Answer", (self.epochs[index], frozenset(offsets)))], {})
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         assert host.node is not None

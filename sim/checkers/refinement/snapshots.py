@@ -14,7 +14,6 @@ Invariant: actions of the specification explain every change of a node's view, a
 from collections.abc import Sequence
 from functools import lru_cache
 from pathlib import Path
-from time import perf_counter_ns
 from typing import Any, Final
 
 from odradek import specs
@@ -22,10 +21,11 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.metadata.metadata_log import MetadataLog
 from odradek.core.raft.leader import RaftLeader
+from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.raft import Raft
 from odradek.core.raft.roles import Candidate
 from odradek.sim.checkers.refinement.crowd import Replica, ReplicaViews, View, common
-from odradek.sim.checkers.refinement.sent_states import LEADS, RUNS, THERE, SentStates, vote_of
+from odradek.sim.checkers.refinement.sent_states import LEADS, RUNS, THERE, SentStates
 from odradek.sim.plans.plan import Plan
 from odradek.sim.world import Violation, World
 from odradek.sim.world.host import AMONG_NODES, Host
@@ -91,7 +91,6 @@ class SnapshotTie:
         epoch."""
         self.leaders: dict[int, str] = {}
         """The replica that was elected in each epoch."""
-        self.spent_ns = 0
 
     def wiped(self, host: Host) -> None:
         """Handle a node that has lost its disk. In the specification's state, the replica on that disk keeps its last
@@ -101,6 +100,15 @@ class SnapshotTie:
             before = self.crowd.walk.state
             self.crowd.does(lost, "Hear", (lost, self.crowd.views[lost]["epoch"]))
             self.crowd.settle(lost, {}, before)
+        self.crowd.add_replica(self.sent_states.here[host.name], module(self.sent_states.replicas))
+
+    def quorum_recovered(self, host: Host, snapshot: SnapshotId) -> None:
+        """Take the action RecoverQuorum."""
+        self.crowd.all_do("RecoverQuorum", self.sent_states.here[host.name], snapshot.epoch, snapshot.end)
+
+    def durable_end(self, host: Host) -> int:
+        """Return the offset up to which the machine's metadata log was durable when it was last compared."""
+        return int(self.crowd.views[self.sent_states.here[host.name]]["disk"])
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         """Check a step of a node against the specification."""
@@ -108,7 +116,6 @@ class SnapshotTie:
         raft = node.broker.metadata.raft if node is not None and node.stage in AMONG_NODES else None
         if node is None or raft is None:
             return
-        began = perf_counter_ns()
         self.sent_states.hears(host, event, raft, bool(self.crowd.views[self.sent_states.here[host.name]]["leads"]))
         metadata = node.broker.metadata
         log, ballot = metadata.log, raft.ballot
@@ -119,13 +126,12 @@ class SnapshotTie:
         if fingerprint != self.changed_logs.get(host.name):
             self.changed_logs[host.name] = fingerprint
             self._moves(host, raft, metadata, isinstance(event, ev.Failed))
-        self.spent_ns += perf_counter_ns() - began
 
     def _moves(self, host: Host, raft: Raft, metadata: MetadataLog, failed: bool) -> None:
         """If a node's values of the specification's variables have changed, take the specification's actions that lead
         to the new values."""
         me, crowd, sent_states = self.sent_states.here[host.name], self.crowd, self.sent_states
-        election = vote_of(host)
+        election = self.sent_states.vote_of(host)
         if election.voted is not None:
             sent_states.voted(me, sent_states.named(election.voted), election.epoch)
         shows = self._view(me, election.epoch, raft, metadata)

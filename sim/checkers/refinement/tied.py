@@ -1,8 +1,7 @@
 """This module checks a single node against the TLA+ specifications. Each log, each partition's producer state and each
 group gets a walk: a checker that repeats its steps in the specification.
 
-Invariant: these checks stop at the first fault that the broker need not tolerate, because they assume that disks lose
-only unsynced data.
+Invariant: damage weakens the comparison only of the logs that it may have affected.
 """
 
 from collections.abc import Callable, Iterable
@@ -21,10 +20,12 @@ from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement import groups, logs, producers
 from odradek.sim.checkers.refinement.branches import Branches
 from odradek.sim.checkers.refinement.changed_logs import ChangedLogs
+from odradek.sim.checkers.refinement.damage import Damage
 from odradek.sim.checkers.refinement.groups import GroupWalk, ShardWalk
 from odradek.sim.checkers.refinement.logs import LogWalk, appended_pieces, leading_quorum, removed_segments
 from odradek.sim.checkers.refinement.producers import ProducerWalk
 from odradek.sim.checkers.refinement.stages import Piece
+from odradek.sim.checkers.refinement.tie import Compared, Tie, Unspecified
 from odradek.sim.world import World
 from odradek.sim.world.host import Host
 
@@ -49,12 +50,13 @@ def clocked(method: Callable[Concatenate["Tied", Given], Made]) -> Callable[Conc
     return taken
 
 
-class Tied:
+class Tied(Tie):
     """This class checks the logs, producers and groups of a single node against their TLA+ specifications during one
     run. `received_offsets` returns the offsets that clients have received, and `world.tallies` counts the
     specifications' actions that were taken."""
 
-    def __init__(self, world: World, received_offsets: ReceivedOffsets) -> None:
+    def __init__(self, world: World, received_offsets: ReceivedOffsets, damage: Damage) -> None:
+        self.damage = damage
         self.world = world
         self.received_offsets = received_offsets
         self.logs: dict[str, dict[str, LogWalk]] = {}
@@ -65,12 +67,31 @@ class Tied:
         self.serving: dict[str, bool] = {}
         self.changed_logs: dict[str, ChangedLogs] = {}
         self.branches = Branches([logs.module(True), logs.module(False), producers.module(), groups.module()])
-        self.spent_ns = 0
 
     def ends(self) -> None:
         """At the end of the run, add the branches of the specifications that it passed to the run's counters."""
         for name, count in self.branches.passed().items():
             self.world.count(name, count)
+
+    def compared(self) -> Compared:
+        """Return which logs, producer states and groups are being compared."""
+        shards = self.shards.values()
+        return {
+            "LogStorage": [walk.followed for walks in self.logs.values() for walk in walks.values()],
+            "IdempotentProducer": [writers.walk is not None for writers in self.producers_by_partition.values()],
+            "GroupClassic": [group in shard.groups for shard in shards for group in shard.compared_once],
+        }
+
+    def repaired(self, host: Host, log: str) -> None:
+        """Stop comparing the producers and groups that a repaired log may have lost. Its own walk begins again."""
+        self._lost_records(host, log)
+
+    def _lost_records(self, host: Host, log: str) -> None:
+        if log in self.producers[host.name]:
+            self.producers[host.name][log].walk = None
+        for shard in self.shards.values():
+            if shard.host is not None and shard.host.leader.log.name == log:
+                shard.leave_all()
 
     def began(self, host: Host) -> None:
         """Begin to observe a process that has started."""
@@ -129,15 +150,24 @@ class Tied:
             if walk is None:
                 walk = walks[name] = self._met(host, log, leader, effects)
             new, gone = appended.get(name, []), removed.get(name, [])
+            damaged = bool(walk.deaths or log.quarantined) and self.damage.affects(host, name)
+            if log.quarantined:
+                if walk.followed:
+                    walk.quarantined(new, damaged)
+                continue
+            if damaged and walk.has_lost(log):
+                if name == METADATA_LOG:
+                    raise Unspecified("damage has shortened the only metadata log")
+                self._lost_records(host, name)
             if walk.deaths and walk.followed:
-                walk.recovered(log, host.disk, node.life.clean, new)
+                walk.recovered(log, host.disk, node.life.clean, new, damaged)
             if walk.followed:
                 walk.stepped(node, log, leads, event, new, gone)
             writers = producers.get(name)
             if writers is None:
                 continue
             if writers.deaths:
-                writers.recovered(log, new[0].base if new else log.end)
+                writers.recovered(log, new[0].base if new else log.end, damaged)
             if writers.walk is not None and leader is not None:
                 writers.stepped(log, leader.high_watermark, [item.header for item in new], gone)
 
@@ -174,14 +204,14 @@ class Tied:
     @clocked
     def sends(self, partition: NamedPartition, producer_id: int, epoch: int, sequence: int, count: int) -> None:
         walk = self.producers_by_partition.get(partition)
-        if walk is not None:
+        if walk is not None and not self.stopped:
             walk.sends(producer_id, epoch, sequence, count)
 
     def _group(self, name: str) -> GroupWalk | None:
         """Return the checker that compares the consumer group `name` with its specification, or None if this group is
         not checked."""
         walks = [shard.groups[name] for shard in self.shards.values() if name in shard.groups]
-        return walks[0] if walks else None
+        return walks[0] if walks and not self.stopped else None
 
     @clocked
     def assigned(self, group: str, member: str, generation: int, assignment: bytes) -> None:
@@ -198,5 +228,5 @@ class Tied:
     @clocked
     def acknowledged(self, partition: NamedPartition, producer_id: int, epoch: int, sequence: int, base: int) -> None:
         walk = self.producers_by_partition.get(partition)
-        if walk is not None:
+        if walk is not None and not self.stopped:
             walk.acknowledged(producer_id, epoch, sequence, base)

@@ -35,6 +35,8 @@ from odradek.sim.checkers.discarded import check_discarded
 from odradek.sim.checkers.files import parsed_file
 from odradek.sim.checkers.invariants import Marks
 from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.checkers.refinement.damage import Damage, intact
+from odradek.sim.checkers.refinement.tie import Compared, Tie
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.world import Violation, World
 from odradek.sim.world.bucket import Objects, SimulatedBucket
@@ -132,7 +134,9 @@ class TierWalk:
     def _show(self, node: int, disk: Disk, segments: Iterable[Segment], end: int) -> None:
         start = self.starts.get(node, 0)
         files = [disk.files.get(segment.file) for segment in dict.fromkeys(segments)]
-        headers = [header for file in files if file is not None and file.cache for header in parsed_file(file).headers]
+        headers = [
+            header for file in files if file is not None and file.cache for header in parsed_file(intact(file)).headers
+        ]
         if self.serving and node == self.leader:
             self.sizes |= {header.base_offset: header.size for header in headers}
         records = frozenset([record for record in _records(headers) if start <= record[0] < end])
@@ -217,7 +221,7 @@ class TierWalk:
         return self.segments[name]
 
 
-class Tiers:
+class Tiers(Tie):
     """This class checks all tiered partitions of one run. `deletions` has, for each partition, the offset below which
     clients requested the deletion of records."""
 
@@ -228,7 +232,11 @@ class Tiers:
         bucket: SimulatedBucket,
         marks: dict[str, Marks],
         deletions: dict[NamedPartition, int],
+        damage: Damage,
     ) -> None:
+        self.damage = damage
+        self.left: set[TopicPartition] = set()
+        """The partitions that are no longer compared, because a replica has lost records through damage."""
         self.deletions = deletions
         self.world = world
         self.nodes = nodes
@@ -237,7 +245,19 @@ class Tiers:
         self.applied = 0
         self.walks: dict[TopicPartition, TierWalk] = {}
         self.met: dict[TopicPartition, None] = {}
-        self.spent_ns = 0
+
+    def compared(self) -> Compared:
+        """Return which tiered partitions are being compared."""
+        return {"Tiering": [partition in self.walks for partition in (*self.walks, *self.left)]}
+
+    def repaired(self, host: Host, log: str) -> None:
+        """Stop comparing a partition whose log was rewritten."""
+        for partition in [partition for partition in self.walks if log_name(partition) == log]:
+            self._leave(partition)
+
+    def _leave(self, partition: TopicPartition) -> None:
+        del self.walks[partition]
+        self.left.add(partition)
 
     def began(self, host: Host) -> None:
         """Do nothing: the logs of a process are examined when they have roles."""
@@ -256,7 +276,7 @@ class Tiers:
             (candidate for candidate in self.walks.values() if name is not None and candidate.folder == name.folder),
             None,
         )
-        if walk is not None:
+        if walk is not None and not self.stopped:
             walk.take("Put" if isinstance(effect, ef.PutObject) else "Collect", _id(effect.name))
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
@@ -282,6 +302,10 @@ class Tiers:
     def _moved(self, host: Host, node: int, replica: Leader | Follower) -> None:
         walk, log = self.walks[replica.partition], replica.log
         before = walk.sightings.get(node)
+        is_shorter = before is not None and before.log is not log and log.end < before.log.durable
+        if is_shorter and self.damage.affects(host, log.name):
+            self._leave(replica.partition)
+            return
         walk.moved(node, replica, host.disk)
         if before is not None and before.log is log:
             check_discarded(self.bucket, host.name, walk.tier, before.start, min(before.end, log.start))

@@ -21,6 +21,8 @@ from odradek.sim.checkers.atomicity import GROUP
 from odradek.sim.checkers.id_changes import IdChanges
 from odradek.sim.checkers.refinement import txn_ids, txn_leaders
 from odradek.sim.checkers.refinement.branches import Branches
+from odradek.sim.checkers.refinement.damage import Damage
+from odradek.sim.checkers.refinement.tie import Tie
 from odradek.sim.checkers.refinement.txn_ids import IdWalks
 from odradek.sim.checkers.refinement.txn_leaders import ImageWalk
 from odradek.sim.checkers.refinement.txn_logs import Tree, appended
@@ -52,6 +54,8 @@ class Term:
         """Check the leader's log after a step of its node. If `leads` is false, the log may already belong to a
         follower."""
         leader, log = self.leader, self.leader.log
+        if log.quarantined:
+            return
         hosts = broker.coordinators.get(leader.name)
         host = hosts.host_at(leader) if hosts is not None else None
         self.shard = host.shard if host is not None else self.shard
@@ -108,21 +112,23 @@ class Term:
             self.ids.committed((self.leader.name, self.leader.partition.partition), link)
 
 
-class Transactions:
+class Transactions(Tie):
     """This class runs the refinement checks of transactions for one run. `topics` says for each topic that clients
     write whether it is compacted."""
 
-    def __init__(self, world: World, topics: dict[str, bool], epoch_max: int) -> None:
+    modules = ("TxnCoordinator", "TxnOffsets", "TxnPartition")
+
+    def __init__(self, world: World, topics: dict[str, bool], epoch_max: int, damage: Damage) -> None:
+        self.damage = damage
         self.world = world
         self.topics = {**topics, OFFSETS_TOPIC: True, TRANSACTIONS_TOPIC: True}
-        self.ids = IdWalks(epoch_max, world.count)
+        self.ids = IdWalks(epoch_max, world.count, lambda: self.stopped)
         self.trees: dict[str, Tree] = {}
         self.terms: dict[str, dict[str, Term]] = {}
         """The term of each leader, by machine and log."""
         self.replicas: dict[str, dict[str, Leader | Follower]] = {}
         """By machine: its replicas when its terms were last brought up to date."""
         self.branches = Branches([self.ids.spec, *map(txn_leaders.module, txn_leaders.CONSTANTS)])
-        self.spent_ns = 0
 
     def ends(self) -> None:
         """At the end of the run, add the branches of the specifications that it passed to the run's counters."""
@@ -145,7 +151,8 @@ class Transactions:
         if broker.replicas.by_log != self.replicas[host.name]:
             self._roles_changed(host, broker, effects)
         for term in self.terms[host.name].values():
-            term.stepped(broker, effects, leads=True)
+            if not self.stopped:
+                term.stepped(broker, effects, leads=True)
         self.spent_ns += perf_counter_ns() - began
 
     def _roles_changed(self, host: Host, broker: Broker, effects: list[ef.Effect]) -> None:
@@ -157,7 +164,26 @@ class Transactions:
             if name not in terms and type(leader) is Leader and self._followed(broker, leader):
                 title = f"{host.name} {leader.name}-{leader.partition.partition} in epoch {leader.epoch}"
                 tree = self.trees.setdefault(name, Tree())
+                if self._has_lost(host, broker, leader, tree):
+                    self.world.count("spec transactions left alone: committed records were lost")
+                    self.stopped = True
                 terms[name] = Term(title, leader, tree, self.ids, self.topics[leader.name])
+
+    def _has_lost(self, host: Host, broker: Broker, leader: Leader, tree: Tree) -> bool:
+        """Return whether a new leader lacks committed records because of damage or an unclean election. The
+        specifications of transactions assume that this does not happen."""
+        log, last = leader.log, tree.committed
+        if log.quarantined or last.end <= log.start:
+            return False
+        if last.end <= log.end and log.epochs.at(last.end - 1) == last.header.leader_epoch:
+            return False
+        state = broker.metadata.image.partition(leader.partition)
+        is_unclean = state is not None and state.unclean_epoch > last.header.leader_epoch
+        return is_unclean or self.damage.affects(host, log.name)
+
+    def repaired(self, host: Host, log: str) -> None:
+        """Stop if a log of the transactions was repaired, because that drops committed records and adds markers."""
+        self.stopped |= log in self.trees
 
     def _followed(self, broker: Broker, leader: Leader) -> bool:
         if leader.name == OFFSETS_TOPIC:

@@ -51,7 +51,11 @@ class IdWalks:
     """This class checks every transactional id of a run against the TLA+ specification TxnCoordinator, each with a
     `Walk` of its own."""
 
-    def __init__(self, epoch_max: int, count: Callable[[str], None]) -> None:
+    def __init__(
+        self, epoch_max: int, count: Callable[[str], None], is_stopped: Callable[[], bool] = lambda: False
+    ) -> None:
+        self.is_stopped = is_stopped
+        """Returns whether the comparison has ended, so that what clients receive can no longer be judged."""
         self.spec = module(epoch_max)
         self.epoch_max = epoch_max
         self.count = count
@@ -69,7 +73,8 @@ class IdWalks:
 
     def initialized(self, transactional_id: str, producer_id: int, epoch: int) -> None:
         """A client has received its producer id and epoch."""
-        self._walk(transactional_id).take([("Tell", ((producer_id, epoch),))], {})
+        if not self.is_stopped():
+            self._walk(transactional_id).take([("Tell", ((producer_id, epoch),))], {})
 
     def appended(self, link: Link) -> None:
         """Find the actions for a batch that a coordinator has appended. They are taken when the batch is committed."""

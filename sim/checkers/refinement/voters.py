@@ -21,9 +21,11 @@ from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.sim.checkers.refinement.ballots import Ballots, MessageOrigin
 from odradek.sim.checkers.refinement.branches import Branches
 from odradek.sim.checkers.refinement.copies import BATCHES_MAX, Batches, shared
+from odradek.sim.checkers.refinement.damage import Damage
 from odradek.sim.checkers.refinement.logs import appended_pieces
 from odradek.sim.checkers.refinement.past import Past
 from odradek.sim.checkers.refinement.stages import Piece
+from odradek.sim.checkers.refinement.tie import Tie
 from odradek.sim.checkers.refinement.voter import NO_ONE, Part, Voter, fingerprint
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.world import World
@@ -42,11 +44,19 @@ def module(voters: frozenset[int]) -> Spec:
     return Spec.load(Path(specs.__path__[0]) / "KRaft.tla", constants=given)
 
 
-class Voters:
-    """This class checks the quorum of one run, for as long as the set of voters does not change."""
+class Voters(Tie):
+    """This class checks the quorum of one run, for as long as the set of voters does not change.
 
-    def __init__(self, world: World) -> None:
+    `on_risk` is called when a voter loses records or a vote that the quorum cannot do without. KRaft then promises
+    nothing, and its comparison ends.
+    """
+
+    modules = ("KRaft",)
+
+    def __init__(self, world: World, damage: Damage, on_risk: Callable[[], None]) -> None:
         self.world = world
+        self.damage = damage
+        self.on_risk = on_risk
         self.count: Callable[[str], None] = world.count
         self.walk: Walk | None = None
         self.voters: dict[int, Voter] = {}
@@ -62,10 +72,7 @@ class Voters:
         self.first = 0
         """The number of batches that are left out at the start of the logs."""
         self.committed = Batches()
-        self.left = False
-        """Whether checking has stopped, because the specification no longer applies."""
         self.branches: Branches | None = None
-        self.spent_ns = 0
 
     def ends(self) -> None:
         """At the end of the run, add the branches of the specification that it passed to the run's counters."""
@@ -79,7 +86,7 @@ class Voters:
         """Check a step of a voter against the specification."""
         node = host.node
         raft = node.broker.metadata.raft if node is not None and node.life.stage in AMONG_NODES else None
-        if node is None or raft is None or self.left:
+        if node is None or raft is None:
             return
         if CONTROLLER_ROLE not in node.broker.config.process_roles:
             return  # The module has no observers.
@@ -102,24 +109,53 @@ class Voters:
             self._leave("its voters changed")
         elif raft.snapshots.latest is not None:
             self._leave("a snapshot stands for a part of the log")
-        elif log.quarantined:
-            self._leave("its log is damaged")
-        else:
+        elif not log.quarantined:  # Otherwise the node halts.
+            is_damaged = here in self.died and self.damage.affects(host, METADATA_LOG)
+            if is_damaged:
+                self._begin_at(0)
             part = voter.look(raft, log, host.disk, new, self.committed, self.first)
-            if part is not None:
+            if part is not None and is_damaged:
+                self._shorten(here, part.length)
+            if part is not None and not self.stopped:
                 self._explain(here, host, part, effects)
         self.spent_ns += perf_counter_ns() - began
 
     def dies(self, host: Host, power: bool) -> None:
         """Record that a process is about to die, or that the power is cut on a machine without a running process."""
         here = self.nodes.get(host.name, NO_ONE)
-        if here in self.voters and not self.left:
+        if here in self.voters:
             self.voters[here].dies(power)
             self.died[here] = None
 
+    def wiped(self, host: Host) -> None:
+        """Take the action Wipe for a voter whose disk was replaced."""
+        here = self.nodes.get(host.name, NO_ONE)
+        if self.walk is None or here not in self.voters:
+            return
+        self._begin_at(0)
+        if not self.walk.could("Wipe", (here,)):
+            self._leave("a fixed voter lost a disk that the quorum needed")
+            return
+        self.walk.take([("Wipe", (here,))], {})
+        self.voters[here] = Voter()
+        self.parts[here] = Part()
+        self.accounts[here] = Ballots(self.walk, self.past, self.parts, self._to_values, here)
+        self.died.pop(here, None)
+
+    def _shorten(self, here: int, length: int) -> None:
+        """Take the action Shorten if a voter with a damaged disk restarts with fewer batches than were durable."""
+        assert self.walk is not None
+        if length >= self.parts[here].disk:
+            return
+        if self.walk.could("Shorten", (here, length)):
+            self.walk.take([("Shorten", (here, length))], {})
+        else:
+            self._leave("damage took records from a fixed voter that the quorum needed")
+
     def _leave(self, why: str) -> None:
         """Stop checking the quorum, because the specification no longer applies."""
-        self.left = True
+        self.stopped = True
+        self.on_risk()
         self.count(f"spec quorum left alone: {why}")
 
     def _begin(self, ids: frozenset[int]) -> None:
@@ -165,6 +201,10 @@ class Voters:
             first = 0
         elif max(lengths) - first > BATCHES_MAX:
             first = shared([voter.log for voter in self.voters.values()], len(self.committed.ends))
+        self._begin_at(first)
+
+    def _begin_at(self, first: int) -> None:
+        """Drop the first `first` batches of each log from the state of the specification."""
         if first == self.first:
             return
         self.first = first

@@ -55,12 +55,12 @@ def test_a_leader_that_commits_alone_is_found(monkeypatch):
 
 
 def with_a_lost_disk():
-    """The disk of n2 is replaced.  Only these ties judge the run."""
+    """The disk of n2 is replaced.  Only the ties judge the run."""
     plan = drawn("n1", "n2", "n3")
     lost = FaultPlan(at_ms=5000, kind="wipe", on="n2", options={"down_ms": 1})
     registrar = attrs.evolve(plan.clients[-1], options={"free_ms": plan.safety_ms, "direct": False})
     run = Run(attrs.evolve(plan, faults=(lost,), clients=(registrar,), dead=()))
-    run.watch.others = [tie for tie in run.ties if isinstance(tie, Changing)]
+    run.watch.others = [run.ties]
     return run
 
 

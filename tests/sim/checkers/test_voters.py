@@ -6,6 +6,7 @@ from odradek.core.effects import Note
 from odradek.core.raft.leader import RaftLeader
 from odradek.sim.checkers.refinement.ballots import MessageOrigin
 from odradek.sim.checkers.refinement.copies import record
+from odradek.sim.checkers.refinement.damage import Damage
 from odradek.sim.checkers.refinement.voters import Voters
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.run import Run
@@ -23,7 +24,8 @@ class Quorum:
     """Voters 1, 2 and 3, whose steps are made up."""
 
     def __init__(self):
-        self.voters = Voters(World("a quorum"))
+        world = World("a quorum")
+        self.voters = Voters(world, Damage(world), lambda: None)
         self.voters._begin(frozenset([1, 2, 3]))
 
     @property

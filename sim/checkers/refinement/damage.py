@@ -1,0 +1,71 @@
+"""This module determines which logs the silent faults of disks may have affected, and what their files held before.
+
+The specifications allow a replica to lose durable records only by actions of their own. A tie may take such an action
+only for a log that this module names.
+
+Invariant: it reads the plan and the simulated disks, never the state of a node.
+"""
+
+from collections.abc import Iterable
+from typing import Final
+
+from odradek.core.types import MS
+from odradek.sim.plans.plan import FaultPlan
+from odradek.sim.world import World
+from odradek.sim.world.disk import File
+from odradek.sim.world.faults import ON_NOTER
+from odradek.sim.world.host import Host
+
+READ_FAULTS: Final = ("read_eio", "flip_read", "stale_read")
+"""The faults that strike the next read of a machine, and leave no trace in a file."""
+
+JOURNAL: Final = "journal"
+"""The folder of the commit journal. Damage there can affect every log of the disk."""
+
+
+class Damage:
+    """This class tracks the damage on each disk of one run."""
+
+    def __init__(self, world: World, faults: Iterable[FaultPlan] = ()) -> None:
+        self._world = world
+        self._read_faults = [fault for fault in faults if fault.kind in READ_FAULTS]
+        self._folders: dict[str, set[str]] = {}
+        """By machine: the folders that have had a damaged file. The folder of a log has the name of the log."""
+
+    def inspect(self, host: Host) -> set[str]:
+        """Record the damage that a disk has now, before recovery truncates it away. Returns all folders so far."""
+        folders = self._folders.setdefault(host.name, set())
+        corrupted = [name for name, file in host.disk.files.items() if file.corruptions]
+        folders.update([name.partition("/")[0] for name in (*corrupted, *host.disk.unreadable)])
+        return folders
+
+    def began(self, host: Host) -> None:
+        """Inspect the disk of a process that starts. After a failed fsync without a reboot, the process trusts cached
+        pages that are not on the disk, in any file."""
+        folders = self.inspect(host)
+        if host.timed_disk.fsync_failed:
+            folders.add(JOURNAL)
+
+    def wiped(self, host: Host) -> None:
+        """Forget the damage of a disk that was replaced."""
+        self._folders.pop(host.name, None)
+
+    def affects(self, host: Host, log: str) -> bool:
+        """Return whether a silent fault may have affected this log on this machine."""
+        if not self.inspect(host).isdisjoint((log, JOURNAL)):
+            return True
+        struck = [fault for fault in self._read_faults if fault.at_ms * MS <= self._world.now]
+        return any(fault.on == host.name or fault.options.get(ON_NOTER) for fault in struck)
+
+
+def intact(file: File) -> File:
+    """Return the file as it would be without corrupted bytes. Until a node reads those bytes, its log still stands for
+    the batches that were written."""
+    if not file.corruptions or file.cache is None:
+        return file
+    restored = File()
+    restored.cache = bytearray(file.cache)
+    for position, (original, _) in file.corruptions.items():
+        if position < len(restored.cache):
+            restored.cache[position] = original
+    return restored

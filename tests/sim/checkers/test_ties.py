@@ -1,0 +1,130 @@
+"""The comparison with the specifications goes on through faults of disks and acts of an operator."""
+
+import pytest
+
+from odradek.core.quorum import partitions
+from odradek.core.raft.leader import RaftLeader
+from odradek.core.replica.follower import Follower
+from odradek.core.types import MS
+from odradek.sim.canaries.scenes import DATA, Scene
+from odradek.sim.checkers.refinement import compared_time
+from odradek.sim.run import Run
+from odradek.sim.world import Violation
+
+CLUSTER = ("Controller", "Elr", "KRaft", "PartitionReplication", compared_time.LOSS_RULES)
+
+
+def writing(nodes=3, ms=7000, **topic):
+    scene = Scene("1", nodes, ms, topic=topic)
+    scene.change(tied=True)
+    scene.client("plain", 200)
+    return scene
+
+
+def judged_by_ties(scene):
+    """Return a run in which the other checkers of clusters are switched off."""
+    run = Run(scene.plan, hashed=False)
+    run.watch.others = [run.ties]
+    return run
+
+
+def tallies_of(scene):
+    run = Run(scene.plan, hashed=False)
+    run.all()
+    return run.world.tallies
+
+
+def wiped():
+    scene = writing()
+    scene.fault(3000, "wipe", "n2", down_ms=100)
+    return scene
+
+
+def damaged(nodes=3, **topic):
+    scene = writing(nodes, **topic)
+    scene.fault(3000, "flip_rest", files=DATA)
+    scene.fault(3001, "kill")
+    return scene
+
+
+def test_a_cluster_is_compared_all_the_time_although_a_disk_is_replaced():
+    tallies = tallies_of(wiped())
+
+    for action in ("KRaft.Wipe", "PartitionReplication.Wipe", "Controller.Replace", "Elr.Replace"):
+        assert tallies[f"spec {action}"] == 1
+    assert compared_time.percent(tallies, *CLUSTER) == 100
+
+
+def commits_alone(monkeypatch):
+    monkeypatch.setattr(RaftLeader, "majority_end", lambda self, voters, me, durable: durable)
+
+
+def acknowledges_before_the_sync(monkeypatch):
+    def position(self, now):
+        return self._build_position(self.log.end, 0, self.log.latest_epoch, 1000)
+
+    monkeypatch.setattr(Follower, "position", position)
+
+
+def ignores_the_new_disk(monkeypatch):
+    monkeypatch.setattr(partitions.PartitionChanges, "emptied", lambda *_: None)
+
+
+@pytest.mark.parametrize(
+    ("plant", "message"),
+    [
+        (commits_alone, "quorum: AdvanceHw"),
+        (acknowledges_before_the_sync, "firm-0: (Fetch|Delay)"),
+        (ignores_the_new_disk, "firm-0: after Replace"),
+    ],
+)
+def test_a_bug_that_begins_after_a_wipe_is_found(monkeypatch, plant, message):
+    run = judged_by_ties(wiped())
+    run.faults.wiped.append(lambda host: plant(monkeypatch))
+
+    with pytest.raises(Violation, match=message):
+        run.all()
+
+
+def test_a_damaged_replica_is_compared_while_it_is_copied_again():
+    tallies = tallies_of(damaged())
+
+    for action in ("Damage", "ReportDamage", "Recopy"):
+        assert tallies[f"spec PartitionReplication.{action}"]
+    assert compared_time.percent(tallies, *CLUSTER) == 100
+
+
+def test_a_damaged_log_that_is_emptied_while_it_is_eligible_is_found(monkeypatch):
+    monkeypatch.setattr(Follower, "is_ready_to_recopy", lambda self, now: bool(self.log.quarantined))
+    scene = damaged(**{"min.insync.replicas": "3"})
+    monkeypatch.setattr(partitions.PartitionChanges, "damaged", lambda *_: None)
+
+    with pytest.raises(Violation, match=r"Recopy\(1\) is not allowed"):
+        judged_by_ties(scene).all()
+
+
+def test_a_single_node_is_compared_after_damage():
+    tallies = tallies_of(damaged(nodes=1))
+
+    assert tallies["spec LogStorage.FindDamage"] == 1
+    assert compared_time.percent(tallies, "LogStorage") == 100
+
+
+def test_a_quarantine_on_a_sound_disk_is_found():
+    run = judged_by_ties(damaged(nodes=1))
+    run.ties.damage.affects = lambda host, log: False
+
+    with pytest.raises(Violation, match="FindDamage"):
+        run.all()
+
+
+def test_the_time_after_the_end_of_a_comparison_counts_as_not_compared():
+    scene = writing(nodes=1, ms=5000)
+    scene.fault(1000, "write_back")
+    run = Run(scene.plan, hashed=False)
+    run.world.at(2000 * MS, "test", lambda: run.ties.abandon("a test"))
+
+    run.all()
+
+    assert 15 < compared_time.percent(run.world.tallies, "LogStorage") < 30
+    assert compared_time.report(run.world.tallies)[-1].endswith("%  LogStorage")
