@@ -274,6 +274,7 @@ class BrokerConfig(NamedTuple):
     remote_storage_credentials: str
     remote_storage_request_timeout_ms: int
     remote_storage_description_interval_ms: int
+    audit_log_enable: bool
     http_listener: str | None
     http_metrics_names: str
     logger_level: str

@@ -155,6 +155,14 @@ class SpaceMeasured(NamedTuple):
     """The bytes that the node may still use."""
 
 
+class HandshakeFailed(NamedTuple):
+    """The TLS handshake of a client at the address `host` has failed.  The node never sees that connection."""
+
+    host: str
+    listener: str
+    why: str
+
+
 class CertificateLoaded(NamedTuple):
     """The node now presents a certificate on `listener` that is valid from `begins` to `expires`, in seconds since
     1970."""
@@ -184,7 +192,7 @@ class Stopping(NamedTuple):
     """The node is to shut down cleanly: make everything durable, write the clean-shutdown marker, then emit `Halt`."""
 
 
-_OnConnections = Opened | Received | Offered | Closed | Spent
+_OnConnections = Opened | Received | Offered | Closed | Spent | HandshakeFailed
 _OfTheMachine = Provided | SpaceMeasured | CertificateLoaded
 _OfEffects = Done | AllDone | Failed | ObjectDone | ObjectFailed | Unreadable
 Event = _OnConnections | _OfTheMachine | _OfEffects | Started | Woke | Stopping

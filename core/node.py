@@ -42,6 +42,7 @@ from odradek.core.metadata.metadata_log import FACTS, METADATA_LOG, TOKENS, is_m
 from odradek.core.quorum.identity import Identity
 from odradek.core.replica.leader import Leader
 from odradek.core.requests import repeated
+from odradek.core.requests.declaration import Api
 from odradek.core.requests.dispatch import receive
 from odradek.core.requests.serving import (
     for_clients,
@@ -89,7 +90,10 @@ class Node:
         self.broker.controllers = Controllers(self.broker, as_controller)
         self._isr_changes = IsrChanges(self.broker)
         self._damaged = DamagedReplicas(self.broker)
-        self.broker.served = for_clients(CLIENT_APIS, config), for_controllers(CONTROLLER_APIS, config)
+        self.broker.served = (
+            for_clients(self._as_served(CLIENT_APIS), config),
+            for_controllers(self._as_served(CONTROLLER_APIS), config),
+        )
         self.broker.handlers = for_own_requests(CLIENT_APIS)
         self.broker.delegates = for_delegation(DELEGATED)
         self._acceptor = Acceptor(self.broker, *self.broker.served)
@@ -135,6 +139,13 @@ class Node:
         self.broker.identity = identity
         if config.secured or "delegation.token.secret.key" in config.properties:
             self._secure(secret or rng.randbytes(32))
+        for feature in INSTALLED:
+            feature.node_created(self.broker)
+
+    def _as_served(self, apis: dict[int, Api]) -> dict[int, Api]:
+        for feature in INSTALLED:
+            apis = {key: feature.as_served(self.broker, api) for key, api in apis.items()}
+        return apis
 
     def _secure(self, secret: bytes) -> None:
         from odradek.core.connections.authenticator import Authenticator  # noqa: PLC0415 - costs time and memory
@@ -142,6 +153,7 @@ class Node:
         authenticator = self.broker.authenticator = Authenticator(self.broker, secret)
         self.broker.links.secure(self.broker.config, authenticator.own)
         self._events[ev.Provided] = authenticator.provided
+        self._events[ev.HandshakeFailed] = authenticator.handshake_failed
 
     # The border --------------------------------------------------------------------------------------------------
 

@@ -97,6 +97,11 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
     "core/features/share_partitions/metrics.py": "tests/core/metrics/test_survey.py",
     "core/config/broker.py": "tests/core/test_configs.py",
     "core/config/client_metrics.py": "tests/core/quorum/test_subscriptions.py",
+    **{
+        str(path.relative_to(ROOT)): "tests/core/features/audit/test_descriptions.py"
+        for path in ROOT.glob("core/features/audit/*changes.py")
+    },
+    "core/features/audit/handlers.py": "tests/core/features/audit/test_service.py",
     "core/features/telemetry/readings.py": "tests/core/features/telemetry/test_service.py",
     "core/features/telemetry/metrics.py": "tests/core/features/telemetry/test_service.py",
     "core/features/telemetry/handlers.py": "tests/core/features/telemetry/test_service.py",

@@ -13,6 +13,8 @@ JOINING_QUORUM: Final = "joining the quorum"
 """The text of the log line after which other nodes of the controller quorum may connect to this node."""
 READY: Final = "ready"
 """The text of the log line after which clients may connect to this node."""
+AUDIT_LINE: Final = "audit"
+"""The text of the lines of the audit log, which are written as JSON at every log level."""
 
 # Logins
 LOGGED_IN: Final = "logged in"

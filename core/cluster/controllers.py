@@ -58,17 +58,24 @@ class Controllers:
     """This is the node's client of the active controller. If this node is itself the active controller, a request goes
     to the function `serve` instead of the network."""
 
-    __slots__ = ("_broker", "_serve")
+    __slots__ = ("_broker", "_serve", "observe")
 
     def __init__(self, broker: ClusterServices, serve: Callable[[Call, Now, Out], None]) -> None:
         self._broker = broker
         self._serve = serve
+        self.observe: Callable[[Any, Call | None, Requester], Requester] | None = None
+        """If set, it gets each request with its cause and its requester, and returns the receiver of the result."""
 
-    def send_request(self, body: Any, timeout_ms: int, requester: Requester, now: Now, out: Out) -> None:
+    def send_request(
+        self, body: Any, timeout_ms: int, requester: Requester, now: Now, out: Out, cause: Call | None = None
+    ) -> None:
         """Send a request to the active controller, and report the result to `requester` within `timeout_ms`.
 
-        The response may have the error NOT_CONTROLLER.  In that case, retry a little later.
+        The response may have the error NOT_CONTROLLER.  In that case, retry a little later.  `cause` is the request of
+        a client for which this one is sent, if there is one.
         """
+        if self.observe is not None:
+            requester = self.observe(body, cause, requester)
         broker = self._broker
         if broker.metadata.controller is not None:
             key: int = type(body).__wire__.key

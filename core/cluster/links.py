@@ -15,6 +15,7 @@ Invariant: every request ends exactly once, with its response or with the reason
 `send_request`.
 """
 
+import re
 from collections import deque
 from collections.abc import Mapping
 from enum import Enum
@@ -43,6 +44,9 @@ API_VERSIONS_VERSION: Final = 4
 versions of the API add nothing that nodes need."""
 
 SOFTWARE: Final = "odradek"
+
+NODE_CLIENT_ID: Final = re.compile(r"node-[0-9]{1,10}")
+"""Matches the client id that a node uses in its requests."""
 
 
 class RequestFailure(Enum):

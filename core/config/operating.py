@@ -13,6 +13,12 @@ FORMATS: Final = ("text", "json")
 
 OPERATING: Final = (
     Setting(
+        "audit.log.enable",
+        ConfigType.BOOLEAN,
+        "false",
+        "Whether the node logs each administrative change, failed login and denied request. A setting of Odradek.",
+    ),
+    Setting(
         "http.listener",
         ConfigType.STRING,
         None,

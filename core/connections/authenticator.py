@@ -7,7 +7,9 @@ Invariant: a connection that belongs to no known listener is closed.  A node wit
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
+from typing import NamedTuple
 
 from odradek.core import events as ev
 from odradek.core.base.machine import Out
@@ -29,6 +31,17 @@ from odradek.core.security.sasl.plain import PlainVerifier
 from odradek.core.security.sasl.proving import OwnCredentials
 from odradek.core.security.sasl.scram import SCRAMS, ScramVerifier
 from odradek.core.types import Now
+
+
+class FailedLogin(NamedTuple):
+    """What is known about a client that has failed to authenticate."""
+
+    host: str
+    listener: str
+    why: str
+    user: str = ""
+    """The name that the client claimed; empty if it did not get that far."""
+    client_id: str | None = None
 
 
 class SaslListener:
@@ -73,6 +86,8 @@ class Authenticator:
         self._rules = {ssl.listener: rules_of(ssl) for ssl in accepting(config, "SSL")}
         self._accounts = Accounts(broker, self.tokens)
         self._failures = Repeats()
+        self.on_failure: Callable[[FailedLogin, Now, Out], None] | None = None
+        """If set, it is called for each failed SASL login and TLS handshake."""
 
     def opened(self, session: Session, subject: str | None, now: Now, out: Out) -> None:
         """Begin the authentication of a connection that was accepted. `subject` is the subject of its verified
@@ -105,8 +120,17 @@ class Authenticator:
         """Log a failed login with its user, address and reason."""
         about = {"user": failure.user, "peer": session.peer[0], "listener": session.listener, "why": failure.why}
         out.note(LOGIN_FAILED, **self._failures.fields(now.mono, **about))
+        if self.on_failure is not None:
+            client_id = session.calls[0].client_id if session.calls else None
+            login = FailedLogin(session.peer[0], session.listener, failure.why, failure.user, client_id)
+            self.on_failure(login, now, out)
         if isinstance(failure, UnknownKey):
             out.note(KEY_WANTED, level="debug", listener=session.listener)
+
+    def handshake_failed(self, event: ev.HandshakeFailed, now: Now, out: Out) -> None:
+        """Report a failed TLS handshake to `on_failure`.  The driver has logged it already."""
+        if self.on_failure is not None:
+            self.on_failure(FailedLogin(event.host, event.listener, f"TLS: {event.why}"), now, out)
 
     def provided(self, event: ev.Provided, now: Now, out: Out) -> None:
         """The driver has read signing keys or a token of an OAuth identity provider: use them from now on."""

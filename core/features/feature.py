@@ -6,6 +6,7 @@ the one way in which any code reaches the state of a feature: `TIERING.of(broker
 
 from typing import TYPE_CHECKING, Protocol
 
+from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.features import FeatureHooks, Features, State
 from odradek.core.requests.declaration import Api, Lazy
 from odradek.core.wire.keys import ApiKey
@@ -32,6 +33,11 @@ class Feature(FeatureHooks[State]):
     delegated: tuple[tuple[ApiKey, Lazy], ...] = ()
     """Handlers for APIs that the kernel serves, but of which it passes some requests on to this feature, such as a
     Produce with a transactional id (see `Broker.delegates`).  `Lazy` imports a handler at its first request."""
+
+    def as_served(self, broker: Broker, api: Api) -> Api:
+        """Return the declaration by which a new node serves an API of the kernel or of any feature on its listeners.  A
+        feature may wrap the handler here, and then costs nothing on the nodes where it does not."""
+        return api
 
     def metric_tables(self) -> "tuple[Table, ...]":
         """Import and return the tables that define the feature's metrics.

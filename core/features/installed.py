@@ -3,6 +3,7 @@
 from itertools import chain
 from typing import Any, Final
 
+from odradek.core.features.audit.feature import AUDIT
 from odradek.core.features.feature import Feature
 from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.mirroring.feature import MIRRORING
@@ -13,7 +14,15 @@ from odradek.core.features.transactions.feature import TRANSACTIONS
 from odradek.core.requests import apis as kernel
 from odradek.core.requests.declaration import Listeners, by_key
 
-INSTALLED: Final[tuple[Feature[Any], ...]] = (GROUPS, SHARE_PARTITIONS, TRANSACTIONS, MIRRORING, TIERING, TELEMETRY)
+INSTALLED: Final[tuple[Feature[Any], ...]] = (
+    GROUPS,
+    SHARE_PARTITIONS,
+    TRANSACTIONS,
+    MIRRORING,
+    TIERING,
+    TELEMETRY,
+    AUDIT,
+)
 """The features of a node, in the order in which their hooks are called. Mirroring comes before tiered storage, because
 it may reset a log, which tiered storage must then compare with what is in the object store."""
 

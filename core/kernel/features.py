@@ -71,6 +71,12 @@ class FeatureHooks(ABC, Generic[State]):
     def load(self, broker: Broker) -> State:
         """Import the feature's code, and create its state.  Only `Features` calls this, once."""
 
+    def node_created(self, broker: Broker) -> None:
+        """The node has all its machines, and has not had its first event yet."""
+
+    def node_halting(self, broker: Broker, out: Out) -> None:
+        """The node is about to halt, in order or because of an error.  Only notes can still be emitted."""
+
     def broker_ready(self, broker: Broker) -> None:
         """The partitions have their roles, and the broker is about to serve its first clients."""
 

@@ -316,4 +316,6 @@ class Life:
             self.halted = True
             self.stage = Stage.HALTED
             self._broker.ready = False
+            for feature in self._broker.features.hooks:
+                feature.node_halting(self._broker, out)
             out.do(Halt(why))

@@ -47,6 +47,13 @@ class TokenRules:
         """Return the HMAC of a delegation token. Its base64 encoding is the password with which a client logs in."""
         return hmac.digest(self._secret, token_id.encode(), "sha512")
 
+    def token_with(self, image: Image, secret: bytes) -> DelegationTokenRecord | None:
+        """Return the token whose HMAC is `secret`, if there is one."""
+        tokens = image.credentials.tokens
+        return next(
+            (tokens[token_id] for token_id in tokens if hmac.compare_digest(self.hmac_of(token_id), secret)), None
+        )
+
     def create(
         self, image: Image, owner: str, requester: str, renewers: tuple[str, ...], lifetime_ms: int, wall: int
     ) -> Decision[DelegationTokenRecord]:
@@ -84,10 +91,7 @@ class TokenRules:
     def expire(self, image: Image, principal: str, secret: bytes, period_ms: int, wall: int) -> Decision[int]:
         """Let the token with the HMAC `secret` expire after `period_ms`, but not after its maximum time. A negative
         period deletes the token. The reply is the time of expiry. Raises `Refused`."""
-        tokens = image.credentials.tokens
-        token = next(
-            (tokens[token_id] for token_id in tokens if hmac.compare_digest(self.hmac_of(token_id), secret)), None
-        )
+        token = self.token_with(image, secret)
         if token is None:
             raise Refused(ErrorCode.DELEGATION_TOKEN_NOT_FOUND)
         if not may_change(token, principal):

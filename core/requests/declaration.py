@@ -1,13 +1,15 @@
 """The declaration of an API: its handler, and every rule that the node applies to its requests.
 
-Rights, quotas, feature levels and bounded work are rules for all APIs.  So none of them has a default here: a new API
-cannot be declared without a decision on each, and an exemption must give its reason.  `requests/serving.py` builds
-what a node serves from the declarations and from nothing else.  The reference pages are made from them too.
+Rights, quotas, feature levels, bounded work and the audit log are rules for all APIs.  So none of them has a default
+here: a new API cannot be declared without a decision on each, and an exemption must give its reason.
+`requests/serving.py` builds what a node serves from the declarations and from nothing else.  The reference pages are
+made from them too.
 
 The declarations stand in `requests/apis.py` and in the `apis.py` of each feature.  A client's request meets the rules
 in this order:
 
-    quota ▶ order on the connection ▶ pieces ▶ rights ▶ forwarding ▶ feature level ▶ quota on partitions ▶ handler
+    quota ▶ order on the connection ▶ pieces ▶ rights ▶ forwarding ▶ feature level ▶ quota on partitions
+          ▶ audit log ▶ handler
 """
 
 from collections.abc import Callable
@@ -125,6 +127,29 @@ class Order(NamedTuple):
 IN_ORDER: Final = Order(overtakes=())
 
 
+class Audited(NamedTuple):
+    """Declares that an API makes administrative changes, which the audit log records (`features/audit/`)."""
+
+    condition: str = ""
+    """Which of its requests are recorded, in the words of the manual; empty for all."""
+    applies_to: Callable[[Any], bool] = lambda request: not getattr(request, "validate_only", False)
+    """Whether a request is recorded."""
+    except_nodes: bool = False
+    """Whether the requests that other nodes send on their own behalf are left out."""
+
+
+class NotAudited(NamedTuple):
+    """Declares that the audit log records only the denied requests of an API."""
+
+    reason: str
+
+
+AUDITED: Final = Audited()
+READS_ONLY: Final = NotAudited("it changes nothing")
+CLIENT_TRAFFIC: Final = NotAudited("it is the ordinary work of producers and consumers")
+NODE_TRAFFIC: Final = NotAudited("it is the ordinary work of nodes")
+
+
 class Api(NamedTuple):
     """How a node serves one API.  An API that differs between the two kinds of listeners has a declaration for each."""
 
@@ -139,6 +164,7 @@ class Api(NamedTuple):
     level: Level | AnyLevel
     work: InPieces | BoundedBy
     order: Order
+    audit: Audited | NotAudited
     advertised_if: Callable[[Broker], bool] | None = None
     """A predicate on the broker. While it is false, the API is left out of the ApiVersions response, although its
     requests are still served."""

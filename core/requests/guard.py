@@ -202,6 +202,7 @@ def _hide_offsets(need: Need, broker: Broker, call: Call, response: Any, out: Ou
             if name is None or broker.authorizer.allows(call.session, need.operation, need.resource, name):
                 shown.append(topic)
             elif named[getattr(group, "group_id", call.body.group_id)]:
+                broker.authorizer.admits(call, need.operation, need.resource, name, out)  # It logs the denial.
                 shown.append(topic)
                 for partition in topic.partitions:
                     partition.error_code, partition.metadata = need.error, ""

@@ -70,6 +70,11 @@ def serve_own_request(handlers: Mapping[int, Handler], broker: Broker, call: Cal
     handlers[call.api_key](broker, call, now, out)
 
 
+def bare_handler(api: Api) -> Handler:
+    """Return the handler of an API without any of its rules."""
+    return _loading(api.handler) if isinstance(api.handler, Lazy) else api.handler
+
+
 def _versions(key: int) -> range:
     lowest, highest = served_range(key)
     return range(lowest, highest + 1)
@@ -87,7 +92,7 @@ def _quota(api: Api) -> Quota:
 def _local_handler(api: Api) -> Handler:
     """Wrap an API's handler in the checks of the node that serves the request: the feature level and the quota on
     partitions."""
-    handler = _loading(api.handler) if isinstance(api.handler, Lazy) else api.handler
+    handler = bare_handler(api)
     if isinstance(api.quota, PartitionQuota):
         handler = mutations.metered(api.quota, handler)
     if isinstance(api.level, Level):

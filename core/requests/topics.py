@@ -151,5 +151,6 @@ def create_missing(broker: Broker, call: Call, names: list[str], resume: Resume,
     """Create topics because a request names them, then continue the call."""
     wanted = tuple(auto_created_topic(broker, name) for name in names)
     request = CreateTopicsRequest(topics=wanted, timeout_ms=CREATE_MS)
-    broker.controllers.send_request(request, 2 * CREATE_MS, AutoCreateCall(broker, call, names, resume), now, out)
+    waiting = AutoCreateCall(broker, call, names, resume)
+    broker.controllers.send_request(request, 2 * CREATE_MS, waiting, now, out, cause=call)
     out.note("topics created because they were asked for", count=len(names))

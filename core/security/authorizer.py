@@ -51,6 +51,8 @@ class AclSubject(Protocol):
 class AuthorizedRequest(Protocol):
     """This protocol has the fields of a request that the authorizer needs to check a right and to log a denial."""
 
+    api_key: int
+    client_id: str | None
     received: Instant
 
     @property
@@ -72,12 +74,15 @@ class Authorizer:
         "denials",
         "enabled",
         "is_current",
+        "on_denial",
     )
 
     def __init__(self, config: BrokerConfig, limits: Limits, rules: AccessRules) -> None:
         self.enabled = bool(config.authorizer_class_name)
         """Whether `authorizer.class.name` is set. If it is not, everything is allowed."""
         self.denials = 0
+        self.on_denial: Callable[[AuthorizedRequest, int, str, str, Out], None] | None = None
+        """If set, it is called for each denial with the request, the resource's type and name, and the reason."""
         self._super_users = frozenset(user.strip() for user in config.super_users.split(";"))
         self._default = EVERYTHING if config.allow_everyone_if_no_acl_found else 0
         self._rules = rules
@@ -125,6 +130,8 @@ class Authorizer:
         out.note(
             DENIED, **self._repeats.fields(call.received, principal=principal, peer=host, resource=resource, why=why)
         )
+        if self.on_denial is not None:
+            self.on_denial(call, resource_type, name or WILDCARD, why, out)
         return False
 
     def _decide_and_cache(self, key: tuple[str, str, int, str | None]) -> int:

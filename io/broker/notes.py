@@ -10,6 +10,7 @@ import weakref
 from contextlib import suppress
 from typing import Any, TextIO
 
+from odradek.core.base.notes import AUDIT_LINE
 from odradek.core.config.operating import LEVELS
 from odradek.io.base.errors import Failed
 from odradek.io.broker.process import ERROR_LOG_VARIABLE
@@ -64,10 +65,11 @@ class Notes:
                 os.write(self._error_log, f"{line}\n".encode())
         if text == LEVEL_CHANGED:
             self.shown = _levels_from(fields["to"])
-        elif level not in self.shown:
+        elif level not in self.shown and text != AUDIT_LINE:
             return
+        format_line = _audit_line if text == AUDIT_LINE else self.line
         try:
-            self.stream.write(self.line(_time_stamp(), level, text, fields) + "\n")
+            self.stream.write(format_line(_time_stamp(), level, text, fields) + "\n")
             self.stream.flush()
         except (OSError, ValueError):
             self.shown = frozenset()
@@ -94,6 +96,13 @@ def _json_line(stamp: str, level: str, text: str, fields: dict[str, Any]) -> str
     return json.dumps(
         line | {f"{name}_" if name in line else name: _json_value(value) for name, value in fields.items()}
     )
+
+
+def _audit_line(stamp: str, level: str, text: str, fields: dict[str, Any]) -> str:
+    """Format a line of the audit log.  It is JSON in every log format, and the node has bounded its values."""
+    import json  # noqa: PLC0415 - a node that logs text starts without it
+
+    return json.dumps({"time": stamp, "level": level, "message": text} | fields)
 
 
 def _json_value(value: Any) -> Any:

@@ -27,7 +27,7 @@ from odradek.core.config.authentication import (
 )
 from odradek.core.config.secured import accepting, dialled, mechanisms, own_logins, unverified
 from odradek.core.configs import BrokerConfig, ConfigError
-from odradek.core.events import CertificateLoaded, Provided
+from odradek.core.events import CertificateLoaded, Event, Provided
 from odradek.core.limits import Limits
 from odradek.core.security.sasl.bearer import KEY_WANTED
 from odradek.io.base.oauth import TokenSource, download, is_file
@@ -156,9 +156,17 @@ class Secured:
             from odradek.io.broker.tls.handshakes import Handshakes  # noqa: PLC0415 - costs time and memory
 
             net.handshakes = Handshakes(net.poller, hub.limits, hub.ring, self._log, self._certificates)
+            if config.audit_log_enable:
+                net.handshakes.on_failure = self._feed
         hub.on_note[LOGGED_IN] = lambda fields: net.admit(fields["conn"])
         hub.on_note[KEY_WANTED] = self._key_wanted
         net.events += filter(None, (*self._first, *map(self._validity, self._certificates)))
+
+    def _feed(self, event: Event) -> None:
+        """Pass an event to the node, unless it has halted."""
+        if self._hub.why is None:
+            self._hub.net.events.append(event)
+            self._hub.ring()
 
     def _validity(self, listener: str) -> CertificateLoaded | None:
         times = self._certificates[listener].validity
@@ -191,9 +199,8 @@ class Secured:
                 continue
             renewed = source is self._certificates.get(listener)
             event = self._validity(listener) if renewed else provided
-            if event is not None and self._hub.why is None:
-                self._hub.net.events.append(event)
-                self._hub.ring()
+            if event is not None:
+                self._feed(event)
             if renewed:
                 log("certificates renewed", level="warning" if failure else "info")
             failure = ""

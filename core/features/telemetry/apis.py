@@ -6,6 +6,7 @@ from typing import Final
 
 from odradek.core.kernel.broker import Broker, Handler
 from odradek.core.requests.declaration import (
+    CLIENT_TRAFFIC,
     IN_ORDER,
     REQUEST_TIME,
     STORES_NOTHING,
@@ -46,10 +47,10 @@ APIS: Final = (
     Api(ApiKey.GET_TELEMETRY_SUBSCRIPTIONS, Lazy(_subscribe), Listeners.CLIENTS, THIS_NODE,
         rights=_ABOUT_ITSELF,
         quota=REQUEST_TIME, level=STORES_NOTHING, work=BoundedBy("the limit on the number of subscriptions"),
-        order=IN_ORDER, advertised_if=_wants_metrics),
+        order=IN_ORDER, advertised_if=_wants_metrics, audit=CLIENT_TRAFFIC),
     Api(ApiKey.PUSH_TELEMETRY, Lazy(_push), Listeners.CLIENTS, THIS_NODE,
         rights=_ABOUT_ITSELF,
         quota=REQUEST_TIME, level=STORES_NOTHING, work=BoundedBy("telemetry.max.bytes"), order=IN_ORDER,
-        advertised_if=_wants_metrics),
+        advertised_if=_wants_metrics, audit=CLIENT_TRAFFIC),
 )
 # fmt: on

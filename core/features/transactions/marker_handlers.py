@@ -7,10 +7,10 @@ Invariant: the results are in the order of the request.  A request that its coor
 not served, because it could end the producer's next transaction.
 """
 
-import re
 from typing import Final
 
 from odradek.core.base.machine import Out
+from odradek.core.cluster.links import NODE_CLIENT_ID
 from odradek.core.connections.newest import drop_delayed
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode
@@ -35,9 +35,6 @@ MARKERS_MAX: Final = 1_000
 """The maximum number of markers that one request appends. Further markers get REQUEST_TIMED_OUT, and their coordinator
 resends them."""
 
-OF_BROKER: Final = re.compile(r"node-[0-9]{1,10}")
-"""Matches the client id that another broker uses in its requests."""
-
 
 class MarkersCall:
     """This is a WriteTxnMarkers request that waits until its markers are committed."""
@@ -50,7 +47,7 @@ class MarkersCall:
         self.awaited: dict[int, WritableTxnMarkerPartitionResult] = {}
         """The entries of the response whose markers are not committed yet, by a number that `count` assigns. Each holds
         REQUEST_TIMED_OUT until its result is known."""
-        self.by_broker = OF_BROKER.fullmatch(call.client_id or "") is not None
+        self.by_broker = NODE_CLIENT_ID.fullmatch(call.client_id or "") is not None
         """Whether the client id is that of a broker, as opposed to an operator's tool."""
         self.count = 0
         """The last key used in `awaited`."""

@@ -13,6 +13,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from odradek.core.base.notes import HANDSHAKE_FAILED
+from odradek.core.events import HandshakeFailed
 from odradek.core.limits import Limits
 from odradek.core.security.repeats import Repeats
 from odradek.core.types import MS, ConnId, Instant
@@ -89,6 +90,8 @@ class Handshakes:
         self.limits = limits
         self.ring = ring
         self.tell = log
+        self.on_failure: Callable[[HandshakeFailed], None] | None = None
+        """If set, it is called for each failed handshake of a client."""
         self.by_fd: dict[int, Handshake] = {}
         """The handshakes by descriptor, the oldest first."""
         self._accepted: dict[str, dict[Handshake, None]] = {}
@@ -202,6 +205,8 @@ class Handshakes:
         if not handshake.refused and (handshake.received or handshake.host is not None):
             text = HANDSHAKE_FAILED if handshake.host is None else "TLS handshake with another node failed"
             self.tell(text, **self._failures.fields(now, peer=handshake.peer, listener=handshake.listener, why=why))
+            if handshake.host is None and self.on_failure is not None:
+                self.on_failure(HandshakeFailed(handshake.peer, handshake.listener, why))
         handshake.refused = True
 
     def _fail(self, handshake: Handshake, why: str, now: Instant) -> None:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from odradek.core.features.installed import CLIENT_APIS
+from odradek.core.requests.declaration import Audited
 from odradek.core.requests.versions import advertised, served_range
 from odradek.core.wire.registry import APIS
 from tests.docs.markdown import table
@@ -15,11 +16,13 @@ def parts() -> Iterator[str]:
         "for it closes the connection. [Rights](rights.md) lists what each API needs under ACLs. The keys from 20000 "
         "on are those of Odradek's mirrored topics."
     )
-    yield table(("key", "API", "versions"), _rows())
+    yield table(("key", "API", "versions", "in [the audit log](../operating/audit-log.md)"), _rows())
 
 
-def _rows() -> Iterator[tuple[int, str, str]]:
+def _rows() -> Iterator[tuple[int, str, str, str]]:
     for told in advertised(tuple(CLIENT_APIS)):
         low, high = served_range(told.api_key)
         note = "" if told.min_version == low else f" (advertised from {told.min_version}, for old librdkafka)"
-        yield told.api_key, APIS[told.api_key].name, (f"{low}–{high}" if high > low else f"{low}") + note
+        audit = CLIENT_APIS[told.api_key].audit
+        audited = ", ".join(filter(None, ("yes", audit.condition))) if isinstance(audit, Audited) else ""
+        yield told.api_key, APIS[told.api_key].name, (f"{low}–{high}" if high > low else f"{low}") + note, audited

@@ -95,6 +95,12 @@ def acls(page):
     assert "AUTHORIZATION_FAILED" in page.shell("ODRADEK_SASL_USERNAME=shop odradek consume orders -e || true")
 
 
+def audit_log(page):
+    page.run()
+
+    assert page.shell("grep -c CreateTopics node.log") == "1\n"
+
+
 def topic_rules(page):
     page.cluster()
 

@@ -105,7 +105,7 @@ def _create_internal_topics(broker: Broker, call: Call, group: StreamsGroup, now
     if allowance is not None:
         allowance.charge(sum([topic.num_partitions for topic in topics]), now.mono)
     broker.controllers.send_request(
-        CreateTopicsRequest(topics=topics, timeout_ms=CREATE_MS), CREATE_TIMEOUT_MS, creation, now, out
+        CreateTopicsRequest(topics=topics, timeout_ms=CREATE_MS), CREATE_TIMEOUT_MS, creation, now, out, cause=call
     )
     out.note("internal topics of a streams group requested", group=group.id, count=len(topics))
 

@@ -1,0 +1,61 @@
+"""This module describes changes of the cluster's nodes, voters and feature levels to the audit log."""
+
+from collections.abc import Iterable, Iterator
+from typing import Any, Final
+
+from odradek.core.features.audit.changes import Change, Description, newest_image
+from odradek.core.features.audit.lines import Value
+from odradek.core.features.audit.ports import AuditServices
+from odradek.core.quorum.features import IMPLICIT_LEVELS, levels
+from odradek.core.quorum.identity import id_text
+from odradek.core.wire.keys import ApiKey
+
+
+def _update_features(node: AuditServices, request: Any) -> Iterator[Change]:
+    current = {**IMPLICIT_LEVELS, **levels(newest_image(node))}
+    for entry in request.feature_updates:
+        yield Change(
+            "feature", entry.feature, {"level": current.get(entry.feature)}, {"level": entry.max_version_level}
+        )
+
+
+def _listeners(endpoints: Iterable[Any]) -> dict[str, Value]:
+    return {"listeners": [f"{endpoint.name}://{endpoint.host}:{endpoint.port}" for endpoint in endpoints]}
+
+
+def _directory(request: Any) -> dict[str, Value]:
+    return {"directory_id": id_text(bytes(request.voter_directory_id))}
+
+
+def _add_voter(node: AuditServices, request: Any) -> Iterator[Change]:
+    yield Change("voter", str(request.voter_id), None, _directory(request) | _listeners(request.listeners))
+
+
+def _remove_voter(node: AuditServices, request: Any) -> Iterator[Change]:
+    yield Change("voter", str(request.voter_id), _directory(request), None)
+
+
+def _unregister_broker(node: AuditServices, request: Any) -> Iterator[Change]:
+    broker = newest_image(node).brokers.get(request.broker_id)
+    yield Change("broker", str(request.broker_id), None if broker is None else _listeners(broker.endpoints), None)
+
+
+def _unregister_controller(node: AuditServices, request: Any) -> Iterator[Change]:
+    controller = newest_image(node).controllers.get(request.controller_id)
+    old = None if controller is None else _listeners(controller.endpoints)
+    yield Change("controller", str(request.controller_id), old, None)
+
+
+def _dismiss_losses(node: AuditServices, request: Any) -> Iterator[Change]:
+    dismissed = {"losses": request.numbers, "unlisted_losses": request.unlisted}
+    yield Change("broker", str(node.config.node_id), dismissed, None)
+
+
+DESCRIPTIONS: Final[dict[int, Description]] = {
+    ApiKey.UPDATE_FEATURES: Description(_update_features),
+    ApiKey.ADD_RAFT_VOTER: Description(_add_voter),
+    ApiKey.REMOVE_RAFT_VOTER: Description(_remove_voter),
+    ApiKey.UNREGISTER_BROKER: Description(_unregister_broker),
+    ApiKey.UNREGISTER_CONTROLLER: Description(_unregister_controller),
+    ApiKey.DISMISS_LOSSES: Description(_dismiss_losses),
+}

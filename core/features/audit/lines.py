@@ -1,0 +1,123 @@
+"""This module writes the lines of the audit log, and summarizes floods of them.
+
+A client can cause denials and failures at no cost, so those lines are limited.  Time is divided into windows.  In each
+window, the first `LINES_PER_SOURCE` lines of a *source* (a principal at an address, with one action and one outcome)
+are written.  The rest become one summary at the end of the window.
+
+Invariant: every event is counted in exactly one line, at most `WINDOW_MS` after it happened.
+"""
+
+from collections.abc import Hashable, Mapping, Sequence
+from itertools import islice
+from typing import Final, NamedTuple, TypeAlias
+
+from odradek.core.base.machine import Out
+from odradek.core.base.notes import AUDIT_LINE
+from odradek.core.base.timers import Timers
+from odradek.core.types import MS, Instant, Now
+
+WINDOW_MS: Final = 10_000
+LINES_PER_SOURCE: Final = 20
+SOURCES_MAX: Final = 100
+"""The most sources that one window keeps apart.  The lines of all further sources go into one summary."""
+
+TEXT_CHARS_MAX: Final = 1_000
+ITEMS_MAX: Final = 100
+CUT: Final = "..."
+"""Marks the place where a text, a list or a mapping was cut."""
+VARIOUS: Final = "*"
+"""The value of a field in which the events of a summary differ."""
+
+SUCCESS, FAILURE, DENIED, UNKNOWN = "success", "failure", "denied", "unknown"
+LOGIN: Final = "Login"
+"""The action of a failed login.  Every other action is the name of an API."""
+
+Value: TypeAlias = "str | int | float | Sequence[Value] | Mapping[str, Value] | None"
+"""A value that JSON can hold."""
+
+
+class AuditLine(NamedTuple):
+    """One event.  `docs/operating/audit-log.md` describes the fields.  The driver adds the time."""
+
+    principal: str | None
+    address: str | None
+    client_id: str | None
+    action: str
+    outcome: str = UNKNOWN
+    resource_type: str = ""
+    resource: str = ""
+    error: str | None = None
+    reason: str | None = None
+    old: Value = None
+    new: Value = None
+
+
+def write(node_id: int, line: AuditLine, out: Out, count: int = 1) -> None:
+    """Write a line that stands for `count` events."""
+    out.note(AUDIT_LINE, node=node_id, count=count, **_bounded_line(line)._asdict())
+
+
+def _bounded_line(line: AuditLine) -> AuditLine:
+    return AuditLine._make(map(_bounded, line))
+
+
+def _bounded(value: Value) -> Value:
+    """Return the value with long texts, lists and mappings cut, and with text for the numbers that JSON lacks."""
+    if value is None or isinstance(value, int):
+        return value
+    if isinstance(value, str):
+        return value if len(value) <= TEXT_CHARS_MAX else value[:TEXT_CHARS_MAX] + CUT
+    if isinstance(value, float):
+        return value if abs(value) < float("inf") else str(value)
+    if isinstance(value, Mapping):
+        kept = {str(_bounded(key)): _bounded(item) for key, item in islice(value.items(), ITEMS_MAX)}
+        return kept | {CUT: CUT} if len(value) > ITEMS_MAX else kept
+    items = [_bounded(item) for item in value[:ITEMS_MAX]]
+    return [*items, CUT] if len(value) > ITEMS_MAX else items
+
+
+class FloodLimiter:
+    """Writes lines of one kind, and summarizes those beyond the limits.  It has a timer only during a window."""
+
+    __slots__ = ("_node_id", "_summaries", "_timers", "_written")
+
+    def __init__(self, node_id: int, timers: Timers) -> None:
+        self._node_id = node_id
+        self._timers = timers
+        self._written: dict[Hashable, int] = {}
+        """How many lines of each source were written in this window."""
+        self._summaries: dict[Hashable, tuple[AuditLine, int]] = {}
+        """What the unwritten lines of each source have in common, and their number.  The key None stands for all
+        sources beyond `SOURCES_MAX`."""
+
+    def write(self, line: AuditLine, now: Instant, out: Out) -> None:
+        """Write a line, or add it to a summary."""
+        if not self._written:
+            self._timers.set(self, now + WINDOW_MS * MS)
+        principal = None if line.action == LOGIN else line.principal  # Before a login, a client can claim any name.
+        source = (principal, line.address, line.action, line.outcome)
+        written = self._written.get(source, 0)
+        if not written and len(self._written) >= SOURCES_MAX:
+            self._summarize(None, line)
+        elif written >= LINES_PER_SOURCE:
+            self._summarize(source, line)
+        else:
+            self._written[source] = written + 1
+            write(self._node_id, line, out)
+
+    def _summarize(self, source: Hashable, line: AuditLine) -> None:
+        common, count = self._summaries.get(source) or (_bounded_line(line), 0)
+        if count and common != line:
+            common = AuditLine._make([old if old == new else VARIOUS for old, new in zip(common, line, strict=True)])
+        self._summaries[source] = (common, count + 1)
+
+    def expire(self, now: Now, out: Out) -> None:
+        """Handle the timer: the window has ended."""
+        self.flush(out)
+
+    def flush(self, out: Out) -> None:
+        """Write the summaries, and end the window."""
+        for common, count in self._summaries.values():
+            write(self._node_id, common, out, count)
+        self._summaries.clear()
+        self._written.clear()

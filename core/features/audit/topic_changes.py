@@ -1,0 +1,197 @@
+"""This module describes changes of topics and of their partitions to the audit log (see `changes.Description`)."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from functools import partial
+from typing import Any, Final
+
+from odradek.core.errors import ErrorCode
+from odradek.core.features.audit.changes import Change, Description, Results, by_partition, newest_image, partition_name
+from odradek.core.features.audit.lines import Value
+from odradek.core.features.audit.ports import AuditServices
+from odradek.core.features.audit.setting_changes import Settings, without_secrets
+from odradek.core.quorum.identity import id_text
+from odradek.core.quorum.image import NO_LEADER, TOPIC_RESOURCE, Image, PartitionImage, TopicImage
+from odradek.core.quorum.leaders import UNCLEAN
+from odradek.core.types import NO_TOPIC_ID
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.mirrors import ATTACH, PROMOTE, RESET
+
+MIRROR_OPERATIONS: Final = {ATTACH: "attach", RESET: "reset", PROMOTE: "promote"}
+
+
+# Topics --------------------------------------------------------------------------------------------------------------
+
+
+def _topic_value(partitions: int, factor: int, settings: Settings) -> dict[str, Value]:
+    return {
+        "partitions": partitions,
+        "replication_factor": factor,
+        "configs": without_secrets(TOPIC_RESOURCE, settings),
+    }
+
+
+def _existing_topic(image: Image, topic: TopicImage | None) -> Value:
+    if topic is None:
+        return None
+    settings = image.settings(TOPIC_RESOURCE, topic.name)
+    return _topic_value(len(topic.partitions), len(topic.partitions[0].replicas), settings)
+
+
+def _requested_topic(entry: Any) -> dict[str, Value]:
+    settings = {setting.name: setting.value for setting in entry.configs}
+    return _topic_value(entry.num_partitions, entry.replication_factor, settings)
+
+
+def _by_name(results: Iterable[Any]) -> Results:
+    return [(result.name, result) for result in results]
+
+
+def _create_topics(node: AuditServices, request: Any) -> Iterator[Change]:
+    for entry in request.topics:
+        yield Change("topic", entry.name, None, _requested_topic(entry), key=entry.name)
+
+
+def _topic_created(change: Change, result: Any) -> Iterator[Change]:
+    """Replace the requested numbers, which are -1 for a default, with those that the topic has got."""
+    assert isinstance(change.new, Mapping)
+    numbers = {"partitions": result.num_partitions, "replication_factor": result.replication_factor}
+    yield change._replace(new={**change.new, **numbers})
+
+
+def _delete_topics(node: AuditServices, request: Any) -> Iterator[Change]:
+    image = newest_image(node)
+    entries = [(entry.name, bytes(entry.topic_id)) for entry in request.topics]
+    entries += [(name, NO_TOPIC_ID) for name in request.topic_names]
+    for name, topic_id in dict.fromkeys(entries):
+        topic = image.topics_by_id.get(topic_id) if name is None else image.topics.get(name)
+        resource = name or (id_text(topic_id) if topic is None else topic.name)
+        yield Change("topic", resource, _existing_topic(image, topic), None, key=(name, topic_id))
+
+
+def _deletion_results(response: Any) -> Results:
+    """An error repeats the name or the id that the request had.  A success has both, so it is yielded under each.  The
+    errors come first, so that an entry which has one does not get the success of another."""
+    for result in response.responses:
+        if result.error_code:
+            yield (result.name, bytes(result.topic_id)), result
+    for result in response.responses:
+        if not result.error_code:
+            yield (result.name, NO_TOPIC_ID), result
+            yield (None, bytes(result.topic_id)), result
+
+
+def _create_partitions(node: AuditServices, request: Any) -> Iterator[Change]:
+    for entry in request.topics:
+        topic = newest_image(node).topics.get(entry.name)
+        old = None if topic is None else {"partitions": len(topic.partitions)}
+        yield Change("topic", entry.name, old, {"partitions": entry.count}, key=entry.name)
+
+
+def _alter_mirrors(node: AuditServices, request: Any) -> Iterator[Change]:
+    for entry in request.topics:
+        new: dict[str, Value] = {"mirror": MIRROR_OPERATIONS.get(entry.operation, entry.operation)}
+        if entry.operation == RESET:
+            new["start_offsets"] = {str(start.partition_index): start.start_offset for start in entry.partitions}
+        if entry.operation == ATTACH:
+            new["source_cluster_id"] = entry.source_cluster_id
+            if entry.name not in newest_image(node).topics:
+                new |= _requested_topic(entry)
+        yield Change("topic", entry.name, None, new, key=entry.name)
+
+
+# Partitions ----------------------------------------------------------------------------------------------------------
+
+
+def _of_partition(name: str, number: int, old: Value, new: Value) -> Change:
+    return Change("partition", partition_name(name, number), old, new, key=(name, number))
+
+
+def _partition(image: Image, name: str, number: int) -> PartitionImage | None:
+    topic = image.topics.get(name)
+    return topic.partitions[number] if topic is not None and 0 <= number < len(topic.partitions) else None
+
+
+def _replicas(image: Image, name: str, number: int) -> Value:
+    """Return the replicas of a partition; during a reassignment, those that it will have."""
+    partition = _partition(image, name, number)
+    if partition is None:
+        return None
+    return {"replicas": [replica for replica in partition.replicas if replica not in partition.removing]}
+
+
+def _alter_reassignments(node: AuditServices, request: Any) -> Iterator[Change]:
+    for topic in request.topics:
+        for entry in topic.partitions:
+            read = partial(_replicas, newest_image(node), topic.name, entry.partition_index)
+            change = _of_partition(topic.name, entry.partition_index, read(), {"replicas": entry.replicas})
+            is_cancellation = entry.replicas is None
+            yield change._replace(read_new=read) if is_cancellation else change
+
+
+def _leader(image: Image, name: str, number: int, **more: Value) -> Value:
+    partition = _partition(image, name, number)
+    return None if partition is None else {"leader": partition.leader, **more}
+
+
+def _elect_leaders(node: AuditServices, request: Any) -> Iterator[Change]:
+    image = newest_image(node)
+    unclean = request.election_type == UNCLEAN
+    if request.topic_partitions is None:
+        partitions = [
+            (topic.name, number)
+            for topic, number, partition in image.partitions()
+            if (partition.leader == NO_LEADER if unclean else partition.leader != partition.replicas[0])
+        ]
+    else:
+        partitions = [(entry.topic, number) for entry in request.topic_partitions for number in entry.partitions]
+    election = "unclean" if unclean else "preferred"
+    for name, number in dict.fromkeys(partitions):
+        change = _of_partition(name, number, _leader(image, name, number), {"election": election})
+        yield change._replace(read_new=partial(_leader, image, name, number, election=election))
+
+
+def _election_results(response: Any) -> Results:
+    for topic in response.replica_election_results:
+        for result in topic.partition_result:
+            if result.error_code != ErrorCode.ELECTION_NOT_NEEDED:
+                yield (topic.topic, result.partition_id), result
+
+
+def _delete_records(node: AuditServices, request: Any) -> Iterator[Change]:
+    for topic in request.topics:
+        for entry in topic.partitions:
+            leader = node.local_leader(topic.name, entry.partition_index)
+            old = None if leader is None else {"log_start_offset": leader.log.earliest}
+            yield _of_partition(topic.name, entry.partition_index, old, {"log_start_offset": entry.offset})
+
+
+def _records_deleted(change: Change, result: Any) -> Iterator[Change]:
+    yield change._replace(new={"log_start_offset": result.low_watermark})
+
+
+def _write_markers(node: AuditServices, request: Any) -> Iterator[Change]:
+    for marker in request.markers:
+        new = {"producer_id": marker.producer_id, "transaction": "commit" if marker.transaction_result else "abort"}
+        partitions = [(topic.name, number) for topic in marker.topics for number in topic.partition_indexes]
+        for name, number in dict.fromkeys(partitions):
+            yield _of_partition(name, number, None, new)
+
+
+def _marker_results(response: Any) -> Results:
+    return by_partition(topic for marker in response.markers for topic in marker.topics)
+
+
+DESCRIPTIONS: Final[dict[int, Description]] = {
+    ApiKey.CREATE_TOPICS: Description(_create_topics, lambda response: _by_name(response.topics), _topic_created),
+    ApiKey.DELETE_TOPICS: Description(_delete_topics, _deletion_results),
+    ApiKey.CREATE_PARTITIONS: Description(_create_partitions, lambda response: _by_name(response.results)),
+    ApiKey.ALTER_MIRRORS: Description(_alter_mirrors, lambda response: _by_name(response.topics)),
+    ApiKey.ALTER_PARTITION_REASSIGNMENTS: Description(
+        _alter_reassignments, lambda response: by_partition(response.responses)
+    ),
+    ApiKey.ELECT_LEADERS: Description(_elect_leaders, _election_results),
+    ApiKey.DELETE_RECORDS: Description(
+        _delete_records, lambda response: by_partition(response.topics), _records_deleted
+    ),
+    ApiKey.WRITE_TXN_MARKERS: Description(_write_markers, _marker_results),
+}

@@ -1,0 +1,180 @@
+"""Each audited API logs its resources, with their old and new values, and no secret."""
+
+import json
+
+import pytest
+
+from odradek.core.config.authentication import AUTHENTICATION
+from odradek.core.configs import BROKER
+from odradek.core.features.audit.descriptions import DESCRIPTIONS
+from odradek.core.features.installed import ALL_APIS
+from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE
+from odradek.core.quorum.settings import APPEND
+from odradek.core.requests.declaration import Audited
+from odradek.core.requests.versions import served_range
+from odradek.core.security.acl import Operation
+from odradek.core.wire import tokens
+from odradek.core.wire.keys import ApiKey
+from odradek.core.wire.registry import APIS
+from odradek.sim.clients.contents import filled
+from tests.support.audited import AUDITING, audited_node, new_lines
+from tests.support.exchanges import alter, altering, batch, commit, create, delete_records, join_alone, produce
+from tests.support.lab_cluster import LabCluster
+from tests.support.logins import guarded, log_in
+from tests.support.secured import grant, limit, revoking
+
+AUDITED_KEYS = [api.key for api in ALL_APIS if isinstance(api.audit, Audited)]
+VALUES = "resource old new"
+
+
+def request_of(key, **values):
+    """Build a request with one entry in each list, in which every text is `t`."""
+    return filled(APIS[key].request, APIS[key].highest, lambda field: "t", **values)
+
+
+def test_exactly_the_audited_apis_have_descriptions():
+    assert sorted(DESCRIPTIONS) == sorted(AUDITED_KEYS)
+
+
+def test_an_api_that_needs_a_right_to_change_something_is_audited():
+    changing = (Operation.ALTER, Operation.ALTER_CONFIGS, Operation.CREATE, Operation.DELETE)
+    keys = {api.key for api in ALL_APIS if any(need.operation in changing for need in api.needs)}
+    create_topics_automatically = {ApiKey.METADATA, ApiKey.STREAMS_GROUP_HEARTBEAT}
+    change_nothing = {ApiKey.ALTER_REPLICA_LOG_DIRS, ApiKey.DESCRIBE_CLUSTER}
+    assert keys - {*AUDITED_KEYS} == create_topics_automatically | change_nothing | {ApiKey.APPEND_MIRRORS}
+
+
+@pytest.mark.parametrize("key", AUDITED_KEYS, ids=lambda key: key.name)
+def test_every_version_of_an_audited_api_logs_a_request_with_arbitrary_values(key):
+    lab, client = audited_node()
+    lowest, highest = served_range(key)
+    if key == ApiKey.LEAVE_GROUP:
+        lowest = 3  # Earlier versions have no instance ids.
+    for version in range(lowest, highest + 1):
+        client.send(filled(APIS[key].request, version, member_id=""), version)
+        lab.sleep(1000)
+        lines = json.loads(json.dumps(new_lines(lab, "action old new")))
+        assert APIS[key].name in [action for action, _, _ in lines], version
+
+
+def test_the_life_of_a_topic():
+    lab, client = audited_node()
+    topic_id = create(client, "u", -1, segment_ms="5")
+    client.request(request_of(ApiKey.CREATE_PARTITIONS, name="u", count=2, assignments=None))
+    client.request(request_of(ApiKey.DELETE_TOPICS, name=None, topic_id=topic_id))
+    topic = {"partitions": 1, "replication_factor": 1, "configs": {"segment.ms": "5"}}
+    assert new_lines(lab, VALUES) == [
+        ("u", None, topic),
+        ("u", {"partitions": 1}, {"partitions": 2}),
+        ("u", topic | {"partitions": 2}, None),
+    ]
+
+
+def test_an_invalid_entry_does_not_hide_the_deletion_of_the_same_topic():
+    lab, client = audited_node()
+    topic_id = lab.node.broker.topics["t"].id
+    request = request_of(ApiKey.DELETE_TOPICS, topic_id=topic_id)
+    request.topics += request_of(ApiKey.DELETE_TOPICS, name=None, topic_id=topic_id).topics
+    client.request(request)
+    assert new_lines(lab, "resource outcome") == [("t", "failure"), ("t", "success")]
+
+
+def test_an_appended_value_is_logged_as_the_whole_list():
+    lab, client = audited_node()
+    request = altering(TOPIC_RESOURCE, "t", cleanup_policy="compact")
+    request.resources[0].configs[0].config_operation = APPEND
+    client.request(request)
+    assert new_lines(lab, VALUES) == [("t", {"cleanup.policy": None}, {"cleanup.policy": "delete,compact"})]
+
+
+def test_replacing_all_settings_logs_those_that_are_removed():
+    lab, client = audited_node()
+    client.request(request_of(ApiKey.ALTER_CONFIGS, resource_type=TOPIC_RESOURCE, configs=()))
+    assert new_lines(lab, VALUES) == [("t", {"retention.ms": "-1"}, {"retention.ms": None})]
+
+
+def test_no_value_that_may_be_a_secret_is_logged():
+    lab, client = audited_node()
+    names = [*AUTHENTICATION, "plugin.token", "listener.name.x.plain.sasl.jaas.config", "ssl.key.pasword"]
+    for name in names + [name for name, setting in BROKER.items() if setting.sensitive or name.endswith("url")]:
+        alter(client, BROKER_RESOURCE, "0", **{name: "hunter2"})
+        alter(client, TOPIC_RESOURCE, "t", **{name: "hunter2"})
+        lab.sleep(10_000)
+    alter(client, BROKER_RESOURCE, "0", plugin_token=None)
+    lines = new_lines(lab, "reason old new")
+    assert lines[-1] == (None, {"plugin.token": "[hidden]"}, {"plugin.token": None})
+    assert "hunter2" not in str(lines)
+
+
+def test_a_user_is_logged_without_its_keys():
+    lab, client = audited_node()
+    keys = {"salt": b"s" * 16, "salted_password": b"p" * 32}
+    client.request(request_of(ApiKey.ALTER_USER_SCRAM_CREDENTIALS, deletions=(), mechanism=1, iterations=4096, **keys))
+    client.request(request_of(ApiKey.ALTER_USER_SCRAM_CREDENTIALS, upsertions=(), mechanism=1))
+    credential = {"mechanism": "SCRAM-SHA-256", "iterations": 4096}
+    assert new_lines(lab, VALUES) == [("t", None, credential), ("t", credential, None)]
+
+
+def test_a_token_is_logged_by_its_id():
+    client = log_in(guarded(AUDITING).connect())
+    token = client.request(tokens.CreateDelegationTokenRequest())
+    client.request(tokens.ExpireDelegationTokenRequest(hmac=token.hmac, expiry_time_period_ms=-1))
+    expiry = {"expiry_timestamp_ms": token.expiry_timestamp_ms}
+    assert new_lines(client.lab, VALUES) == [
+        (token.token_id, None, {"owner": "User:alice", "renewers": [], **expiry}),
+        (token.token_id, expiry, {"expiry_timestamp_ms": client.lab.wall}),
+    ]
+
+
+def test_a_filter_is_logged_as_the_acls_that_it_deletes():
+    lab, client = audited_node()
+    grant(client, "READ TOPIC t", "READ GROUP g")
+    client.request(revoking())
+    acl = {"pattern_type": "LITERAL", "principal": "User:app", "host": "*", "operation": "READ", "permission": "ALLOW"}
+    assert new_lines(lab, VALUES) == [("t", None, acl), ("g", None, acl), ("t", acl, None), ("g", acl, None)]
+
+
+def test_a_quota_is_logged_with_its_entity():
+    lab, client = audited_node()
+    for rate in (1e6, None):
+        limit(client, {"user": "app", "client-id": None}, producer_byte_rate=rate)
+    removal = ("client-id=<default>,user=app", {"producer_byte_rate": 1e6}, {"producer_byte_rate": None})
+    assert new_lines(lab, VALUES)[1] == removal
+
+
+def test_deleted_records_are_logged_with_the_new_start():
+    lab, client = audited_node()
+    produce(client, "t", batch(b"a", b"b"))
+    delete_records(client, "t", -1)
+    assert new_lines(lab, VALUES) == [("t-0", {"log_start_offset": 0}, {"log_start_offset": 2})]
+
+
+def test_offsets_that_change_from_outside_the_group_are_logged():
+    lab, client = audited_node()
+    for offset in (7, 7, 3):
+        commit(client, "t", "t", offset)
+    client.request(request_of(ApiKey.DELETE_GROUPS))
+    assert new_lines(lab, "old new") == [(None, {"t-0": 7}), ({"t-0": 7}, {"t-0": 3}), ({"t-0": 3}, None)]
+
+
+def test_a_member_commits_without_a_line():
+    lab, client = audited_node()
+    member, generation = join_alone(client, "g")
+    assert commit(client, "g", "t", 1, member=member, generation=generation) == 0
+    assert new_lines(lab, VALUES) == []
+
+
+def test_a_reassignment_and_an_election_are_logged_for_their_partition():
+    cluster = LabCluster(2, **AUDITING)
+    assert cluster.run(20_000, lambda: cluster.ready)
+    for request in (
+        request_of(ApiKey.CREATE_TOPICS, num_partitions=-1, replication_factor=-1, broker_ids=(1, 2), configs=()),
+        request_of(ApiKey.ALTER_PARTITION_REASSIGNMENTS, replicas=(2, 1)),
+        request_of(ApiKey.ELECT_LEADERS, topic_partitions=None),
+        request_of(ApiKey.ELECT_LEADERS),
+    ):
+        cluster.request(1, request)
+    assert new_lines(cluster.labs.values(), VALUES)[1:] == [
+        ("t-0", {"replicas": [1, 2]}, {"replicas": [2, 1]}),
+        ("t-0", {"leader": 1}, {"leader": 2, "election": "preferred"}),
+    ]
