@@ -219,3 +219,7 @@ class InvalidRecords(Refused):
 
 class Broken(Exception):
     """A bug was detected: the node must halt, because it can no longer rely on its state."""
+
+
+class Unusable(Exception):
+    """A data directory cannot be used; the message says why and what to do."""

@@ -53,6 +53,12 @@ MIRRORS = "tests/core/features/mirroring/broker/test_handlers.py"
 PARITY = "tests/core/wire/test_interpret.py"
 COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
     "core/requests/declaration.py": "tests/core/requests/test_dispatch.py",
+    **{
+        f"core/offline/{name}.py": "tests/io/tools/offline/test_repair.py"
+        for name in ("lost_markers", "patching", "ports", "recovering", "repair", "salvage", "survey")
+    },
+    "core/offline/overlay.py": "tests/io/tools/offline/test_overlay.py",
+    "core/offline/quorum.py": "tests/io/tools/offline/test_recover_quorum.py",
     "core/requests/apis.py": "tests/core/requests/test_dispatch.py",
     **{
         str(path.relative_to(ROOT)): "tests/core/requests/test_dispatch.py"

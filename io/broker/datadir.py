@@ -9,6 +9,7 @@ import fcntl
 import os
 from typing import NoReturn
 
+from odradek.core.errors import Unusable as Unusable  # noqa: PLC0414 - re-exported
 from odradek.core.quorum.identity import Identity, id_bytes, id_text
 from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.wire.primitives import WireError
@@ -21,10 +22,6 @@ MARKER = "meta.properties"
 LOCK = ".lock"
 FORMAT = "odradek-1"
 ANOTHER = "or choose another with --data-dir"
-
-
-class Unusable(Exception):
-    """The directory cannot be used; the message says why and what to do."""
 
 
 class DataDir:

@@ -14,6 +14,10 @@ from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+from odradek.core.offline.ports import Row
+from odradek.core.offline.quorum import QuorumRecovery
+from odradek.core.offline.repair import Repair, RepairChoice
+from odradek.core.offline.survey import Survey
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import shown
 from odradek.io.broker.datadir import FORMAT, MARKER, Unusable
@@ -22,13 +26,10 @@ from odradek.io.cli.configured import configuration
 from odradek.io.cli.listings import output_option
 from odradek.io.cli.terminal import Parser, int_range, put, run, verbs, warn
 from odradek.io.tools.jsonlines import row_line
-from odradek.io.tools.offline.decoding import DECODED_TOPICS, Row
+from odradek.io.tools.offline.decoding import DECODED_TOPICS
 from odradek.io.tools.offline.directory import is_data_directory
 from odradek.io.tools.offline.dump import Dump, NothingToDump, Selection
-from odradek.io.tools.offline.durable import DurableFiles, claimed
-from odradek.io.tools.offline.quorum import QuorumRecovery
-from odradek.io.tools.offline.repair import Repair, RepairChoice
-from odradek.io.tools.offline.survey import Survey, require_stopped
+from odradek.io.tools.offline.durable import DurableFiles, claimed, require_stopped, survey_of
 from odradek.io.tools.offline.verify import verify as verified
 
 PROG = "odradek log"
@@ -166,7 +167,9 @@ def recover_quorum(argv: list[str]) -> int:
         if files is None:
             print(UNCHANGED, file=sys.stderr)
         else:
-            _print([{"kind": "recovered", "voters": [survey.node_id], "kept_in": plan.apply(files)}], args.output, 0)
+            _print(
+                [{"kind": "recovered", "voters": [survey.node.node_id], "kept_in": plan.apply(files)}], args.output, 0
+            )
     return 0
 
 
@@ -181,7 +184,7 @@ def _surveyed(root: Path, writes: bool) -> Iterator[tuple[Survey, DurableFiles |
         require_stopped(root)
         with ExitStack() as stack:
             files = stack.enter_context(claimed(root)) if writes else None
-            yield Survey(root), files
+            yield survey_of(root), files
     except Unusable as error:
         raise Failed(str(error)) from None
 

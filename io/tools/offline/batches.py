@@ -9,9 +9,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+from odradek.core.offline.salvage import BATCH_BYTES_MAX
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
-
-BATCH_BYTES_MAX = 256 << 20
 
 
 class StoredBatch(NamedTuple):
@@ -65,11 +64,3 @@ def _damage(data: bytes, header: Header, before: Header | None) -> str:
     if before is not None and header.leader_epoch < before.leader_epoch:
         return f"a batch of epoch {header.leader_epoch} follows one of epoch {before.leader_epoch}"
     return ""
-
-
-def disk_fault(error: OSError) -> str:
-    """Return the description of a failed read, to be reported as damage. A permission error is raised again instead,
-    because it says nothing about the data."""
-    if isinstance(error, PermissionError):
-        raise error
-    return error.strerror or str(error)

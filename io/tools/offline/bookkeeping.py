@@ -11,10 +11,11 @@ from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log import index, journal, marker, state
 from odradek.core.maintenance import scrub
 from odradek.core.metadata import snapshots
+from odradek.core.offline.ports import Row
 from odradek.core.raft.ballot import ELECTION_FILE, decode_election
 from odradek.core.raft.control import voters_record
 from odradek.core.types import Buffer
-from odradek.io.tools.offline.decoding import Row, metadata_content
+from odradek.io.tools.offline.decoding import metadata_content
 
 Reader = Callable[[Path], Iterator[Row]]
 

@@ -18,6 +18,7 @@ from odradek.core.features.groups import state_records
 from odradek.core.features.share_partitions import states as shares
 from odradek.core.features.transactions import schema as txns
 from odradek.core.log.producer_txns import read_marker
+from odradek.core.offline.ports import Row
 from odradek.core.quorum import records as metadata
 from odradek.core.quorum.identity import id_text
 from odradek.core.quorum.names import METADATA_TOPIC, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC
@@ -29,8 +30,6 @@ from odradek.core.wire.schema import shape, uuid
 from odradek.core.wire.structs import decode_versioned
 from odradek.io.tools.jsonlines import record_content
 from odradek.io.tools.offline.batches import StoredBatch
-
-Row = dict[str, Any]
 
 HIDDEN = "[hidden]"
 DECODED_TOPICS = {

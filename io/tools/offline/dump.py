@@ -9,10 +9,11 @@ from typing import NamedTuple
 
 from odradek.core.errors import Refused
 from odradek.core.log.losses import SET_ASIDE_FOLDER
+from odradek.core.offline.ports import Row
 from odradek.core.records.batch import CODEC_NAMES
 from odradek.io.tools.offline import bookkeeping
 from odradek.io.tools.offline.batches import Remainder, StoredBatch, batches
-from odradek.io.tools.offline.decoding import DECODED_TOPICS, Row, record_rows
+from odradek.io.tools.offline.decoding import DECODED_TOPICS, record_rows
 from odradek.io.tools.offline.directory import StoredLogs, is_data_directory, segment_file, segments
 
 

@@ -4,19 +4,26 @@ contract in `core/effects.py`.
 Invariant: a file that is replaced or removed is durably so when the call returns, and is never seen in part.
 """
 
+import fcntl
 import os
 import shutil
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from itertools import count
 from pathlib import Path
+from random import Random
+from time import gmtime, strftime, time
 
 from odradek.core import effects as ef
+from odradek.core.offline.ports import Row, StoppedNode
+from odradek.core.offline.survey import Survey
 from odradek.core.quorum.identity import Identity
-from odradek.core.types import Buffer, FileName, NodeId
+from odradek.core.types import Buffer, FileName, NodeId, Now
 from odradek.io.base.properties import parse
 from odradek.io.base.system import system
 from odradek.io.broker.datadir import LOCK, MARKER, DataDir, Unusable, read_identity
-from odradek.io.tools.offline.overlay import Overlay
+from odradek.io.broker.files import DRIVERS_OWN
+from odradek.io.tools.jsonlines import row_line
 
 DRAFT = ".repair.tmp"
 ASIDE = "damaged"
@@ -30,6 +37,31 @@ def owner(root: Path) -> tuple[NodeId, Identity]:
     if identity is None:
         raise Unusable(f"{root / MARKER} names no node.id: restore it")
     return NodeId(int(text)), identity
+
+
+def is_in_use(root: Path) -> bool:
+    """Whether another process has locked the directory. The lock is released at once: a long check must not keep a node
+    from starting."""
+    try:
+        with (root / LOCK).open("rb") as file:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return True
+    except FileNotFoundError:
+        return False
+    return False
+
+
+def require_stopped(root: Path) -> None:
+    if is_in_use(root):
+        raise Unusable(f"a node or another repair runs on {root}: stop it first")
+
+
+def survey_of(root: Path) -> Survey:
+    """Recover a data directory in memory, without writing to it. Raises `Unusable` or OSError."""
+    node_id, identity = owner(root)
+    node = StoppedNode(str(root), node_id, identity, system.boot_id(), Now(0, int(time() * 1000)), Random())
+    return Survey(node, DurableFiles(root))
 
 
 @contextmanager
@@ -83,6 +115,17 @@ class DurableFiles:
                 system.sync_file(opened.fileno())
             self._sync_folders(path)
 
+    def set_aside(self, files: Iterable[FileName], report: Sequence[Row], now: Now) -> str:
+        """Preserve these files and the report, if it has rows, in a new folder. Return the folder's path."""
+        stem = f"{ASIDE}/{strftime('%Y%m%dT%H%M%SZ', gmtime(now.wall // 1000))}"
+        names = (f"{stem}-{number}" if number else stem for number in count())
+        folder = next(name for name in names if not (self.root / name).exists())
+        if report:
+            self.replace(f"{folder}/report.jsonl", (row_line(row).encode(errors="replace") for row in report))
+        for file in files:
+            self.keep(file, folder)
+        return str(self.root / folder)
+
     def keep(self, file: FileName, folder: str) -> None:
         """Preserve the file in `folder`, as a hard link if possible and otherwise as a copy. A hard link takes no
         space, and works even if the disk cannot read the file."""
@@ -98,7 +141,7 @@ class DurableFiles:
         """Perform an effect, and return the value of its `Done` event."""
         match effect:
             case ef.List():
-                return Overlay(self.root).perform(effect)
+                return tuple(sorted(self._listing("")))
             case ef.Read(file, at, size):
                 return self.read(file, at, size)
             case ef.Append(file, chunks):
@@ -113,6 +156,17 @@ class DurableFiles:
             case ef.Remove(file):
                 self.remove(file)
         return None
+
+    def _listing(self, prefix: str) -> Iterator[tuple[FileName, int]]:
+        with os.scandir(self.root / prefix) as entries:
+            for entry in entries:
+                name = prefix + entry.name
+                if entry.name.startswith(".") or name in DRIVERS_OWN:
+                    continue
+                if entry.is_dir(follow_symlinks=False):
+                    yield from self._listing(f"{name}/")
+                elif entry.is_file(follow_symlinks=False):
+                    yield name, entry.stat().st_size
 
     def _placed(self, file: FileName) -> Path:
         path = self.root / file

@@ -18,15 +18,16 @@ from odradek.core.log.marker import MARKER
 from odradek.core.log.store import Store
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.metadata.snapshots import snapshot_in
+from odradek.core.offline.overlay import Overlay
+from odradek.core.offline.ports import Row, disk_fault
+from odradek.core.offline.recovering import perform_all, read_all
 from odradek.core.raft.ballot import ELECTION_FILE
 from odradek.core.types import Now
 from odradek.io.broker.datadir import LOCK, Unusable
 from odradek.io.tools.offline import bookkeeping
-from odradek.io.tools.offline.batches import Remainder, batches, disk_fault
-from odradek.io.tools.offline.decoding import Row
+from odradek.io.tools.offline.batches import Remainder, batches
 from odradek.io.tools.offline.directory import StoredLogs, segments
-from odradek.io.tools.offline.overlay import Overlay
-from odradek.io.tools.offline.recovering import is_in_use, perform_all, read_all
+from odradek.io.tools.offline.durable import DurableFiles, is_in_use
 
 NOW = Now(0, 0)
 RUNNING = "a node runs on this directory: each file is checked by itself, so missing files and tails are not noticed"
@@ -86,7 +87,7 @@ def _files_of(logs: StoredLogs, name: str) -> Row:
 
 
 def _recovered(logs: StoredLogs) -> Iterator[Row]:
-    disk, store, out = Overlay(logs.root), Store(Limits(), Random(0), lambda file: True), Out()
+    disk, store, out = Overlay(DurableFiles(logs.root)), Store(Limits(), Random(0), lambda file: True), Out()
     store.begin(NOW, out)
     yield from _perform(store, disk, out)
     for name in store.strays:

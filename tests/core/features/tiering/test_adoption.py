@@ -8,12 +8,11 @@ import pytest
 from odradek.core.configs import parse_broker
 from odradek.core.features.tiering import adoption, janitor
 from odradek.core.features.tiering.feature import TIERING
+from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.quorum.identity import id_text
 from odradek.core.requests.node_state import _state
 from odradek.io.tools.health.evidence import parse_state
-from odradek.io.tools.offline.durable import DurableFiles
-from odradek.io.tools.offline.quorum import QuorumRecovery
-from odradek.io.tools.offline.survey import Survey
+from odradek.io.tools.offline.durable import DurableFiles, survey_of
 from odradek.sim.world.bucket import Objects
 from tests.support.exchanges import batch, creation, production
 from tests.support.lab_cluster import settings
@@ -29,7 +28,7 @@ def recover(town, files, root):
         (root / name).write_bytes(data)
     directory = id_text(b"directory of %3d" % node)
     (root / "meta.properties").write_text(f"version=1\nnode.id={node}\ncluster.id=town\ndirectory.id={directory}\n")
-    QuorumRecovery(Survey(root), parse_broker(settings(node, town.roles, False))).apply(DurableFiles(root))
+    QuorumRecovery(survey_of(root), parse_broker(settings(node, town.roles, False))).apply(DurableFiles(root))
     found = (one for one in root.rglob("*") if one.is_file() and "damaged" not in one.relative_to(root).parts)
     town.files[node] = {one.relative_to(root).as_posix(): bytearray(one.read_bytes()) for one in found}
     town.up(node)

@@ -3,7 +3,8 @@
 from random import Random
 
 from odradek.core import effects as ef
-from odradek.io.tools.offline.overlay import Overlay
+from odradek.core.offline.overlay import Overlay
+from odradek.io.tools.offline.durable import DurableFiles
 
 
 def test_reads_see_appends_and_truncations_that_the_file_does_not_get(tmp_path):
@@ -11,7 +12,7 @@ def test_reads_see_appends_and_truncations_that_the_file_does_not_get(tmp_path):
     real = rng.randbytes(50)
     (tmp_path / "f").write_bytes(real)
     for _ in range(50):
-        disk, model = Overlay(tmp_path), real
+        disk, model = Overlay(DurableFiles(tmp_path)), real
         for _ in range(4):
             cut, more, at, size = (
                 rng.randrange(90),

@@ -3,12 +3,11 @@
 import pytest
 
 from odradek.core.configs import parse_broker
+from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.quorum.identity import id_text
 from odradek.core.wire.topics import CreatableTopic, CreateTopicsRequest
 from odradek.io.base.system import system
-from odradek.io.tools.offline.durable import DurableFiles
-from odradek.io.tools.offline.quorum import QuorumRecovery
-from odradek.io.tools.offline.survey import Survey
+from odradek.io.tools.offline.durable import DurableFiles, survey_of
 from tests.support.exchanges import batch, production
 from tests.support.lab_cluster import BOTH, LabCluster, settings
 
@@ -20,7 +19,7 @@ def recover(town, node, root):
     directory = id_text(b"directory of %3d" % node)
     (root / "meta.properties").write_text(f"version=1\nnode.id={node}\ncluster.id=town\ndirectory.id={directory}\n")
     # The operator has already removed the static voters from the settings.
-    recovery = QuorumRecovery(Survey(root), parse_broker(settings(node, town.roles, dynamic=True)))
+    recovery = QuorumRecovery(survey_of(root), parse_broker(settings(node, town.roles, dynamic=True)))
     assert recovery.needed
     recovery.apply(DurableFiles(root))
     found = (path for path in root.rglob("*") if path.is_file() and "damaged" not in path.relative_to(root).parts)

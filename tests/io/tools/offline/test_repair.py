@@ -11,12 +11,12 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
 from odradek.core.log.marker import MARKER, OPEN
+from odradek.core.offline.salvage import BLOCK_BYTES, IntactBatch, salvage
 from odradek.core.quorum import level
 from odradek.core.records.build import Record, build
 from odradek.io.base.system import system
 from odradek.io.main import main
 from odradek.io.testing import Broker
-from odradek.io.tools.offline.salvage import BLOCK_BYTES, IntactBatch, salvage
 from tests.io.tools.offline.stored_files import COUNT, PATIENCE_S, contents, files, flip
 
 

@@ -4,41 +4,25 @@ contract in `core/effects.py`.
 Invariant: a file is a prefix of the real one, followed by bytes in memory. No file is opened for writing.
 """
 
-import os
-from pathlib import Path
-
 from odradek.core import effects as ef
+from odradek.core.offline.ports import OfflineDisk
 from odradek.core.types import FileName
-from odradek.io.broker.files import DRIVERS_OWN
 
 
 class Overlay:
-    """A view of the data directory `root` whose changes stay in memory. Raises OSError."""
+    """A view of `disk` whose changes stay in memory. Raises OSError."""
 
-    def __init__(self, root: Path) -> None:
-        self._root = root
-        self._files: dict[FileName, tuple[int, bytes]] = {}
-        self._list("")
-
-    def _list(self, prefix: str) -> None:
-        with os.scandir(self._root / prefix) as entries:
-            for entry in entries:
-                name = prefix + entry.name
-                if entry.name.startswith(".") or name in DRIVERS_OWN:
-                    continue
-                if entry.is_dir(follow_symlinks=False):
-                    self._list(f"{name}/")
-                elif entry.is_file(follow_symlinks=False):
-                    self._files[name] = entry.stat().st_size, b""
+    def __init__(self, disk: OfflineDisk) -> None:
+        self._disk = disk
+        listing = disk.perform(ef.List(None))
+        assert isinstance(listing, tuple)
+        self._files: dict[FileName, tuple[int, bytes]] = {name: (size, b"") for name, size in listing}
+        """For each file: how many of its bytes on the disk still count, and the bytes that follow them."""
 
     def read(self, file: FileName, at: int, size: int) -> bytes:
         """Read up to `size` bytes at position `at`, as the effect `Read` does."""
         kept, added = self._files.get(file, (0, b""))
-        data = b""
-        if at < kept:
-            with (self._root / file).open("rb") as opened:
-                opened.seek(at)
-                data = opened.read(min(size, kept - at))
+        data = self._disk.read(file, at, min(size, kept - at)) if at < kept else b""
         return data + added[max(0, at - kept) : max(0, at + size - kept)]
 
     def perform(self, effect: ef.Effect) -> object:

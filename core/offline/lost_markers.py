@@ -10,9 +10,9 @@ from typing import NamedTuple
 
 from odradek.core.log.producer_txns import MARKER_BYTES_MAX, TxnMarker, marker_batch, read_marker
 from odradek.core.log.producers import Producers
+from odradek.core.offline.salvage import LostRange, claimed_batches
 from odradek.core.records.batch import ATTRIBUTES_AT, Header, parse
 from odradek.core.types import Offset
-from odradek.io.tools.offline.salvage import LostRange, claimed_batches
 
 MARKER_BYTES = len(marker_batch(TxnMarker(0, 0, False, 0), 0))
 

@@ -1,7 +1,6 @@
 """This module makes a surviving controller the only voter of a quorum that has lost its majority for good.
 
-It has only the metadata on one disk, and cannot know what the lost voters committed after that. The change is one new
-snapshot, so it is made wholly or not at all.
+It has only the metadata on one disk, and cannot know what the lost voters committed after that.
 
 The snapshot is far ahead of all that the old quorum can have reached. So every node that meets this one follows it, and
 replaces its own metadata by the snapshot, whether that was older or newer: a lost voter returns as an observer. Leader
@@ -10,16 +9,20 @@ epochs and producer ids jump too, because the lost decisions may have used the n
 In the snapshot every broker is fenced, and the in-sync replicas are eligible replicas (KIP-966). So the first of them
 that registers becomes the leader. If the lost brokers still counted as alive, a survivor that restarts would leave the
 ISR to them.
+
+Invariant: the change is one new snapshot, so it is made wholly or not at all.
 """
 
 from collections.abc import Iterator
 
 from odradek.core.config.node import CONTROLLER_ROLE
 from odradek.core.configs import BrokerConfig
-from odradek.core.errors import Refused
+from odradek.core.errors import Refused, Unusable
 from odradek.core.kernel.machine_settings import DYNAMIC_VOTERS, first_voters, own_voter
 from odradek.core.metadata import snapshots
 from odradek.core.metadata.metadata_log import METADATA_LOG
+from odradek.core.offline.ports import Row, WritableDisk
+from odradek.core.offline.survey import Survey
 from odradek.core.quorum import records as r
 from odradek.core.quorum.image import NO_LEADER, Image, PartitionImage
 from odradek.core.quorum.jumps import EPOCH_JUMP, OFFSET_JUMP, PRODUCER_ID_JUMP
@@ -27,11 +30,6 @@ from odradek.core.raft.ballot import ELECTION_FILE, decode_election
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.raft.voters import ReplicaKey, Voter, VoterSet, voter_set
 from odradek.core.types import NodeId
-from odradek.io.broker.datadir import Unusable
-from odradek.io.tools.offline.decoding import Row
-from odradek.io.tools.offline.durable import DurableFiles
-from odradek.io.tools.offline.repair import new_folder
-from odradek.io.tools.offline.survey import Survey
 
 
 class QuorumRecovery:
@@ -44,17 +42,17 @@ class QuorumRecovery:
         self._survey = survey
         self._known = known = survey.metadata()
         if not known.last.end:
-            raise Unusable(f"{survey.root} has no metadata: choose the controller that has the most")
+            raise Unusable(f"{survey.node.path} has no metadata: choose the controller that has the most")
         self._me, voters = self._voters(config)
         voter_ids = list(voters.ids)
         if not known.history.current.ids and config is not None and not config.controller_quorum_voters:
             # The static voters were already removed from the settings: any registered node may have been one.
-            voter_ids = sorted({survey.node_id, *known.image.brokers, *known.image.controllers})
-        self.needed = voter_ids != [survey.node_id] or not voters.has(self._me.key) or not known.complete
+            voter_ids = sorted({survey.node.node_id, *known.image.brokers, *known.image.controllers})
+        self.needed = voter_ids != [survey.node.node_id] or not voters.has(self._me.key) or not known.complete
         self.rows: list[Row] = [
             {
                 "kind": "metadata",
-                "node": survey.node_id,
+                "node": survey.node.node_id,
                 "epoch": known.last.epoch,
                 "end_offset": known.last.end,
                 "topics": len(known.image.topics),
@@ -64,7 +62,7 @@ class QuorumRecovery:
         """The plan as the user sees it: the metadata on this disk, what is lost, and the partitions at risk."""
         if not known.complete:
             self.rows.append({"kind": "lost", "first_offset": known.last.end, "why": "the metadata log is damaged"})
-        lost = self._lost = frozenset(voter_ids) - {survey.node_id}
+        lost = self._lost = frozenset(voter_ids) - {survey.node.node_id}
         for topic, number, partition in known.image.partitions():
             whole = (*partition.isr, *partition.elr)
             if lost.issuperset(whole or partition.last_known_elr or partition.replicas):
@@ -74,14 +72,14 @@ class QuorumRecovery:
     def _voters(self, config: BrokerConfig | None) -> tuple[Voter, VoterSet]:
         """Return this node's description as a voter, and the set of voters that the quorum had before the recovery."""
         survey, voters = self._survey, self._known.history.current
-        key = ReplicaKey(survey.node_id, survey.identity.directory_id)
+        key = ReplicaKey(survey.node.node_id, survey.node.identity.directory_id)
         if config is None:
             old = voters.of(key.id)
             if old is None:
                 raise Unusable(f"the metadata has no address of node {key.id} as a voter: name its file with --config")
             return old._replace(key=key), voters
         if config.node_id != key.id:
-            raise Unusable(f"{survey.root} belongs to node {key.id}, and the settings to node {config.node_id}")
+            raise Unusable(f"{survey.node.path} belongs to node {key.id}, and the settings to node {config.node_id}")
         if CONTROLLER_ROLE not in config.process_roles:
             raise Unusable(f"node {key.id} is no controller: add that to its process.roles, with a listener for it")
         me = own_voter(config, key.directory)
@@ -100,7 +98,7 @@ class QuorumRecovery:
         (KIP-966). If this node may have lost unsynced data, as in a power cut, it will not count as eligible when it
         registers, and the partition would wait for the lost voters. So in that case these are removed from the eligible
         replicas, and this node, if it was eligible, is recorded as the last known leader."""
-        me, directory = NodeId(self._survey.node_id), self._survey.store.directory
+        me, directory = NodeId(self._survey.node.node_id), self._survey.store.directory
         eligible = tuple([node for node in old.replicas if node in (*old.isr, *old.elr)])
         last = old.last_known_elr if old.leader == NO_LEADER else (old.leader,)
         if me in eligible and directory is not None and not directory.whole:
@@ -108,25 +106,23 @@ class QuorumRecovery:
             last = (me,)
         return old._replace(leader=NO_LEADER, isr=(), elr=eligible, last_known_elr=last)
 
-    def apply(self, files: DurableFiles) -> str:
+    def apply(self, files: WritableDisk) -> str:
         """Write the snapshot.  Returns the folder with the old snapshots and the old vote."""
         survey, last = self._survey, self._known.last
         try:
             epoch = max(last.epoch, decode_election(files.read(ELECTION_FILE, 0, 1024)).epoch)
         except Refused as refused:
-            raise Unusable(f"{refused.message}; remove it from {survey.root}, and run this again") from None
+            raise Unusable(f"{refused.message}; remove it from {survey.node.path}, and run this again") from None
         new = SnapshotId(last.end + OFFSET_JUMP, epoch + EPOCH_JUMP)
         data = snapshots.encode(new, voter_set(self._me), DYNAMIC_VOTERS, _jumped(self._fenced()))
         old = [file for file in survey.files.files if snapshots.snapshot_in(file)]
-        folder = new_folder(files, survey.now)
-        for file in (*old, ELECTION_FILE, *survey.segments(METADATA_LOG)):
-            files.keep(file, folder)
+        folder = files.set_aside((*old, ELECTION_FILE, *survey.segments(METADATA_LOG)), (), survey.node.now)
 
         files.replace(snapshots.file_of(new), (data,))
 
         for file in old:
             files.remove(file)
-        return str(files.root / folder)
+        return folder
 
 
 def _jumped(image: Image) -> Iterator[r.Metadata]:

@@ -4,14 +4,11 @@ as that is intact.
 Invariant: the image has no record that follows a lost one.
 """
 
-from pathlib import Path
-from random import Random
-from time import time
 from typing import NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import List
-from odradek.core.errors import Refused
+from odradek.core.errors import Refused, Unusable
 from odradek.core.limits import Limits
 from odradek.core.log.config import LogConfig
 from odradek.core.log.inventory import Inventory
@@ -19,17 +16,15 @@ from odradek.core.log.log import Log
 from odradek.core.log.store import Store
 from odradek.core.metadata import snapshots, tail
 from odradek.core.metadata.metadata_log import METADATA_LOG
+from odradek.core.offline.overlay import Overlay
+from odradek.core.offline.ports import OfflineDisk, StoppedNode
+from odradek.core.offline.recovering import perform_all
+from odradek.core.offline.salvage import IntactBatch, salvage
 from odradek.core.quorum.image import Image
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.types import FileName, Now, Offset
 from odradek.core.wire.primitives import WireError
-from odradek.io.base.system import system
-from odradek.io.broker.datadir import Unusable
-from odradek.io.tools.offline.durable import owner
-from odradek.io.tools.offline.overlay import Overlay
-from odradek.io.tools.offline.recovering import OfflineDisk, is_in_use, perform_all
-from odradek.io.tools.offline.salvage import IntactBatch, salvage
 
 LIMITS = Limits(disk_reserve_bytes=0, producers_max=1 << 62)
 """The limits for an offline recovery. The node's settings are not known here, so the disk reserve is left unchanged and
@@ -50,16 +45,12 @@ class KnownMetadata(NamedTuple):
     damage."""
 
 
-def require_stopped(root: Path) -> None:
-    if is_in_use(root):
-        raise Unusable(f"a node or another repair runs on {root}: stop it first")
-
-
-def recovered(disk: OfflineDisk, now: Now) -> Store:
+def recovered(disk: OfflineDisk, node: StoppedNode) -> Store:
     """Run the recovery on `disk`, and return a store that has every log open but does not serve yet. Raises
     `Unusable`."""
-    store, out = Store(LIMITS, Random(), lambda file: True), Out()
-    store.begin(now, out, system.boot_id())
+    now = node.now
+    store, out = Store(LIMITS, node.rng, lambda file: True), Out()
+    store.begin(now, out, node.boot_id)
     drain(store, disk, now, out)
     for name in store.strays:
         store.open(name, LogConfig(), now, out)
@@ -89,12 +80,10 @@ class Survey:
     """A `Survey` shows the state of a stopped node's data directory after the node's recovery. The recovery's changes
     are kept in memory (`Overlay`), so nothing is written. Raises `Unusable` or OSError."""
 
-    def __init__(self, root: Path) -> None:
-        self.root = root
-        self.node_id, self.identity = owner(root)
-        self.now = Now(0, int(time() * 1000))
-        self.disk = Overlay(root)
-        self.store = recovered(self.disk, self.now)
+    def __init__(self, node: StoppedNode, disk: OfflineDisk) -> None:
+        self.node = node
+        self.disk = Overlay(disk)
+        self.store = recovered(self.disk, node)
         self.files = inventory(self.disk)
 
     def segments(self, name: str) -> dict[FileName, int]:
@@ -105,13 +94,14 @@ class Survey:
         try:
             return self._metadata()
         except (Refused, WireError) as error:
-            raise Unusable(f"the metadata in {self.root} cannot be read: {error}") from None
+            raise Unusable(f"the metadata in {self.node.path} cannot be read: {error}") from None
 
     def _metadata(self) -> KnownMetadata:
-        image, history = Image(self.identity.cluster_id), VoterHistory()
+        image, history = Image(self.node.identity.cluster_id), VoterHistory()
         newest = max(filter(None, map(snapshots.snapshot_in, self.files.files)), default=None)
         if newest is not None:
-            content = snapshots.decode((self.root / snapshots.file_of(newest)).read_bytes())[1]
+            file = snapshots.file_of(newest)
+            content = snapshots.decode(self.disk.read(file, 0, self.files[file]))[1]
             history.begin(newest.end, content.voters, content.level)
             for record in content.records:
                 image.apply(record)

@@ -1,44 +1,20 @@
 """This module runs the node's own storage code without a node: each effect of the `Store` is performed at once, on the
-real disk or on an overlay."""
+real disk or on an overlay.
 
-import fcntl
+Invariant: effects are performed in the order in which the store emitted them.
+"""
+
 from collections import deque
 from collections.abc import Iterator
-from pathlib import Path
-from typing import Protocol
 
 from odradek.core.base.machine import Out
-from odradek.core.effects import Effect, Note
+from odradek.core.effects import Note
 from odradek.core.limits import MIB
 from odradek.core.log import checked
 from odradek.core.log.log import Log, Slice, Unchecked
 from odradek.core.log.store import Store
-from odradek.core.types import FileName, Now
-from odradek.io.broker.datadir import LOCK
-from odradek.io.tools.offline.batches import disk_fault
-
-
-class OfflineDisk(Protocol):
-    """The files of a data directory.  Both methods raise OSError."""
-
-    def read(self, file: FileName, at: int, size: int) -> bytes:
-        """Read up to `size` bytes at position `at`, as the effect `Read` does."""
-
-    def perform(self, effect: Effect) -> object:
-        """Perform an effect, and return the value of its `Done` event."""
-
-
-def is_in_use(root: Path) -> bool:
-    """Whether another process has locked the directory. The lock is released at once: a long check must not keep a node
-    from starting."""
-    try:
-        with (root / LOCK).open("rb") as file:
-            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return True
-    except FileNotFoundError:
-        return False
-    return False
+from odradek.core.offline.ports import OfflineDisk, disk_fault
+from odradek.core.types import Now
 
 
 def perform_all(store: Store, disk: OfflineDisk, now: Now, out: Out) -> Iterator[Note]:

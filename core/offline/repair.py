@@ -12,12 +12,10 @@ and the next run plans the rest. No file is replaced or removed before it is kep
 """
 
 from collections.abc import Iterable, Iterator
-from itertools import count
-from random import Random
-from time import gmtime, strftime
 from typing import NamedTuple
 
 from odradek.core.base.machine import Out
+from odradek.core.errors import Unusable
 from odradek.core.log import journal, state
 from odradek.core.log.commit import Committer
 from odradek.core.log.config import LogConfig
@@ -26,19 +24,16 @@ from odradek.core.log.recovery import Directory, open_log
 from odradek.core.log.store import partition_of
 from odradek.core.log.tier import Tier
 from odradek.core.metadata.metadata_log import METADATA_LOG
+from odradek.core.offline.overlay import Overlay
+from odradek.core.offline.patching import LogPatch, content
+from odradek.core.offline.ports import Row, StoppedNode, WritableDisk
+from odradek.core.offline.recovering import read_all
+from odradek.core.offline.salvage import SegmentBytes, salvage
+from odradek.core.offline.survey import LIMITS, Survey, drain, extent_of, inventory, recovered
 from odradek.core.quorum import level
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.quorum.names import METADATA_TOPIC
-from odradek.core.types import FileName, NodeId, Now
-from odradek.io.broker.datadir import Unusable
-from odradek.io.tools.jsonlines import row_line
-from odradek.io.tools.offline.decoding import Row
-from odradek.io.tools.offline.durable import ASIDE, DurableFiles
-from odradek.io.tools.offline.overlay import Overlay
-from odradek.io.tools.offline.patching import LogPatch, content
-from odradek.io.tools.offline.recovering import read_all
-from odradek.io.tools.offline.salvage import SegmentBytes, salvage
-from odradek.io.tools.offline.survey import LIMITS, Survey, drain, extent_of, inventory, recovered
+from odradek.core.types import FileName, NodeId
 
 INTERRUPTED = "a repair was interrupted: run `odradek log repair` again"
 EPOCH_MAX = 2**31 - 1
@@ -93,14 +88,14 @@ class Repair:
             owner = self._owner_of(name)
             if choice.topic in (None, owner.topic) and choice.partition in (None, owner.partition):
                 self.selected += 1
-                read_all(log, survey.disk, survey.now)
+                read_all(log, survey.disk, survey.node.now)
                 if owner.epoch < log.latest_epoch:
                     log.quarantine(f"a batch has leader epoch {log.latest_epoch}, the partition {owner.epoch}", Out())
                 if log.quarantined:
                     self._plan(log, owner, choice)
 
     def _owner_of(self, name: str) -> _LogOwner:
-        image, me = self._metadata.image, self._survey.node_id
+        image, me = self._metadata.image, self._survey.node.node_id
         if name == METADATA_LOG:
             nodes = sorted({*image.brokers, *image.controllers} - {me})
             return _LogOwner(METADATA_TOPIC, 0, copies=tuple(nodes))
@@ -163,22 +158,17 @@ class Repair:
         if owner.behind:
             yield f"the replicas on the nodes {list(owner.behind)} are not in sync, but may have the lost records"
 
-    def apply(self, files: DurableFiles) -> str:
+    def apply(self, files: WritableDisk) -> str:
         """Repair the logs.  Returns the folder with the old files."""
-        survey, now = self._survey, self._survey.now
-        folder = new_folder(files, now)
-        files.replace(f"{folder}/report.jsonl", (row_line(row).encode(errors="replace") for row in self.rows))
+        survey = self._survey
         spare = {
             name: [file for file in survey.files.of(name) if file not in patch.files]
             for name, patch in self.patches.items()
         }
-        for file in _journals(survey.files.files):
-            files.keep(file, folder)
-        for name, patch in self.patches.items():
-            for file in (*patch.changed, *spare[name]):
-                files.keep(file, folder)
+        changing = [file for name, patch in self.patches.items() for file in (*patch.changed, *spare[name])]
+        folder = files.set_aside([*_journals(survey.files.files), *changing], self.rows, survey.node.now)
 
-        _checkpoint(files, now, self.patches)
+        _checkpoint(files, survey.node, self.patches)
 
         sizes = inventory(files)
         for name, patch in self.patches.items():
@@ -190,27 +180,21 @@ class Repair:
             for file in spare[name]:
                 files.remove(file)
 
-        _describe(files, now, self.patches)
-        _checkpoint(files, now, ())
-        return str(files.root / folder)
-
-
-def new_folder(files: DurableFiles, now: Now) -> str:
-    """Return an unused name for the folder in which one run keeps the files that it replaces."""
-    stem = f"{ASIDE}/{strftime('%Y%m%dT%H%M%SZ', gmtime(now.wall // 1000))}"
-    names = (f"{stem}-{number}" if number else stem for number in count())
-    return next(name for name in names if not (files.root / name).exists())
+        _describe(files, survey.node, self.patches)
+        _checkpoint(files, survey.node, ())
+        return folder
 
 
 def _journals(names: Iterable[FileName]) -> list[FileName]:
     return sorted(filter(journal.JOURNAL_NAME.fullmatch, names))
 
 
-def _checkpoint(files: DurableFiles, now: Now, held: Iterable[str]) -> None:
+def _checkpoint(files: WritableDisk, node: StoppedNode, held: Iterable[str]) -> None:
     """Run the node's storage recovery on the data directory, replace its journals by a new one, and shut the storage
     down. The new journal marks the logs in `held` as quarantined, so that they are not served if the repair is
     interrupted."""
-    store, out = recovered(files, now), Out()
+    now = node.now
+    store, out = recovered(files, node), Out()
     assert store.directory is not None
     whole = store.directory.whole
     for name in held:
@@ -223,13 +207,13 @@ def _checkpoint(files: DurableFiles, now: Now, held: Iterable[str]) -> None:
     drain(store, files, now, out)
 
 
-def _describe(files: DurableFiles, now: Now, patches: dict[str, LogPatch]) -> None:
+def _describe(files: WritableDisk, node: StoppedNode, patches: dict[str, LogPatch]) -> None:
     """Let the node's own recovery read the repaired logs, and record what it finds in a new journal."""
-    disk = Overlay(files.root)
+    disk = Overlay(files)
     directory, entries = Directory(inventory(disk)), []
     for name, patch in patches.items():
         directory.pictures.log(name).start = patch.start
-        log = _scanned(directory, name, disk, now)
+        log = _scanned(directory, name, disk, node)
         if log.quarantined or log.end != max(patch.start, patch.end):
             raise Unusable(f"{name} is damaged again at offset {log.end}: move the directory to another disk")
         for segment in log.segments:
@@ -239,12 +223,12 @@ def _describe(files: DurableFiles, now: Now, patches: dict[str, LogPatch]) -> No
         entries.append(journal.JournalEntry(journal.STATE, name, 0, 0, state.encode(state.of(log))))
     newest = journal.JOURNAL_NAME.fullmatch(_journals(directory.files.files)[-1])
     assert newest is not None
-    salt = Random().getrandbits(63)
+    salt = node.rng.getrandbits(63)
     files.replace(journal.journal_file(int(newest[1]) + 1, salt), journal.frame(salt, 1, entries).chunks)
 
 
-def _scanned(directory: Directory, name: str, disk: Overlay, now: Now) -> Log:
-    script = open_log(directory, name, LogConfig(), Committer(LIMITS, Random()), now, Out())
+def _scanned(directory: Directory, name: str, disk: Overlay, node: StoppedNode) -> Log:
+    script = open_log(directory, name, LogConfig(), Committer(LIMITS, node.rng), node.now, Out())
     try:
         effects = next(script)
         while True:

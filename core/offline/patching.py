@@ -11,12 +11,12 @@ from odradek.core.limits import MIB
 from odradek.core.log.producer_txns import read_marker
 from odradek.core.log.producers import Producers
 from odradek.core.log.tier import Tier
+from odradek.core.offline.lost_markers import Ending, endings
+from odradek.core.offline.ports import Row
+from odradek.core.offline.salvage import IntactBatch, LostRange, SegmentBytes
 from odradek.core.records import thin
 from odradek.core.records.batch import HEADER_BYTES, pack, parse, place
 from odradek.core.types import Buffer, FileName, Offset
-from odradek.io.tools.offline.decoding import Row
-from odradek.io.tools.offline.lost_markers import Ending, endings
-from odradek.io.tools.offline.salvage import IntactBatch, LostRange, SegmentBytes
 
 
 class CopiedBytes(NamedTuple):

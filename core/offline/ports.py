@@ -1,0 +1,64 @@
+"""This module declares what a repair needs from its caller: the files of a stopped node, and facts about its machine.
+
+The command `odradek log` supplies a real directory, and the simulator a simulated disk.
+
+Invariant: a repair reads and writes only through these interfaces.
+"""
+
+from collections.abc import Iterable, Sequence
+from random import Random
+from typing import Any, NamedTuple, Protocol
+
+from odradek.core.effects import Effect
+from odradek.core.quorum.identity import Identity
+from odradek.core.types import Buffer, FileName, NodeId, Now
+
+Row = dict[str, Any]
+"""One line of a command's output, as fields by name. The field `kind` says which other fields it has."""
+
+
+class StoppedNode(NamedTuple):
+    """The node whose data directory is examined, and the state of its machine."""
+
+    path: str
+    """The name of the data directory, for messages."""
+    node_id: NodeId
+    identity: Identity
+    boot_id: str
+    """Identifies the current boot of the machine. If the node ran in the same boot, no unsynced write is lost."""
+    now: Now
+    rng: Random
+
+
+class OfflineDisk(Protocol):
+    """The files of a data directory.  Both methods raise OSError."""
+
+    def read(self, file: FileName, at: int, size: int) -> bytes:
+        """Read up to `size` bytes at position `at`, as the effect `Read` does."""
+
+    def perform(self, effect: Effect) -> object:
+        """Perform an effect, and return the value of its `Done` event."""
+
+
+class WritableDisk(OfflineDisk, Protocol):
+    """The files of a data directory that a repair changes. Each change is durable when its method returns."""
+
+    def replace(self, file: FileName, chunks: Iterable[Buffer]) -> None:
+        """Replace the content of the file with `chunks`, atomically."""
+
+    def remove(self, file: FileName) -> None:
+        """Remove the file, if it exists."""
+
+    def sync(self, file: FileName) -> None:
+        """Make the present content of the file durable."""
+
+    def set_aside(self, files: Iterable[FileName], report: Sequence[Row], now: Now) -> str:
+        """Preserve these files and the report, if it has rows, in a new folder. Return the folder's path."""
+
+
+def disk_fault(error: OSError) -> str:
+    """Return the description of a failed read, to be reported as damage. A permission error is raised again instead,
+    because it says nothing about the data."""
+    if isinstance(error, PermissionError):
+        raise error
+    return error.strerror or str(error)
