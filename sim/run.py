@@ -18,6 +18,8 @@ from operator import attrgetter
 import attrs
 
 from odradek.core.types import MS, Instant
+from odradek.sim.checkers.account.evidence import Evidence
+from odradek.sim.checkers.account.ledger import Ledger
 from odradek.sim.checkers.amnesia import LastFrame
 from odradek.sim.checkers.cluster import ClusterChecks
 from odradek.sim.checkers.early import Early
@@ -31,7 +33,8 @@ from odradek.sim.checkers.settled import lagging, unsettled
 from odradek.sim.checkers.waits import Waits
 from odradek.sim.checkers.watch import Watch
 from odradek.sim.clients.admins import admin, setup
-from odradek.sim.clients.client import Client, Login, Program
+from odradek.sim.clients.auditor import Auditor
+from odradek.sim.clients.client import FINAL_OPS, Client, Login, Program
 from odradek.sim.clients.committers import committer
 from odradek.sim.clients.consumers import consumer, final_reader
 from odradek.sim.clients.history import Entry, History
@@ -45,6 +48,8 @@ from odradek.sim.clients.producers import plain, steady
 from odradek.sim.clients.registrars import registrar
 from odradek.sim.history.judge import judge
 from odradek.sim.history.terms import Terms
+from odradek.sim.operating.acts import Operator
+from odradek.sim.operating.aftermath import repair_and_read
 from odradek.sim.plans.plan import ClientPlan, Plan
 from odradek.sim.report.canon import canonical_text
 from odradek.sim.workloads.table import WORKLOADS
@@ -66,6 +71,8 @@ making no progress."""
 STALLED_MS = 20_000
 """The time without a completed client operation after which a phase of the run ends, if the faults are over and some of
 them may have destroyed data. A partition may then never serve again, and its clients back off."""
+SHORT_FINAL_OPS = 4
+"""The most operations that a client begins after the faults, in a plan with a short ending."""
 POLL_MS = 500
 """The interval at which a phase checks whether client operations have completed."""
 
@@ -98,6 +105,8 @@ class Outcome:
     """The traceback of a crash."""
     tied_ns: int = 0
     """Processor time that the comparison with the specifications took."""
+    losses: dict[str, int] = attrs.field(factory=dict)
+    """The number of acknowledged records that were lost, by a text that names their partition and the faults."""
 
 
 class Run:
@@ -116,6 +125,10 @@ class Run:
         self.hosts = {node.name: Host(world, self.net, node, plan.disk, self.watch) for node in plan.nodes}
         format_disks([self.hosts[name] for name in plan.voters])
         self.faults = Faults(world, self.net, self.hosts, plan)
+        evidence = Evidence(world, plan, self.hosts, self.watch.marks)
+        self.watch.others.append(evidence)
+        self.ledger = Ledger(evidence)
+        self.operator = Operator(self.faults, evidence)
         self.faults.on_power_cut += [self.model.power_cut, self.watch.power_cut]
         self.faults.damaged.append(self._damaged)
         self.watch.on_death += [self.owners.crashed]
@@ -136,6 +149,8 @@ class Run:
             self.faults.on_power_cut.append(cluster.agreement.power_cut)
             self.faults.wiped += [self.watch.wiped, cluster.superset.wiped, cluster.quorum.wiped]
             self.faults.wiped.append(cluster.amnesia.wiped)
+            self.faults.on_risk.append(cluster.records_at_risk)
+            self.faults.repaired.append(cluster.repaired)
             self.model.in_sync = cluster.in_sync.has
         elif plan.beyond:
             self.watch.others.append(LastFrame(self.faults.give_up))
@@ -173,6 +188,7 @@ class Run:
         brokers = tuple([node.name for node in self.plan.nodes if node.is_broker])
         client = Client(self.world, self.net, plan, brokers, self.history)
         client.login = self.login
+        client.ledger = self.ledger
         leads = self.model.leads
         client.metadata.on_leader = lambda partition, lead: leads.update({(partition, lead.node): lead.epoch})
         return client
@@ -247,12 +263,34 @@ class Run:
             self._settle()
             self.faults.kill_permanently()
         for client in self.clients:
-            client.finish()
+            client.finish(SHORT_FINAL_OPS if self.plan.short_ending else FINAL_OPS)
         self._until(lambda: all(map(is_done, self.clients)), self.plan.liveness_ms, "finishing", STUCK)
         self._settle()
-        for name, program in (*self.final_programs.items(), *self.last_programs):
+        self._read_back()
+        for name, program in self.last_programs:
             self._read(name, program)
         self._check_history()
+
+    def _read_back(self) -> None:
+        """Run the final readers, and account for every acknowledged record. After damage, the operator comes first."""
+        auditor = Auditor(self.ledger)
+        self.ledger.is_final = True
+        if self.faults.beyond:
+            self._audit(partial(repair_and_read, operator=self.operator, auditor=auditor), auditor)
+        for name, program in self.final_programs.items():
+            self._read(name, program)
+        if not self.faults.beyond:
+            self._audit(partial(auditor.read, patience_ms=FINAL_MS), auditor)
+
+    def _audit(self, program: Callable[[Client], Program], auditor: Auditor) -> None:
+        """Run a program that reads with the auditor, and close the account. The program bounds its own waits."""
+        client = self._client(_plain_plan("auditor", self.world.now // MS))
+        client.begin(program(client))
+        while not client.done:
+            if self.world.happenings > ACTIONS_MAX:
+                raise Stuck(f"{self.world.happenings} actions without finishing: {client.activity}")
+            self.world.pop()
+        self.ledger.close(auditor.unreadable)
 
     def close(self) -> None:
         """Free the state of the checkers. It is most of a run's memory, and the cyclic garbage collector would take ten
@@ -425,6 +463,7 @@ def perform(
         where=world.clock,
         traceback_text=traceback_text,
         tied_ns=tied_ns,
+        losses=dict(run.ledger.losses),
     )
 
 

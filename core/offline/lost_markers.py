@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from odradek.core.log.producer_txns import MARKER_BYTES_MAX, TxnMarker, marker_batch, read_marker
 from odradek.core.log.producers import Producers
-from odradek.core.offline.salvage import LostRange, claimed_batches
+from odradek.core.offline.salvage import DamagedRange, claimed_batches
 from odradek.core.records.batch import ATTRIBUTES_AT, Header, parse
 from odradek.core.types import Offset
 
@@ -29,7 +29,7 @@ class Ending(NamedTuple):
     restored: bool
 
 
-def endings(lost: LostRange, producers: Producers, commit: bool) -> list[Ending]:
+def endings(lost: DamagedRange, producers: Producers, commit: bool) -> list[Ending]:
     """Return the markers, in offset order, that end the transactions whose original markers may have been in the lost
     range. `commit` is the outcome for transactions whose real outcome cannot be determined."""
     if not producers.txns.open:
@@ -53,13 +53,13 @@ def endings(lost: LostRange, producers: Producers, commit: bool) -> list[Ending]
     return sorted(markers, key=lambda ending: lost.end if ending.offset is None else ending.offset)
 
 
-def may_hold_markers(lost: LostRange) -> bool:
+def may_hold_markers(lost: DamagedRange) -> bool:
     """Whether the damaged bytes may have held a transaction marker. It is False only if what remains of their batches
     shows that none was a marker."""
     return _suspects(lost) != []
 
 
-def _suspects(lost: LostRange) -> list[tuple[bytes, Header]] | None:
+def _suspects(lost: DamagedRange) -> list[tuple[bytes, Header]] | None:
     """Return the damaged batches that look like transaction markers, or None if the batch headers do not account for
     the whole lost range."""
     if lost.first == lost.end or (lost.end - lost.first == 1 and lost.size > MARKER_BYTES_MAX):

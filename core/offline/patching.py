@@ -13,7 +13,7 @@ from odradek.core.log.producers import Producers
 from odradek.core.log.tier import Tier
 from odradek.core.offline.lost_markers import Ending, endings
 from odradek.core.offline.ports import Row
-from odradek.core.offline.salvage import IntactBatch, LostRange, SegmentBytes
+from odradek.core.offline.salvage import DamagedRange, IntactBatch, SegmentBytes
 from odradek.core.records import thin
 from odradek.core.records.batch import HEADER_BYTES, pack, parse, place
 from odradek.core.types import Buffer, FileName, Offset
@@ -39,7 +39,12 @@ class LogPatch:
     """
 
     def __init__(
-        self, found: Iterable[IntactBatch | LostRange], start: Offset, epoch_max: int, commit: bool, tier: Tier | None
+        self,
+        found: Iterable[IntactBatch | DamagedRange],
+        start: Offset,
+        epoch_max: int,
+        commit: bool,
+        tier: Tier | None,
     ) -> None:
         self.start = self.end = start
         self.files: dict[FileName, Pieces] = {}
@@ -94,7 +99,7 @@ class LogPatch:
         following = batch.source.intact(batch.at + batch.header.size)
         return following is None or not self._epoch <= following.leader_epoch < epoch
 
-    def _fill(self, lost: LostRange, pieces: Pieces) -> None:
+    def _fill(self, lost: DamagedRange, pieces: Pieces) -> None:
         self.changed[lost.source.file] = None
         first = lost.first
         for ending in endings(lost, self._producers, self._commit):
@@ -110,13 +115,13 @@ class LogPatch:
         self._lose(lost, first, lost.end, pieces)
         self.end = lost.end
 
-    def _lose(self, lost: LostRange, first: Offset, end: Offset, pieces: Pieces) -> None:
+    def _lose(self, lost: DamagedRange, first: Offset, end: Offset, pieces: Pieces) -> None:
         for offset in range(first, end, thin.FILLER_OFFSETS_MAX):
             pieces.append(bytes(thin.filler(offset, min(end, offset + thin.FILLER_OFFSETS_MAX), self._epoch, False)))
             self.fills, self.filled_end = True, end
         self._report(lost, first, end)
 
-    def _report(self, lost: LostRange, first: Offset, end: Offset) -> None:
+    def _report(self, lost: DamagedRange, first: Offset, end: Offset) -> None:
         first = max(first, self.start)
         if first < end:
             row: Row = {"kind": "lost", "first_offset": first, "last_offset": end - 1, "offsets": end - first}

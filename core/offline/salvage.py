@@ -84,7 +84,7 @@ class IntactBatch(NamedTuple):
     header: Header
 
 
-class LostRange(NamedTuple):
+class DamagedRange(NamedTuple):
     """The `size` damaged bytes from `at` on, which held the offsets from `first` to before `end`."""
 
     source: SegmentBytes
@@ -99,7 +99,7 @@ class LostRange(NamedTuple):
 
 def salvage(
     disk: ReadableFiles, name: str, sizes: dict[FileName, int], extent: tuple[Offset, Offset]
-) -> Iterator[IntactBatch | LostRange]:
+) -> Iterator[IntactBatch | DamagedRange]:
     """Yield the intact batches and the lost ranges of a log. `sizes` has the size of each segment file, and `extent`
     the start and end offsets that the log is known to have had. Files that compaction or retention has replaced are
     skipped."""
@@ -121,11 +121,11 @@ def salvage(
         at = 0
         for batch in intact_batches(source, base, limit):
             if batch.at > at:
-                yield LostRange(source, at, batch.at - at, end, batch.header.base_offset)
+                yield DamagedRange(source, at, batch.at - at, end, batch.header.base_offset)
             yield batch
             at, end = batch.at + batch.header.size, batch.header.next_offset
         following = next((other_base for other_base in newest if other_base > base and other_base >= end), None)
-        rest = LostRange(source, at, source.size - at, end, following or end)
+        rest = DamagedRange(source, at, source.size - at, end, following or end)
         rest = rest if following is not None else _last(rest, known_end)
         if rest.size or rest.end > end:
             yield rest
@@ -142,7 +142,7 @@ def claimed_batches(source: SegmentBytes, at: int, first: Offset) -> Iterator[tu
         at, first = at + header.size, first + header.count
 
 
-def _last(rest: LostRange, known_end: Offset) -> LostRange:
+def _last(rest: DamagedRange, known_end: Offset) -> DamagedRange:
     """Complete a lost range at the end of the log with its end offset. If neither the headers nor `known_end` account
     for the remaining bytes, the end is estimated from their size."""
     at, end = rest.at, rest.first

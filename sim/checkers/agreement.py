@@ -111,6 +111,8 @@ class Agreement:
         """By node: each leader that is under min ISR, with its partition epoch and its high watermark at that time."""
         self.lossy_logs: dict[str, None] = {}
         """Logs that may lose records in a power cut."""
+        self.at_risk: set[str] = set()
+        """The logs that may lose committed records in an election, through damage or an operator's act."""
         self.lost_up_to: dict[str, int] = {}
         """For each log in `lossy_logs`, the offset up to which it lost records. The replica that lost them may lead
         later, although another replica still had them."""
@@ -152,6 +154,11 @@ class Agreement:
                 self.high_watermarks.pop(name, None)
             self.cursors = {key: cursor for key, cursor in self.cursors.items() if key[1] not in self.lossy_logs}
 
+    def forget(self, log_name: str) -> None:
+        """Accept other records at the offsets of a log that are committed now. Later offsets are still compared."""
+        ends = [marks.high_watermarks.get(log_name, 0) for marks in self.marks.values()]
+        self.lost_up_to[log_name] = max(self.lost_up_to.get(log_name, 0), self.high_watermarks.get(log_name, 0), *ends)
+
     def _successions(self, name: str, life: int, node: Node) -> None:
         """Check the leaders of a node if its roles may have changed, which happens only with the metadata or when the
         logs are opened."""
@@ -184,6 +191,8 @@ class Agreement:
         self.led((leader.name, leader.partition.partition), name, epoch)
         newest = self.newest.get(log_name, 0)
         self.newest[log_name] = max(epoch, newest)
+        if log_name in self.at_risk:
+            self.forget(log_name)
         committed = self._committed(log_name)
         # A node that is behind in the metadata learns of its election after later ones.
         if leader.log.end < committed and epoch >= newest and not leader.log.quarantined:

@@ -1,8 +1,9 @@
 """This module detects that a node has lost a durable part of a log in a way that the node itself cannot detect.
 
 Damage to the newest bytes looks like a write that a crash has torn. And only the journal knows the end of a log that
-has no files (`docs/reference/limits.md`). No replication protocol survives either loss. `Amnesia` detects both, and the
-nodes of such a run are no longer compared. A single node is excused only in the case of `LastFrame`.
+has no files (`docs/reference/limits.md`). No replication protocol survives either loss. `Amnesia` detects both, so that
+the checks of each step accept a shorter leader of that log. `LastFrame` stops the clients of a single node. Neither
+excuses a lost record: `account` judges those.
 
 Invariant: a log is reported only if recovery has shortened it, on a disk with silent damage.
 """
@@ -13,6 +14,7 @@ from typing import Final
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import JOURNAL_DAMAGED, TORN_FRAME, TORN_TAIL
+from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.sim.world.host import AMONG_NODES, Host
 
 TORN: Final = frozenset({TORN_FRAME, TORN_TAIL})
@@ -22,13 +24,19 @@ class Amnesia:
     """This class compares each node's recovered logs with their durable ends before the restart."""
 
     def __init__(self) -> None:
-        self.happened = False
+        self.shortened: set[str] = set()
+        """The logs of which a replica has lost records without noticing."""
         self.stood: dict[str, list[tuple[str, int, bool]]] = {}
         """By node: the name, the durable end offset and whether it had files, for each log at the end of the node's
         last process."""
         self.recovering: dict[str, set[str]] = {}
         """The nodes that started on a damaged disk and have not opened their logs yet, each with the texts of the notes
         that it has emitted since."""
+
+    @property
+    def happened(self) -> bool:
+        """Whether a node has lost metadata without noticing. The nodes may then disagree on everything."""
+        return METADATA_LOG in self.shortened
 
     def dies(self, host: Host) -> None:
         """Record the durable end of each log of a process that is about to die."""
@@ -57,7 +65,8 @@ class Amnesia:
         for name, durable, had_files in self.stood.get(host.name, ()):
             log = host.node.store.logs.get(name)
             shorter = durable > 0 if log is None else log.end < durable and not log.quarantined
-            self.happened |= shorter and (bool(notes & TORN) or (JOURNAL_DAMAGED in notes and not had_files))
+            if shorter and (notes & TORN or (JOURNAL_DAMAGED in notes and not had_files)):
+                self.shortened.add(name)
 
 
 class LastFrame:

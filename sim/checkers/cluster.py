@@ -1,7 +1,7 @@
 """This module runs the checks that compare the nodes of a cluster.
 
 Invariant: a check is skipped only after a step that changed nothing that it reads (see `changes`), and after a loss
-that the node cannot detect (see `amnesia`).
+of metadata that the node cannot detect (see `amnesia`).
 """
 
 from odradek.core import effects as ef
@@ -29,10 +29,21 @@ class ClusterChecks:
         self.steps: dict[str, int] = {}
         self.agreement = Agreement(world, marks)
         self.superset = Superset(marks)
+        self.at_risk = self.superset.at_risk = self.agreement.at_risk
+        """The logs of which a replica may be elected that lacks committed records."""
         self.quorum = Quorum(world)
         self.standstill = Standstill()
         self.in_sync = InSync()
         self.readiness = Readiness(world)
+
+    def records_at_risk(self) -> None:
+        """Accept leaders that lack committed records, after an operator's act. The account judges each such record."""
+        self.at_risk.update(log for log, _ in self.agreement.leads)
+
+    def repaired(self, host: Host, log: str) -> None:
+        """Accept that a repaired replica differs from the others."""
+        self.at_risk.add(log)
+        self.agreement.forget(log)
 
     def began(self, host: Host) -> None:
         """Notify each checker that a process has started."""
@@ -44,13 +55,14 @@ class ClusterChecks:
         self.readiness.began(host)
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        """Run the checks after a step of a node. They end once a node has lost data that it could not notice."""
+        """Run the checks after a step of a node. They end once a node has lost metadata without noticing."""
         node, name = host.node, host.name
         assert node is not None
         if self.amnesia.happened:
             return
         if name in self.amnesia.recovering:
             self.amnesia.stepped(host, effects)
+            self.at_risk |= self.amnesia.shortened
             if self.amnesia.happened:
                 self.world.count("losses that a node could not notice")
                 return

@@ -8,7 +8,7 @@ from collections.abc import Container, Iterable
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.quorum.image import Image
 from odradek.core.types import Offset, TopicPartition
-from odradek.sim.world.host import Host
+from odradek.sim.world.host import AMONG_NODES, Host
 
 
 def unsettled(hosts: Iterable[Host], dead: Container[str]) -> str:
@@ -45,9 +45,14 @@ def level(hosts: Iterable[Host]) -> bool:
     """Return whether the cluster has settled, and all nodes have the same metadata records and quorum leader. The
     cluster can then lose any one node, including its vote."""
     everyone = list(hosts)
-    if unsettled(everyone, ()):
+    return not unsettled(everyone, ()) and has_same_metadata(everyone)
+
+
+def has_same_metadata(hosts: list[Host]) -> bool:
+    """Return whether all these nodes run, and have the same durable metadata records and the same quorum leader."""
+    logs = [host.node.broker.metadata for host in hosts if host.node is not None and host.node.stage in AMONG_NODES]
+    if len(logs) < len(hosts) or any(metadata.raft is None or metadata.raft.leader is None for metadata in logs):
         return False
-    logs = [host.node.broker.metadata for host in everyone if host.node is not None]
     positions = {
         (metadata.raft.epoch, metadata.raft.leader, metadata.log.end, metadata.log.durable)
         for metadata in logs

@@ -33,6 +33,8 @@ class Superset:
         self.logs: dict[str, dict[str, Log]] = {}
         """The logs of each node. Until a process is ready, they are as the previous process left them."""
         self.image: Image | None = None
+        self.at_risk: set[str] = set()
+        """The logs that are not checked, because damage or an operator has made an incomplete replica electable."""
         self.applied = 0
         self.high_watermarks: dict[str, int] = {}
 
@@ -85,7 +87,7 @@ class Superset:
     def _check(self, name: str) -> None:
         topic_id, _, index = name.rpartition("-")
         topic = None if self.image is None else self.image.topics_by_id.get(bytes.fromhex(topic_id))
-        if topic is None or int(index) >= len(topic.partitions):
+        if topic is None or name in self.at_risk or int(index) >= len(topic.partitions):
             return
         state, high_watermark = topic.partitions[int(index)], self.high_watermarks[name]
         for member in (*state.isr, *state.elr) if state.elr and self._has_own_minimum(topic.name) else state.isr:

@@ -17,6 +17,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.types import MS, Instant, made
 from odradek.core.wire.membership import FindCoordinatorRequest
 from odradek.core.wire.registry import APIS
+from odradek.sim.checkers.account.ledger import Ledger
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.channel import Channel
 from odradek.sim.clients.history import History
@@ -88,6 +89,10 @@ class Client:
         self.channels: dict[str, Channel] = {}
         """The open connections, by node."""
         self.login: Login | None = None
+        self.ledger: Ledger | None = None
+        """The account of records, which observes every request and response of this client."""
+        self._requests: tuple[tuple[str, Any], ...] = ()
+        self._sent_at: Instant = 0
         self.metadata = MetadataCache(bool(plan.options.get("trusting")))
         """The metadata cache of the client."""
         self.coordinators: dict[str, str] = {}
@@ -123,10 +128,13 @@ class Client:
     def begin(self, program: Program) -> None:
         """Run a program from its start."""
         self.program = program
+        self.done = False
         self.world.at(self.plan.start_ms * MS, self.name, lambda: self._resume(None))
 
     def _resume(self, value: Any) -> None:
         assert self.program is not None
+        if self.done:  # The run has given up on this client.
+            return
         self.operation_number += 1
         try:
             operation = self.program.send(value)
@@ -183,11 +191,15 @@ class Client:
 
     def _send_requests(self, operation: SendRequests) -> None:
         self.responses = [None] * len(operation.bodies)
+        self._requests = operation.bodies
+        self._sent_at = self.world.now
         self.missing = 0
         for index, (to, body) in enumerate(operation.bodies):
             channel = self.channels.get(to)
             if channel is not None:
                 channel.send_request(index, body, operation.version, operation.expects_responses)
+                if self.ledger is not None:
+                    self.ledger.sent(body)
                 self.missing += operation.expects_responses
         if not self.missing:
             self._later(1, lambda: self.responses)
@@ -218,6 +230,8 @@ class Client:
         self._resume(self.responses)
 
     def on_response(self, place: int, body: Any) -> None:
+        if self.ledger is not None:
+            self.ledger.received(*self._requests[place], body, self._sent_at)
         self.responses[place] = body
         self.missing -= 1
         if self.missing == 0:
@@ -239,10 +253,10 @@ class Client:
         self.retries = 0
         return self.left >= 0
 
-    def finish(self) -> None:
+    def finish(self, operations: int = FINAL_OPS) -> None:
         """Begin the liveness phase after the faults: only a few operations remain, and each must succeed."""
         self.final = True
-        self.left = min(self.left, FINAL_OPS)
+        self.left = min(self.left, operations)
 
     # Operations for programs -------------------------------------------------------------------------------------
 

@@ -45,6 +45,11 @@ class NodePlan:
     drift_ppm: int = 0
 
     @property
+    def node_id(self) -> int:
+        """The node's `node.id`."""
+        return int(self.lives[0].config["node.id"])
+
+    @property
     def is_broker(self) -> bool:
         """Whether the node has the broker role."""
         return self.lives[0].config.get("process.roles") != "controller"
@@ -119,6 +124,8 @@ class Plan:
     """The initial voters if voters can change (KIP-853); empty if the settings fix them."""
     workloads: tuple[str, ...] = ()
     """The optional workloads that extended this plan; they bring their programs and checkers to the run."""
+    short_ending: bool = False
+    """Whether the phase after the faults has fewer operations and shorter waits. Its checks are the same."""
 
 
 def configured(plan: Plan, config: dict[str, str], limits: dict[str, int]) -> Plan:
@@ -135,6 +142,8 @@ def to_json(plan: Plan) -> str:
     data = attrs.asdict(plan)
     if not plan.workloads:
         del data["workloads"]
+    if not plan.short_ending:
+        del data["short_ending"]
     return json.dumps(data, indent=1, sort_keys=True) + "\n"
 
 

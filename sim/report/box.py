@@ -7,6 +7,9 @@ import os
 import subprocess
 import textwrap
 
+from odradek.sim.checkers.account.ledger import ACCOUNT
+from odradek.sim.operating.acts import OPERATOR
+from odradek.sim.report.account import account_lines
 from odradek.sim.run import CRASH, OK, STUCK, WRONG, Outcome
 from odradek.sim.world import TOOK_EFFECT
 
@@ -51,30 +54,47 @@ def summary(outcome: Outcome, cpu_s: float) -> list[str]:
         f"ok  {outcome.steps} steps, {simulated:.1f} simulated s in {cpu_s:.1f} CPU s"
         f" ({simulated / max(cpu_s, 1e-9):.0f}x), hash {outcome.digest}"
     )
-    return [head, *counted(outcome.tallies)]
+    return [head, *counted(outcome.tallies, outcome.losses)]
 
 
-def counted(tallies: dict[str, int]) -> list[str]:
-    """Format the counters in three groups: faults that took effect, steps of the specifications, and all others. The
-    most frequent come first."""
+def counted(tallies: dict[str, int], losses: dict[str, int] | None = None) -> list[str]:
+    """Format the counters in groups: the faults that took effect, the operator's acts, the account of records with
+    the causes of each of its `losses`, the steps of the specifications, and all others."""
     faults: dict[str, int] = {}
+    acts: dict[str, int] = {}
     specs: dict[str, int] = {}
     rest: dict[str, int] = {}
     for what, count in tallies.items():
         if what.startswith(TOOK_EFFECT):
             faults[what.removeprefix(TOOK_EFFECT)] = count
+        elif what.startswith(OPERATOR):
+            acts[what.removeprefix(OPERATOR)] = count
         elif what.startswith(SPEC) and "." in what:
             module = what.removeprefix(SPEC).partition(".")[0]
             specs[module] = specs.get(module, 0) + count
-        else:
+        elif not what.startswith(ACCOUNT):
             rest[what] = count
-    lines = []
-    for label, group in (("took effect", faults), ("spec steps", specs), ("counts", rest)):
-        ranked = sorted(group.items(), key=lambda item: (-item[1], item[0]))
-        text = ", ".join(f"{count:,} {what}" for what, count in ranked)
-        if text:
-            shown = f"    {label:<{LABEL}} {text}"
-            lines += textwrap.wrap(shown, WIDTH, subsequent_indent=" " * (LABEL + 5), break_on_hyphens=False)
+    return [
+        *_labelled("took effect", _ranked(faults)),
+        *_labelled("operator", _ranked(acts)),
+        *_labelled("account", account_lines(tallies)),
+        *_labelled("lost", [f"{count:,} of {what}" for what, count in (losses or {}).items()]),
+        *_labelled("spec steps", _ranked(specs)),
+        *_labelled("counts", _ranked(rest)),
+    ]
+
+
+def _ranked(counts: dict[str, int]) -> list[str]:
+    """Return one paragraph with the counts, the largest first, or no paragraph if there are no counts."""
+    ranked = sorted(counts.items(), key=lambda item: (-item[1], item[0]))
+    return [", ".join(f"{count:,} {what}" for what, count in ranked)] if ranked else []
+
+
+def _labelled(label: str, paragraphs: list[str]) -> list[str]:
+    lines: list[str] = []
+    for text in paragraphs:
+        shown = f"    {'' if lines else label:<{LABEL}} {text}"
+        lines += textwrap.wrap(shown, WIDTH, subsequent_indent=" " * (LABEL + 5), break_on_hyphens=False)
     return lines
 
 

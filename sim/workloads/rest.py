@@ -33,6 +33,8 @@ samples, but a leak continues."""
 ROUNDS: Final = 8
 SETTLE_MS: Final = 3_000
 REST_MS: Final = 5_000
+SHORT_SHARE: Final = 0.4
+"""The share of these two times, and of the limits below, in a plan with a short ending."""
 JUDGED: Final = "nodes judged at rest"
 
 SENDS_PER_PEER_MAX: Final = 400
@@ -67,6 +69,7 @@ class Rest:
     def __init__(self, run: "Run") -> None:
         self.run = run
         self.samples: dict[str, list[Counter[str]]] = {}
+        self.share = SHORT_SHARE if run.plan.short_ending else 1.0
         self.periods = 0
         self.steps: Counter[str] = Counter()
         self.sends: Counter[str] = Counter()
@@ -97,9 +100,9 @@ class Rest:
 
     def rest(self, client: Client) -> Program:
         """Leave the cluster idle, and count what the nodes do without clients."""
-        yield Sleep(SETTLE_MS)
+        yield Sleep(int(SETTLE_MS * self.share))
         self.run.watch.others.append(self)
-        yield Sleep(REST_MS)
+        yield Sleep(int(REST_MS * self.share))
         client.world.count(JUDGED, len(self.samples))
 
     def began(self, host: Host) -> None: ...
@@ -110,6 +113,7 @@ class Rest:
         name = host.name
         self.steps[name] += 1
         self.sends[name] += sum(type(effect) is ef.Send for effect in effects)
-        if self.steps[name] > STEPS_MAX or self.sends[name] > SENDS_PER_PEER_MAX * len(self.run.hosts):
+        sends_max = SENDS_PER_PEER_MAX * len(self.run.hosts)
+        if self.steps[name] > STEPS_MAX * self.share or self.sends[name] > sends_max * self.share:
             what = f"{name} took {self.steps[name]} steps and sent {self.sends[name]} frames without any client"
             raise Violation("LoopsProgress", what)

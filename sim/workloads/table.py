@@ -24,6 +24,7 @@ from odradek.sim.workloads import (
     mirror,
     mixed,
     oauth,
+    operator,
     quotas,
     racks,
     rest,
@@ -64,6 +65,10 @@ class Workload(NamedTuple):
     """The share of seeds that draw the workload, among those whose plans it fits."""
     fits: Callable[[Plan], bool] = lambda plan: True
     """Returns whether the workload can be added to a plan."""
+    is_first: bool = False
+    """Whether it extends a plan before the others do, because it changes which of them fit."""
+    needs: Callable[[Plan], tuple[str, ...]] = lambda plan: ()
+    """Returns the later workloads that the extended plan must have too."""
 
 
 WORKLOADS: Final[dict[str, Workload]] = {
@@ -78,6 +83,9 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "mirror": Workload(mirror.extend, mirror.attach, share=0.2, fits=mirror.fits),
     "mixed": Workload(mixed.extend, mixed.attach, share=0.25, fits=mixed.fits),
     "oauth": Workload(oauth.extend, oauth.attach, share=0.5, fits=oauth.fits),
+    "operator": Workload(
+        operator.extend, operator.attach, share=0.0, fits=operator.fits, is_first=True, needs=operator.needs
+    ),
     "quotas": Workload(quotas.extend, quotas.attach, share=0.4, fits=quotas.fits),
     "racks": Workload(racks.extend, racks.attach, share=0.3, fits=racks.fits),
     "rest": Workload(rest.extend, rest.attach, share=1.0, fits=rest.fits),
@@ -102,14 +110,16 @@ def extended(plan: Plan, names: Iterable[str]) -> Plan:
     wanted = set(names)
     if DRAWN in wanted:
         wanted.remove(DRAWN)
+        plan = attrs.evolve(plan, short_ending=True)
         wanted |= {
             name for name, workload in WORKLOADS.items() if stream(plan.seed, "draws", name).random() < workload.share
         }
-    for name in sorted(wanted):
-        if not WORKLOADS[name].fits(plan):
+    for name in sorted(WORKLOADS, key=lambda name: (not WORKLOADS[name].is_first, name)):
+        if name not in wanted or not WORKLOADS[name].fits(plan):
             continue
         plan = WORKLOADS[name].extend(plan, stream(plan.seed, "workload", name))
         plan = attrs.evolve(plan, workloads=(*plan.workloads, name))
+        wanted.update(WORKLOADS[name].needs(plan))
     return plan
 
 

@@ -7,6 +7,8 @@ Invariant: what a completed sync covered survives a power cut, and what a comple
 a fault beyond the budget was injected. Nothing larger than a sector is written atomically.
 """
 
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from random import Random
 from typing import Final
 
@@ -18,6 +20,11 @@ CREATE: Final = "create"
 WRITE: Final = "write"
 TRUNCATE: Final = "truncate"
 UNLINK: Final = "unlink"
+
+POWER_CUT: Final = "power cut"
+WIPE: Final = "loss of the disk"
+DAMAGE: Final = "damage"
+MISREAD: Final = "faulty read"
 
 SYNCED_ALL: Final = 1 << 62
 UNBOUNDED: Final = 1 << 40
@@ -67,6 +74,9 @@ class Disk:
         """The sequence number of the latest `Change`."""
         self.unreadable: dict[FileName, list[tuple[int, int]]] = {}
         """Ranges that give EIO when read, until they are written again."""
+        self.around_fault: Callable[[str, FileName], AbstractContextManager[None]] = lambda kind, file: nullcontext()
+        """Each fault strikes inside this context, so that a checker can compare the files before and after it. The
+        arguments are the kind of the fault, such as `DAMAGE`, and its file, or "" for the whole disk."""
 
     # Operations of a process -------------------------------------------------------------------------------------
 
@@ -186,22 +196,24 @@ class Disk:
         """Simulate a power cut, and return the number of changes that were not synced. A `loss_mode` of 0 keeps
         everything, 1 loses all unsynced data, and any other decides for each sector."""
         unsynced = self.unsynced()
-        for name in sorted(self.files):
-            file = self.files[name]
-            if loss_mode == 0:
-                self.sync(name)
-            elif loss_mode == 1:
-                file.changes.clear()
-            else:
-                self._survive(file)
-            file.cache = None if file.platter is None else bytearray(file.platter)
-            _forget_corruption(file, len(file.platter or b""))
+        with self.around_fault(POWER_CUT, ""):
+            for name in sorted(self.files):
+                file = self.files[name]
+                if loss_mode == 0:
+                    self.sync(name)
+                elif loss_mode == 1:
+                    file.changes.clear()
+                else:
+                    self._survive(file)
+                file.cache = None if file.platter is None else bytearray(file.platter)
+                _forget_corruption(file, len(file.platter or b""))
         self.files = {name: file for name, file in self.files.items() if file.cache is not None}
         return unsynced
 
     def wipe(self) -> None:
         """Replace the disk by an empty one."""
-        self.files.clear()
+        with self.around_fault(WIPE, ""):
+            self.files.clear()
         self.unreadable.clear()
 
     def _survive(self, file: File) -> None:
@@ -265,10 +277,11 @@ class Disk:
     def flip(self, name: FileName, at: int, bit: int, now: Instant = 0) -> None:
         """Flip one bit in every copy of the byte, including unsynced changes."""
         file = self.files[name]
-        _record_corruption(file, at, 1, now)
-        for copy in (file.cache, file.platter):
-            if copy is not None and at < len(copy):
-                copy[at] ^= 1 << bit
+        with self.around_fault(DAMAGE, name):
+            _record_corruption(file, at, 1, now)
+            for copy in (file.cache, file.platter):
+                if copy is not None and at < len(copy):
+                    copy[at] ^= 1 << bit
         for change in file.changes:
             if change.kind == WRITE and change.at <= at < change.at + len(change.data):
                 data = bytearray(change.data)
@@ -278,10 +291,11 @@ class Disk:
     def overwrite(self, name: FileName, at: int, data: bytes, now: Instant = 0) -> None:
         """Simulate a misdirected write: durably replace the bytes at position `at` with `data`."""
         file = self.files[name]
-        _record_corruption(file, at, len(data), now)
-        for copy in (file.cache, file.platter):
-            if copy is not None and at < len(copy):
-                copy[at : at + len(data)] = data[: len(copy) - at]
+        with self.around_fault(DAMAGE, name):
+            _record_corruption(file, at, len(data), now)
+            for copy in (file.cache, file.platter):
+                if copy is not None and at < len(copy):
+                    copy[at : at + len(data)] = data[: len(copy) - at]
 
     def first_corrupt_byte(self, name: FileName, at: int, size: int, before: Instant) -> int | None:
         """The first byte of a range that was corrupted before an instant; None if there is none."""
@@ -296,7 +310,8 @@ class Disk:
 
     def make_unreadable(self, name: FileName, at: int, size: int) -> None:
         """Make reads of a range fail with EIO, until the range is written again."""
-        self.unreadable.setdefault(name, []).append((at, at + size))
+        with self.around_fault(DAMAGE, name):
+            self.unreadable.setdefault(name, []).append((at, at + size))
 
 
 def _record_corruption(file: File, at: int, size: int, now: Instant) -> None:

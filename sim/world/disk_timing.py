@@ -15,7 +15,7 @@ from odradek.core.effects import Append, List, Read, Remove, Replace, Sync, Trun
 from odradek.core.events import Done, Event, Failed
 from odradek.core.types import FileName, Instant, made
 from odradek.sim.world import World
-from odradek.sim.world.disk import Disk
+from odradek.sim.world.disk import MISREAD, Disk
 from odradek.sim.world.randomness import between, skewed
 
 DiskEffect = Append | Sync | Read | Truncate | Replace | Remove | List
@@ -86,6 +86,8 @@ class TimedDisk:
         """Whether a write or a sync has failed since the last process started."""
         self.fsync_failed = False
         """Whether an fsync has failed since the machine started, so that clean pages may be missing on the platter."""
+        self.trusts_failed_fsync = False
+        """Whether a process has started on such pages, and so takes them for durable."""
         self.stuck: dict[FileName, tuple[Event, int]] = {}
         """For each file whose append failed with ENOSPC: the failure event, and the number of the last job submitted
         before the node received that event. Appends up to that number fail too (contract, clause 7)."""
@@ -237,12 +239,12 @@ class TimedDisk:
         self.disk.overwrite(file, at, data[: self.disk.sector], self.world.now)
 
     def _read(self, effect: Read, data: bytes | None) -> Event:
-        if data is None or self._fires("read_eio"):
+        if data is None or self._misreads("read_eio", effect.file):
             self.halt_reason = "EIO"
             return Failed(effect.then, "EIO")
-        if data and self._fires("flip_read"):
+        if data and self._misreads("flip_read", effect.file):
             data = flipped(data, self.rng)
-        if data and self._fires("stale_read"):
+        if data and self._misreads("stale_read", effect.file):
             file = self.disk.files[effect.file]
             old = bytes((file.platter or b"")[effect.at : effect.at + effect.size])
             data = old + bytes(len(data) - len(old)) if len(old) < len(data) else old
@@ -276,6 +278,13 @@ class TimedDisk:
         self.world.took_effect(kind)
         return True
 
+    def _misreads(self, kind: str, file: FileName) -> bool:
+        """Return whether a fault of this kind strikes the present read of a file."""
+        if not self.armed.get(kind):
+            return False
+        with self.disk.around_fault(MISREAD, file):
+            return self._fires(kind)
+
     def send_slice(self, name: FileName, at: int, size: int) -> bytes | str:
         """Return the bytes of a file slice at the time it is sent. If they cannot all be read, return the reason
         instead: an errno name, "EOF", or "" if the file was truncated or removed meanwhile.
@@ -286,7 +295,7 @@ class TimedDisk:
         if self.fatal_error or file is None or file.cache is None:
             return ""
         data = self.disk.read(name, at, size)
-        if data is None or self._fires("read_eio"):
+        if data is None or self._misreads("read_eio", name):
             self.halt_reason = "EIO"
             return "EIO"
         if len(data) != size:

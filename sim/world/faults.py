@@ -69,6 +69,8 @@ class Faults:
         checked, even in a plan that has such faults."""
         self.damaged: list[Callable[[], None]] = []
         """The callbacks that run just before the first fault that even a correct broker cannot survive without loss."""
+        self.on_risk: list[Callable[[], None]] = []
+        """The callbacks that run before each act of an operator that may give up committed records."""
         self.lost_records_undetected = False
         """Whether damage has made a node lose records in a way that it cannot detect."""
         self.lost_power = False
@@ -79,13 +81,13 @@ class Faults:
         self.wiped: list[Callable[[Host], None]] = []
         """Called for each machine that lost its disk."""
         self.quorum_recovered: list[Callable[[Host], None]] = []
-        """Called for a stopped machine on which the quorum was recovered."""
+        """Called for a stopped node that an operator has made the only voter."""
         self.repaired: list[Callable[[Host, str], None]] = []
-        """Called for a stopped machine, with the name of a log that was repaired there."""
+        """Called for each log of a stopped node that an operator has repaired, with the name of the log."""
         self.partitioned_until: Instant = -STABLE_MS * MS
         """The time at which the latest network partition ends."""
         self.gone: dict[str, None] = {}
-        """Hosts that never come back."""
+        """The hosts that stay down, unless an operator starts them."""
         self.refusals: dict[str, int] = {}
         """By host: how many processes in a row halted before they were ready."""
         self.aimed: dict[str, list[FaultPlan]] = {}
@@ -130,6 +132,16 @@ class Faults:
             self.beyond = True
             for callback in self.damaged:
                 callback()
+
+    def risk_records(self) -> None:
+        """Announce an act of an operator that may give up committed records."""
+        self._exceed_budget()
+        for callback in self.on_risk:
+            callback()
+
+    def damage(self, host: Host, files: str) -> None:
+        """Flip one bit now, in a file whose name matches the pattern `files`."""
+        self._strike(FaultPlan(at_ms=self.world.now // MS, kind="flip_rest", on=host.name, options={"files": files}))
 
     def kill_permanently(self) -> None:
         """Kill the nodes in `plan.dead`, and never restart them. The other nodes have all their data."""
@@ -190,12 +202,16 @@ class Faults:
             self.world.after(WIPE_EVERY_MS * MS, "fault", partial(self.wipe, host, options, tries - 1))
             return
         self.world.took_effect("wipe")
+        self.replace_disk(host)
+        self.world.after(int(options["down_ms"]) * MS, "fault", lambda: self.up(host))
+
+    def replace_disk(self, host: Host) -> None:
+        """Give a machine an empty disk now, and leave its node down."""
         host.wipe()
         for callback in self.on_power_cut:
             callback(True)
         for on_wiped in self.wiped:
             on_wiped(host)
-        self.world.after(int(options["down_ms"]) * MS, "fault", lambda: self.up(host))
 
     def up(self, host: Host) -> None:
         """Start a process on the host, unless one is running or the host is permanently dead."""
@@ -255,7 +271,7 @@ class Faults:
             timed_disk.slow_until = timed_disk.hung_until = 0
             host.paused_until = min(host.paused_until, self.world.now)
             self.world.after(1, host.name, host._drain)
-            self.world.after(2500 * MS, "fault", partial(self.up, host))
+            self.world.after((100 if self.plan.short_ending else 2500) * MS, "fault", partial(self.up, host))
 
     def part(self, host: Host, others: list[str], options: Options, kind: str) -> None:
         """Cut one node off from others, in one or both directions, unless the last partition was too recent."""

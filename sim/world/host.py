@@ -14,7 +14,7 @@ import attrs
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.configs import parse_broker
+from odradek.core.configs import BrokerConfig, parse_broker
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.limits import Limits
 from odradek.core.log.tokens import Appended
@@ -72,6 +72,7 @@ class Host:
         "bucket",
         "capacity",
         "disk",
+        "edits",
         "gather_ns",
         "halted",
         "identity",
@@ -120,6 +121,8 @@ class Host:
         have arrived."""
         self.node: Node | None = None
         """The running node; None while no process runs."""
+        self.edits: dict[str, str | None] = {}
+        """The settings that an operator has changed from those of the plan; None removes a setting."""
         self.lives = 0
         """The number of processes that have been started on this machine."""
         self.sockets: dict[ConnId, Socket] = {}
@@ -188,14 +191,19 @@ class Host:
         """Whether clients are served."""
         return self.node is not None and self.halted is None and self.node.broker.ready
 
+    def config(self) -> BrokerConfig:
+        """Return the settings of the next process."""
+        settings = self.plan.lives[self.lives % len(self.plan.lives)].config | self.edits
+        return parse_broker({name: value for name, value in settings.items() if value is not None})
+
     def start(self) -> None:
         """Start a process on what the disk holds."""
         assert self.node is None, "one process at a time"
         life = self.plan.lives[self.lives % len(self.plan.lives)]
+        config = self.config()
         self.lives += 1
         limits = attrs.evolve(Limits(), **life.limits)
         rng = self.world.stream("node", self.name, str(self.lives))
-        config = parse_broker(dict(life.config))
         quorum = {listener.port: False for listener in config.controller_listeners}
         self._listen({listener.port: True for listener in config.listeners} | quorum)
         self.node = Node(config, limits, rng, self.identity)
@@ -209,6 +217,7 @@ class Host:
         self.watcher.began(self)
         self.boots += self.timed_disk.failed
         self.timed_disk.failed = False
+        self.timed_disk.trusts_failed_fsync = self.timed_disk.fsync_failed
         self.post(ev.Started(f"boot {self.boots}", cleans=self.worker is not None))
 
     @property
@@ -236,7 +245,7 @@ class Host:
         self.boot_at = self.world.now
         self.boots += 1
         self.timed_disk.armed.clear()
-        self.timed_disk.fsync_failed = False
+        self.timed_disk.fsync_failed = self.timed_disk.trusts_failed_fsync = False
 
     def wipe(self) -> None:
         """Cut the power, and give the machine an empty disk with a new directory id."""

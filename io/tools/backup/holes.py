@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 from odradek.core.log.producer_txns import Aborted, TxnMarker, marker_batch, read_marker
 from odradek.core.offline.lost_markers import may_hold_markers
-from odradek.core.offline.salvage import LostRange, SegmentBytes, intact_batches
+from odradek.core.offline.salvage import DamagedRange, SegmentBytes, intact_batches
 from odradek.core.records.batch import Damage, Header, check_all, place, scan
 from odradek.core.types import Buffer
 from odradek.io.tools.backup.damage import PartitionDamage
@@ -82,7 +82,7 @@ def salvaged(data: Buffer, first: int, end: int, aborted: tuple[Aborted, ...] | 
     position = 0
     for _, at, header in intact_batches(source, first, end):
         if at > position and not may_hold_markers(
-            LostRange(source, position, at - position, first, header.base_offset)
+            DamagedRange(source, position, at - position, first, header.base_offset)
         ):
             yield BatchRun(first, header.base_offset, b"")
         yield BatchRun(header.base_offset, header.next_offset, source.read(at, header.size), aborted)

@@ -1,0 +1,93 @@
+"""This module decides whether a rule allows the deletion of a record: DeleteRecords, retention or compaction.
+
+Invariant: a rule is applied to the plan's settings, the clients' requests and the appended bytes. The log start offset
+that a broker reports is never a reason by itself.
+"""
+
+from collections.abc import Mapping
+from typing import Final
+
+from odradek.core.log.producer_txns import read_marker
+from odradek.core.log.tier import Tier
+from odradek.core.records.batch import scan
+from odradek.sim.checkers.account.stored import StoredRecord, records_of
+
+WEEK_MS: Final = 7 * 86_400_000
+
+
+class Deletions:
+    """This class holds the facts about one partition on which the rules of deletion depend."""
+
+    def __init__(self, config: Mapping[str, str]) -> None:
+        self.retention_bytes = int(config.get("retention.bytes", -1))
+        self.retention_ms = int(config.get("retention.ms", WEEK_MS))
+        self.is_compacted = "compact" in config.get("cleanup.policy", "")
+        self.start = 0
+        """The highest log start offset that the partition is known to have had."""
+        self.requested = 0
+        """The highest offset in a DeleteRecords request, whatever its response."""
+        self.untiered = 0
+        """The offset up to which records were uploaded when a client last switched tiering off."""
+        self._tier: Tier | None = None
+        self._sizes: dict[tuple[int, int], int] = {}
+        """The size of each batch that a leader has appended, by its base offset and its CRC."""
+        self._newest: dict[bytes | None, int] = {}
+        """The highest offset of each key."""
+        self._transactional: dict[int, set[StoredRecord]] = {}
+        """The records that each producer id has written in transactions."""
+        self._commits: dict[int, int] = {}
+        """The producer id of each commit marker, by its offset."""
+        self._aborted: set[StoredRecord] = set()
+
+    @property
+    def needs_appends(self) -> bool:
+        """Whether a rule of this partition depends on what is appended later."""
+        return self.is_compacted or self.retention_bytes >= 0
+
+    def tiered(self, tier: Tier | None, is_switched_off: bool) -> None:
+        """Observe the partition's uploaded range, and its topic's setting, in the newest metadata."""
+        self._tier = tier or self._tier
+        if self._tier is None:
+            return
+        self.start = max(self.start, self._tier.start)
+        if is_switched_off:
+            self.untiered = max(self.untiered, self._tier.end)
+
+    def appended(self, data: bytes) -> None:
+        """Observe the batches that a leader appends."""
+        for at, header in scan(data):
+            self._sizes[header.base_offset, header.crc] = header.size
+            if not self.is_compacted:
+                continue
+            batch = data[at : at + header.size]
+            for record in records_of(batch):
+                self._newest[record.key] = max(record.offset, self._newest.get(record.key, 0))
+            if header.is_control and (marker := read_marker(batch)) is not None:
+                self._ended(header.producer_id, header.base_offset, marker.commit)
+            elif header.is_transactional:
+                self._transactional.setdefault(header.producer_id, set()).update(records_of(batch))
+
+    def _ended(self, producer_id: int, offset: int, commit: bool) -> None:
+        if commit:
+            self._commits[offset] = producer_id
+            return
+        committed = max((at for at, owner in self._commits.items() if owner == producer_id and at < offset), default=-1)
+        self._aborted.update(
+            record for record in self._transactional.get(producer_id, ()) if committed < record.offset < offset
+        )
+
+    def rule_for(self, record: StoredRecord, wall_ms: int) -> str:
+        """Return the rule that has deleted a missing record, or "" if none allows it. `wall_ms` is the latest time that
+        any node's clock has shown."""
+        if record.offset < self.start:
+            if record.offset < self.requested:
+                return "DeleteRecords"
+            later_bytes = sum(size for (base, _), size in self._sizes.items() if base > record.offset)
+            if 0 <= self.retention_bytes <= later_bytes or 0 <= self.retention_ms < wall_ms - record.timestamp:
+                return "retention"
+            if record.offset < self.untiered:
+                return "the end of tiering"
+        is_replaced = self._newest.get(record.key, 0) > record.offset
+        if self.is_compacted and (is_replaced or record.value is None or record in self._aborted):
+            return "compaction"
+        return ""

@@ -1,0 +1,321 @@
+"""This module collects the evidence for the account: which copies of which records each fault has struck.
+
+It compares the bytes of a simulated disk before and after each fault. From the nodes it takes only the committed
+metadata, to know on which replicas the cluster relied, and the moments at which replicas begin to lead.
+
+Invariant: no note, log line or report of a broker is evidence.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from functools import partial
+from typing import Final
+
+from odradek.core import effects as ef
+from odradek.core import events as ev
+from odradek.core.config.tiering import ENABLE
+from odradek.core.log.store import log_name
+from odradek.core.log.tokens import Appended
+from odradek.core.quorum.image import TOPIC_RESOURCE, Image, PartitionImage
+from odradek.core.replica.leader import Leader
+from odradek.core.types import MS, FileName, TopicPartition
+from odradek.sim.checkers.account import stored
+from odradek.sim.checkers.account.copies import Cause, Copies
+from odradek.sim.checkers.account.deletions import Deletions
+from odradek.sim.checkers.account.stored import Records, StoredRecord, intact, is_damaged, log_of
+from odradek.sim.checkers.invariants import Marks
+from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.plans.plan import Plan
+from odradek.sim.world import World
+from odradek.sim.world.disk import DAMAGE, MISREAD, POWER_CUT, WIPE
+from odradek.sim.world.host import EPOCH_WALL_MS, Host
+
+JOURNAL: Final = "journal"
+"""The folder of a node's commit journals."""
+
+
+class Partition:
+    """This class holds the evidence about one partition of the plan."""
+
+    def __init__(self, name: NamedPartition, config: Mapping[str, str]) -> None:
+        self.name = name
+        self.is_synced = config.get("durability", "sync") == "sync"
+        self.copies = Copies()
+        self.deletions = Deletions(config)
+        self.log = ""
+        """The folder of its files; empty until the topic is created."""
+        self.state: PartitionImage | None = None
+        self.leader = ""
+        """The node that has begun to lead in the highest epoch so far."""
+        self.leader_epoch = -1
+        self.leader_life = 0
+        """The number of that node's process."""
+        self.led_since = 0
+        self.emptied: set[str] = set()
+        """The nodes that have lost their disk or were added, and have not caught up with a leader since."""
+        self.unsynced: dict[str, dict[StoredRecord, Cause]] = {}
+        """By node, the records that a power cut took from the segments of a `sync` topic. Those that were committed are
+        in the commit journal too, so these copies count as destroyed only if that is damaged."""
+        self.forgotten: Cause | None = None
+        """The recovery of the quorum that went back to metadata without this topic, if there was one."""
+
+
+class Evidence:
+    """This `Watcher` follows the disks, the metadata and the leaders of a run."""
+
+    def __init__(self, world: World, plan: Plan, hosts: Mapping[str, Host], marks: Mapping[str, Marks]) -> None:
+        self.world = world
+        self.hosts = hosts
+        self.marks = marks
+        self.partitions = {
+            (topic.name, index): Partition((topic.name, index), topic.config)
+            for topic in plan.topics
+            for index in range(topic.partitions)
+        }
+        self.by_log: dict[str, Partition] = {}
+        self.wall_ms = 0
+        """The latest time that the clock of any running node has shown."""
+        self.unclean_requests = 0
+        """The number of the operator's requests for unclean elections that may still take effect."""
+        self._names = {host.plan.node_id: name for name, host in hosts.items()}
+        self._applied = 0
+        self._bad_journals: set[str] = set()
+        """The nodes whose next or current recovery cannot read all that its commit journal has made durable."""
+        for host in hosts.values():
+            host.disk.around_fault = partial(self._around_fault, host)
+
+    def cause(self, kind: str, node: str) -> Cause:
+        return Cause(self.world.now, kind, node)
+
+    def eligible(self, state: PartitionImage | None) -> list[str]:
+        """Return the nodes in the ISR and the ELR of a partition."""
+        return [] if state is None else [self._names[node] for node in (*state.isr, *state.elr)]
+
+    def anywhere(self, partition: Partition) -> Records:
+        """Return the records of a partition that some disk has, or has lost by a fault."""
+        held = [intact(host.disk, partition.log) for host in self.hosts.values()]
+        return frozenset(partition.copies.struck()).union(*held)
+
+    def leader_has(self, name: NamedPartition, records: Iterable[StoredRecord], first: int) -> bool:
+        """Return whether the leader's disk has one of these records, from the offset `first` on."""
+        partition = self.partitions[name]
+        held = intact(self.hosts[partition.leader].disk, partition.log)
+        return any(record.offset >= first and record in held for record in records)
+
+    # Faults ------------------------------------------------------------------------------------------------------
+
+    @contextmanager
+    def _around_fault(self, host: Host, kind: str, file: FileName) -> Iterator[None]:
+        """Compare a disk before and after a fault that strikes one file, or all if `file` is empty."""
+        cause = self.cause(kind, host.name)
+        struck = [partition for log, partition in self.by_log.items() if log_of(file) in ("", log)]
+        for partition in struck:
+            self._note_recoveries(partition)
+        before = [intact(host.disk, partition.log) for partition in struck]
+        yield
+        for partition, held in zip(struck, before, strict=True):
+            lost = held - intact(host.disk, partition.log)
+            if kind == WIPE:
+                partition.emptied.add(host.name)
+            if kind == POWER_CUT:
+                self._lost_power(partition, cause, held, lost)
+            else:
+                self._destroy(partition, lost, cause)
+                partition.copies.discredit(held - lost, cause)
+        if kind == MISREAD and not host.ready:
+            if log_of(file) == JOURNAL:
+                self._bad_journals.add(host.name)
+            self._recovers(host, file)
+        elif kind == DAMAGE and not host.ready:
+            self._recovers(host)
+
+    def _lost_power(self, partition: Partition, cause: Cause, held: Records, lost: Records) -> None:
+        if lost:  # A log ends at its first hole.
+            first = min(record.offset for record in lost)
+            lost = frozenset(record for record in held if record.offset >= first)
+        if not partition.is_synced:
+            self._destroy(partition, lost, cause)
+            partition.copies.discredit(held - lost, cause)
+        elif self.hosts[cause.node].timed_disk.trusts_failed_fsync:
+            self._destroy(partition, lost, cause._replace(kind="power cut after a failed fsync"), is_silent=True)
+        else:
+            partition.unsynced.setdefault(cause.node, {}).update(dict.fromkeys(lost, cause))
+
+    def _destroy(self, partition: Partition, records: Records, cause: Cause, is_silent: bool = False) -> None:
+        if not records:
+            return
+        others = [self.hosts[name] for name in self.eligible(partition.state) if name != cause.node]
+        relied_on = {other.name: intact(other.disk, partition.log) for other in others}
+        partition.copies.destroy(records, cause, relied_on, is_silent)
+        for other in others:
+            if is_damaged(other.disk, partition.log):
+                partition.copies.discredit(relied_on[other.name], self.cause("earlier damage", other.name))
+
+    def _recovers(self, host: Host, misread: FileName = "") -> None:
+        """Record what the recovery of a damaged disk may lose without a sign (`docs/reference/limits.md`). `misread`
+        is a file of which the recovery has just read wrong bytes."""
+        bad_journal = host.name in self._bad_journals or is_damaged(host.disk, JOURNAL)
+        for partition in self.by_log.values():
+            if bad_journal:
+                cause = self.cause("damage of the journal", host.name)
+                self._destroy(partition, frozenset(partition.unsynced.get(host.name, ())), cause, is_silent=True)
+                partition.copies.discredit(intact(host.disk, partition.log), cause)
+            if torn := self._looks_torn(host, partition.log, misread):
+                self._destroy(partition, torn, self.cause("damage like a torn write", host.name), is_silent=True)
+
+    def _looks_torn(self, host: Host, log: str, misread: FileName) -> Records:
+        """Return the records of a log from the first damaged batch on that the journal does not show to be durable."""
+        offsets = []
+        for name, file in stored.segments(host.disk, log):
+            if file.corruptions or name == misread:
+                proven = 0 if host.name in self._bad_journals else stored.proven_bytes(host.disk, name)
+                offsets += [
+                    batch.base
+                    for batch in stored.batches(file)
+                    if batch.end > proven and (name == misread or not batch.is_intact)
+                ]
+        if not offsets:
+            return frozenset()
+        written = [batch for _, file in stored.segments(host.disk, log) for batch in stored.batches(file)]
+        return frozenset().union(*[batch.records for batch in written if batch.base >= min(offsets)])
+
+    def _note_recoveries(self, partition: Partition) -> None:
+        """Forget the faults from which the running replicas of a partition have recovered."""
+        copies = partition.copies
+        for name, host in self.hosts.items():
+            unsynced = partition.unsynced.get(name, {})
+            if (
+                host.node is None
+                or not host.served
+                or not (copies.destroyed[name] or copies.discredited[name] or unsynced)
+            ):
+                continue
+            log = host.node.store.logs.get(partition.log)
+            if log is None or log.quarantined:
+                continue
+            held = frozenset(record for record in intact(host.disk, log.name) if record.offset < log.end)
+            copies.recovered(name, held, name in self.eligible(partition.state) and not is_damaged(host.disk, log.name))
+            for record in held & unsynced.keys():
+                del unsynced[record]
+
+    # Processes ---------------------------------------------------------------------------------------------------
+
+    def began(self, host: Host) -> None:
+        if any(file.corruptions for file in host.disk.files.values()):
+            self._recovers(host)
+
+    def dies(self, host: Host, power: bool) -> None:
+        if host.node is None:
+            return
+        if host.served:
+            self._bad_journals.discard(host.name)
+        for log, partition in self.by_log.items():
+            self._note_recoveries(partition)
+            if host.timed_disk.failed and not partition.is_synced:
+                partition.copies.discredit(intact(host.disk, log), self.cause("failed write", host.name))
+
+    def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
+        node, changes = host.node, self.marks[host.name].changes
+        assert node is not None
+        wall_ms = EPOCH_WALL_MS + host.skew_ms + host.mono // MS
+        self.wall_ms = max(self.wall_ms, wall_ms)
+        if changes.node_changed and node.broker.metadata.applied > self._applied:
+            self._applied = node.broker.metadata.applied
+            self._learn(node.broker.metadata.image)
+        for replica in changes.replicas:
+            if type(replica) is Leader and (partition := self.by_log.get(replica.log.name)):
+                self._leads(host, partition, replica, effects)
+
+    def _leads(self, host: Host, partition: Partition, leader: Leader, effects: list[ef.Effect]) -> None:
+        log, deletions = leader.log, partition.deletions
+        if log.quarantined:
+            return
+        if not log.config.tiered:
+            deletions.start = max(deletions.start, log.start)
+        if deletions.needs_appends:
+            for effect in effects:
+                if type(effect) is ef.Append and type(effect.then) is Appended and effect.then.name == log.name:
+                    deletions.appended(b"".join(effect.chunks))
+        if leader.epoch > partition.leader_epoch or (len(self.hosts) == 1 and partition.leader_life != host.lives):
+            partition.leader = host.name
+            partition.leader_epoch = leader.epoch
+            partition.leader_life = host.lives
+            partition.led_since = self.world.now
+            self._elected(host, partition, log.end)
+
+    def _elected(self, host: Host, partition: Partition, end: int) -> None:
+        copies = partition.copies
+        if not (copies.explained or any(copies.destroyed.values())):
+            return
+        self._note_recoveries(partition)
+        held = frozenset(record for record in intact(host.disk, partition.log) if record.offset < end)
+        copies.elected(held, self._passed_over(partition, host.name, self._names))
+
+    def _passed_over(self, partition: Partition, elected: str, candidates: Collection[int]) -> Records:
+        """Return the records of the candidates that should have been elected instead of a node: a replica that has
+        lost its disk never wins against one that has kept its log."""
+        if elected not in partition.emptied or partition.state is None:
+            return frozenset()
+        names = {self._names[node] for node in partition.state.replicas if node in candidates} - partition.emptied
+        disks = [self.hosts[name].disk for name in names]
+        return frozenset().union(
+            *[intact(disk, partition.log) for disk in disks if not is_damaged(disk, partition.log)]
+        )
+
+    # Metadata ----------------------------------------------------------------------------------------------------
+
+    def _learn(self, image: Image) -> None:
+        """Take the newest committed metadata."""
+        for (name, index), partition in self.partitions.items():
+            topic = image.topics.get(name)
+            if topic is None or index >= len(topic.partitions):
+                continue
+            key = TopicPartition(topic.topic_id, index)
+            if not partition.log:
+                partition.log = log_name(key)
+                self.by_log[partition.log] = partition
+            partition.deletions.tiered(
+                image.tiers.get(key), image.settings(TOPIC_RESOURCE, name).get(ENABLE) == "false"
+            )
+            old, partition.state = partition.state, topic.partitions[index]
+            if old is not None and old != partition.state:
+                self._changed(partition, old, partition.state, image.live_brokers())
+
+    def _changed(self, partition: Partition, old: PartitionImage, new: PartitionImage, live: Collection[int]) -> None:
+        before, after = self.eligible(old), self.eligible(new)
+        if any(is_damaged(self.hosts[name].disk, partition.log) for name in after if name in before):
+            # The cluster may let a good replica go while it relies on one whose damage no node has read yet.
+            for name in set(before) - set(after):
+                partition.copies.discredit(
+                    intact(self.hosts[name].disk, partition.log), self.cause("leaving the ISR", name)
+                )
+        partition.emptied |= {self._names[node] for node in new.replicas if node not in old.replicas}
+        if new.unclean_epoch == old.unclean_epoch:
+            partition.emptied -= set(after) - set(before)
+        elif self.unclean_requests:
+            for name in after:
+                self.give_up_for(partition, name, "unclean election", self._passed_over(partition, name, live))
+
+    # The operator ------------------------------------------------------------------------------------------------
+
+    def give_up_for(self, partition: Partition, node: str, act: str, spared: Records = frozenset()) -> None:
+        """Record that the operator lets a replica lead, and so gives up the records that it lacks, except `spared`."""
+        lacking = self.anywhere(partition) - intact(self.hosts[node].disk, partition.log)
+        partition.copies.give_up(lacking - spared, self.cause(act, node))
+
+    def quorum_recovered(self, host: Host, image: Image) -> None:
+        """Record that the operator has made `image`, the metadata on this host, that of the cluster. It may be old, and
+        then relies on replicas that have fallen behind since."""
+        for (name, index), partition in self.partitions.items():
+            if name not in image.topics:
+                partition.forgotten = self.cause("quorum recovery", host.name)
+                continue
+            for node in self.eligible(image.topics[name].partitions[index]):
+                if node == host.name or node not in self.eligible(partition.state):
+                    self.give_up_for(partition, node, "quorum recovery")
+
+    def repair_forced(self, host: Host, log: str) -> None:
+        """Record that the operator has repaired a replica although others have its damaged records."""
+        if partition := self.by_log.get(log):
+            lost = frozenset(partition.copies.destroyed[host.name]) - intact(host.disk, log)
+            self._destroy(partition, lost, self.cause("forced repair", host.name), is_silent=True)

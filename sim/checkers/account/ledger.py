@@ -1,0 +1,145 @@
+"""This checker accounts for every record that was acknowledged for a topic of the plan.
+
+It reads the Produce, Fetch and DeleteRecords traffic of all clients, so a new workload is covered without more code.
+
+Invariant (AckedSurvives): at the end of a run, each such record is read back at its offset, was deleted by a rule
+(`deletions`), or was lost through faults that struck its own copies (`copies`).
+"""
+
+from collections import Counter
+from typing import Any, Final
+
+from odradek.core.records.batch import parse
+from odradek.core.wire.fetch import FetchRequest
+from odradek.core.wire.offsets import DeleteRecordsRequest
+from odradek.core.wire.produce import ProduceRequest
+from odradek.sim.checkers.account.evidence import Evidence, Partition
+from odradek.sim.checkers.account.stored import StoredRecord, intact, records_in
+from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.world import Violation
+
+ACCOUNT: Final = "account: "
+"""The prefix of a run's counters of records. The rest of such a name says what became of the records."""
+READ_BACK: Final = "read back"
+UNCOMMITTED: Final = "lost before their commit with acks=1"
+UNACCOUNTED: Final = "unaccounted for"
+
+
+class Entries:
+    """This class holds what clients have learned about the records of one partition."""
+
+    def __init__(self) -> None:
+        self.acknowledged: set[StoredRecord] = set()
+        self.committed: set[StoredRecord] = set()
+        """The records that were acknowledged with acks=all, or were served to a consumer."""
+        self.epochs: dict[StoredRecord, int] = {}
+        """For a record with acks=1, the epoch of the leader that acknowledged it, unless that was deposed already."""
+        self.read_back: set[StoredRecord] = set()
+        """The records that a client has fetched since the final reading began."""
+
+
+class Ledger:
+    """The ledger lists the acknowledged records of a run, and judges what became of them."""
+
+    def __init__(self, evidence: Evidence) -> None:
+        self.evidence = evidence
+        self.entries = {name: Entries() for name in evidence.partitions}
+        self.is_final = False
+        """Whether the final reading has begun, so that a fetched record counts as read back."""
+        self.losses: Counter[str] = Counter()
+        """The number of committed records that were lost, by a text that names their partition and the causes."""
+
+    # Traffic -----------------------------------------------------------------------------------------------------
+
+    def sent(self, request: Any) -> None:
+        """Observe a client's request."""
+        if type(request) is DeleteRecordsRequest:
+            for topic in request.topics:
+                for part in topic.partitions:
+                    if partition := self.evidence.partitions.get((topic.name, part.partition_index)):
+                        partition.deletions.requested = max(partition.deletions.requested, part.offset)
+
+    def received(self, node: str, request: Any, response: Any, sent_at: int) -> None:
+        """Observe a node's response to a request that a client sent at the time `sent_at`."""
+        if type(request) is ProduceRequest:
+            for topic, results in zip(request.topic_data, response.responses, strict=False):
+                for part, result in zip(topic.partition_data, results.partition_responses, strict=False):
+                    partition = self._partition(results.name, results.topic_id, result.index)
+                    if partition is not None and result.error_code == 0:
+                        leads = partition.leader == node and partition.led_since < sent_at
+                        self._acknowledged(partition, bytes(part.records), result.base_offset, request.acks, leads)
+        elif type(request) is FetchRequest:
+            for fetched in response.responses:
+                for data in fetched.partitions:
+                    if data.records and (
+                        partition := self._partition(fetched.topic, fetched.topic_id, data.partition_index)
+                    ):
+                        entries, records = self.entries[partition.name], records_in(bytes(data.records))
+                        entries.committed |= records
+                        if self.is_final:
+                            entries.read_back |= records
+
+    def _partition(self, topic: str, topic_id: bytes, index: int) -> Partition | None:
+        return self.evidence.partitions.get((topic, index)) or self.evidence.by_log.get(f"{topic_id.hex()}-{index}")
+
+    def _acknowledged(self, partition: Partition, batch: bytes, base: int, acks: int, leads: bool) -> None:
+        entries, shift = self.entries[partition.name], base - parse(batch).base_offset
+        records = [record._replace(offset=record.offset + shift) for record in records_in(batch)]
+        entries.acknowledged.update(records)
+        if acks == -1:
+            entries.committed.update(records)
+        elif leads:
+            entries.epochs.update(dict.fromkeys(records, partition.leader_epoch))
+
+    # The account -------------------------------------------------------------------------------------------------
+
+    def unread(self, name: NamedPartition) -> list[StoredRecord]:
+        """Return the acknowledged records of a partition that were not read back, in the order of their offsets."""
+        entries = self.entries[name]
+        return sorted(entries.acknowledged - entries.read_back, key=lambda record: (record.offset, repr(record)))
+
+    def close(self, unreadable: dict[NamedPartition, str]) -> None:
+        """Count what became of each record, and raise `Violation` if one is unaccounted for. `unreadable` has the
+        partitions that could not be read to their end, each with the last error."""
+        world, first = self.evidence.world, ""
+        for name, partition in self.evidence.partitions.items():
+            unread = self.unread(name)
+            world.count(ACCOUNT + READ_BACK, len(self.entries[name].acknowledged) - len(unread))
+            for record in unread:
+                fate = self._fate(partition, record)
+                world.count(ACCOUNT + fate)
+                if fate == UNACCOUNTED and not first:
+                    first = self._describe(partition, record, unreadable.get(name, ""))
+        if first:
+            raise Violation("AckedSurvives", f"{world.tallies[ACCOUNT + UNACCOUNTED]} records {UNACCOUNTED}; {first}")
+
+    def _fate(self, partition: Partition, record: StoredRecord) -> str:
+        if rule := partition.deletions.rule_for(record, self.evidence.wall_ms):
+            return f"deleted by {rule}"
+        entries = self.entries[partition.name]
+        if record not in entries.committed:
+            is_deposed = len(self.evidence.hosts) > 1 and entries.epochs.get(record) != partition.leader_epoch
+            if is_deposed or any(record in lost for lost in partition.unsynced.values()):
+                return UNCOMMITTED
+        causes = (partition.forgotten,) if partition.forgotten else partition.copies.explained.get(record)
+        if not causes:
+            return UNACCOUNTED
+        self.losses[f"{_label(partition)}: {', '.join(map(str, causes))}"] += 1
+        return f"lost by {causes[0].kind}"
+
+    def _describe(self, partition: Partition, record: StoredRecord, error: str) -> str:
+        holders = [name for name, host in self.evidence.hosts.items() if record in intact(host.disk, partition.log)]
+        faults = [
+            f"{lost.cause} (kept by {' '.join(lost.survivors) or 'no other'})"
+            for lost in partition.copies.destructions(record)
+        ]
+        state = f"cannot be read ({error})" if error else "is missing"
+        return (
+            f"offset {record.offset} of {_label(partition)} {state}; disks with it: {' '.join(holders) or 'none'}; "
+            f"faults that struck it: {', '.join(faults) or 'none'}"
+        )
+
+
+def _label(partition: Partition) -> str:
+    topic, index = partition.name
+    return f"{topic}-{index}"

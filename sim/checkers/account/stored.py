@@ -1,0 +1,111 @@
+"""This module finds the records that a simulated disk holds, from its bytes and without the node.
+
+Invariant: a record counts as intact only if no fault has changed any byte of its batch.
+"""
+
+from collections.abc import Iterator
+from functools import lru_cache
+from typing import NamedTuple
+
+from odradek.core.errors import Refused
+from odradek.core.log import journal
+from odradek.core.log.inventory import base_of
+from odradek.core.log.replay import Pictures
+from odradek.core.records.batch import parse, scan
+from odradek.core.types import FileName
+from odradek.sim.clients.unpacked import unpacked
+from odradek.sim.world.disk import Disk, File
+
+
+class StoredRecord(NamedTuple):
+    """A record at its offset. Two copies of a record are equal, even after compaction has rewritten their batches."""
+
+    offset: int
+    timestamp: int
+    key: bytes | None
+    value: bytes | None
+
+
+Records = frozenset[StoredRecord]
+
+
+@lru_cache(maxsize=4096)
+def records_of(batch: bytes) -> Records:
+    """Return the records of one batch. A transaction marker and a damaged batch have none."""
+    try:
+        records = () if parse(batch).is_control else unpacked(batch) or ()
+    except Refused:
+        records = ()
+    return frozenset(StoredRecord(*record[:4]) for record in records)
+
+
+@lru_cache(maxsize=512)
+def records_in(data: bytes) -> Records:
+    """Return the records of all batches in a segment file, a request or a response."""
+    return frozenset().union(*[records_of(data[at : at + header.size]) for at, header in scan(data)])
+
+
+def log_of(file: FileName) -> str:
+    """Return the folder of a file, which for a segment is the name of its log."""
+    return file.partition("/")[0]
+
+
+def segments(disk: Disk, log: str) -> list[tuple[FileName, File]]:
+    """Return the segment files of a log that are not empty."""
+    prefix = log + "/"
+    return [
+        (name, file)
+        for name, file in disk.files.items()
+        if name.startswith(prefix) and name.endswith(".log") and file.cache
+    ]
+
+
+class WrittenBatch(NamedTuple):
+    """A batch as it was written to a segment, before any damage."""
+
+    base: int
+    end: int
+    """The position in the file after the batch."""
+    records: Records
+    is_intact: bool
+
+
+def batches(file: File) -> Iterator[WrittenBatch]:
+    """Yield each batch that was written to a segment."""
+    assert file.cache is not None
+    written = bytearray(file.cache)
+    for position, (original, _) in file.corruptions.items():
+        written[position] = original
+    for at, header in scan(written):
+        end = at + header.size
+        batch = bytes(written[at:end])
+        yield WrittenBatch(header.base_offset, end, records_of(batch), batch == file.cache[at:end])
+
+
+def intact(disk: Disk, log: str) -> Records:
+    """Return the records of a log of which the disk has an intact copy."""
+    parts = []
+    for _, file in segments(disk, log):
+        if file.corruptions:
+            parts += [batch.records for batch in batches(file) if batch.is_intact]
+        else:
+            parts.append(records_in(bytes(file.cache or b"")))
+    return frozenset().union(*parts)
+
+
+def is_damaged(disk: Disk, folder: str) -> bool:
+    """Return whether a fault has changed a file in this folder, or has made a part of one unreadable."""
+    return any(
+        log_of(name) == folder for name, file in disk.files.items() if file.corruptions or disk.unreadable.get(name)
+    )
+
+
+def proven_bytes(disk: Disk, segment: FileName) -> int:
+    """Return how many bytes of a segment the commit journals on this disk show to have been durable. A node cannot
+    distinguish damage after that position from a write that a crash has interrupted."""
+    pictures = Pictures()
+    for name, _ in disk.listing():
+        if match := journal.JOURNAL_NAME.fullmatch(name):
+            pictures.next_journal(False)
+            journal.parse(bytes(disk.files[name].cache or b""), int(match[2], 16), pictures.fold)
+    return pictures.log(log_of(segment)).file(base_of(segment)).proven

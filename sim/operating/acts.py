@@ -1,0 +1,155 @@
+"""This module has the single acts of the operator, such as stopping a node or repairing its logs.
+
+Invariant: the product decides what an act changes. The act is announced to the checkers before any node takes a step
+that depends on it.
+"""
+
+from collections.abc import Callable, Generator, Iterable
+from typing import Any, Final
+
+from odradek.core.offline.quorum import QuorumRecovery
+from odradek.core.offline.repair import Repair, RepairChoice
+from odradek.core.quorum.image import Image
+from odradek.core.quorum.leaders import UNCLEAN
+from odradek.core.wire.placement import ElectLeadersRequest
+from odradek.core.wire.quorum import AddRaftVoterRequest, AddRaftVoterRequestListener
+from odradek.sim.checkers.account.evidence import Evidence
+from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
+from odradek.sim.operating.files import SimulatedFiles, survey_of
+from odradek.sim.plans.plan import QUORUM_PORT
+from odradek.sim.world.faults import Faults
+from odradek.sim.world.host import AMONG_NODES, Host
+
+OPERATOR: Final = "operator: "
+"""The prefix of a run's counters of the operator's acts."""
+POLL_MS: Final = 100
+REQUEST_MS: Final = 3000
+
+
+def wait_until(condition: Callable[[], object], ms: int) -> Generator[ClientOperation, Any, bool]:
+    """Wait for at most `ms` until a condition holds, and return whether it does."""
+    for _ in range(ms // POLL_MS):
+        if condition():
+            break
+        yield Sleep(POLL_MS)
+    return bool(condition())
+
+
+class Operator:
+    """The operator has access to every machine of a run, and sends requests through a client."""
+
+    def __init__(self, faults: Faults, evidence: Evidence) -> None:
+        self.faults = faults
+        self.evidence = evidence
+        self.world = faults.world
+        self.hosts = list(faults.hosts.values())
+        self.brokers = [host for host in self.hosts if host.plan.is_broker]
+        self.controllers = [host for host in self.hosts if host.plan.is_controller]
+        self.survivor: Host | None = None
+        """The node on which the quorum was last recovered."""
+
+    def did(self, act: str, subject: str) -> None:
+        """Count an act, and make it a step of the run."""
+        self.world.step(subject, OPERATOR + act)
+        self.world.count(OPERATOR + act)
+
+    def metadata(self) -> Image | None:
+        """Return the metadata of the active controller, or None if there is not exactly one."""
+        nodes = [host.node for host in self.controllers if host.node is not None and host.node.stage in AMONG_NODES]
+        active = [node.broker.metadata.image for node in nodes if node.broker.metadata.controller is not None]
+        return active[0] if len(active) == 1 else None
+
+    # Machines ----------------------------------------------------------------------------------------------------
+
+    def stop(self, hosts: Iterable[Host]) -> None:
+        """Kill these nodes, and keep their supervisors from restarting them."""
+        for host in hosts:
+            self.faults.gone[host.name] = None
+            if host.node is not None:
+                host.kill()
+
+    def start(self, hosts: Iterable[Host]) -> None:
+        """Start those of these nodes that are down."""
+        for host in hosts:
+            self.faults.gone.pop(host.name, None)
+            self.faults.refusals.pop(host.name, None)
+            self.faults.up(host)
+
+    def replace_disk(self, host: Host) -> None:
+        """Give a stopped node an empty disk, whether or not the other nodes have its records."""
+        self.faults.risk_records()
+        self.faults.replace_disk(host)
+        if self.survivor is not None:
+            self._use_bootstrap_servers(host)
+        self.did("disks replaced", host.name)
+
+    def _use_bootstrap_servers(self, host: Host) -> None:
+        servers = ",".join(f"{controller.name}:{QUORUM_PORT}" for controller in self.controllers)
+        host.edits |= {"controller.quorum.voters": None, "controller.quorum.bootstrap.servers": servers}
+
+    # Offline tools -----------------------------------------------------------------------------------------------
+
+    def repair(self, host: Host, topic: str | None = None) -> Repair:
+        """Run `odradek log repair --execute` on a stopped node, with `--topic` if one is given."""
+        host.disk.capacity = host.capacity
+        repair = Repair(survey_of(host), RepairChoice(topic))
+        if repair.patches:
+            repair.apply(SimulatedFiles(host.disk))
+        for log in repair.patches:
+            self.did("logs repaired", host.name)
+            if topic is not None:
+                self.evidence.repair_forced(host, log)
+            for callback in self.faults.repaired:
+                callback(host, log)
+        return repair
+
+    def recover_quorum(self, host: Host) -> None:
+        """Run `odradek log recover-quorum --execute` on a stopped controller, and edit its settings."""
+        host.disk.capacity = host.capacity
+        survey = survey_of(host)
+        recovery = QuorumRecovery(survey, host.config())
+        if not recovery.needed:
+            return
+        self.faults.risk_records()
+        self.evidence.quorum_recovered(host, survey.metadata().image)
+        recovery.apply(SimulatedFiles(host.disk))
+        self.survivor = host
+        if len(self.hosts) > 1:
+            self._use_bootstrap_servers(host)
+        self.did("quorums recovered", host.name)
+        for callback in self.faults.quorum_recovered:
+            callback(host)
+
+    # Requests ----------------------------------------------------------------------------------------------------
+
+    def request(self, client: Client, body: Any) -> Generator[ClientOperation, Any, Any]:
+        """Send a request to a broker that serves. Return None if there is none, or if no response came."""
+        for host in self.brokers:
+            if host.ready and (yield from client.reached(host.name)):
+                return (yield from client.request(body, REQUEST_MS, at=host.name))
+        return None
+
+    def elect_uncleanly(self, client: Client) -> Program:
+        """Run `odradek partition elect --unclean --all`."""
+        self.faults.risk_records()
+        self.evidence.unclean_requests += 1
+        response = yield from self.request(client, ElectLeadersRequest(election_type=UNCLEAN, topic_partitions=None))
+        if response is None or response.error_code:
+            return  # The request may still take effect.
+        self.evidence.unclean_requests -= 1
+        for topic in response.replica_election_results:
+            for result in topic.partition_result:
+                if result.error_code == 0:
+                    self.did("unclean elections", client.name)
+
+    def add_voter(self, client: Client, host: Host) -> Program:
+        """Run `odradek cluster add-controller` for a node."""
+        request = AddRaftVoterRequest(
+            timeout_ms=REQUEST_MS // 2,
+            voter_id=host.plan.node_id,
+            voter_directory_id=host.identity.directory_id,
+            listeners=(AddRaftVoterRequestListener(name="CONTROLLER", host=host.name, port=QUORUM_PORT),),
+        )
+        response = yield from self.request(client, request)
+        if response is not None and response.error_code == 0:
+            self.did("voters added", host.name)

@@ -1,0 +1,108 @@
+"""This module brings a damaged cluster back into service after the faults, as `docs/operating/damage.md` describes.
+
+Damage shows only when its bytes are read. So the operator and the auditor take turns, until every partition is read.
+
+Invariant: the operator gives up records only where the manual has no other way.
+"""
+
+from typing import Final
+
+from odradek.core.metadata.metadata_log import METADATA_LOG
+from odradek.core.offline.recovering import read_all
+from odradek.core.quorum.image import NO_LEADER, Image
+from odradek.core.quorum.names import METADATA_TOPIC
+from odradek.core.quorum.partitions import is_undecidable
+from odradek.sim.clients.auditor import Auditor
+from odradek.sim.clients.client import Client, Program
+from odradek.sim.operating.acts import Operator, wait_until
+from odradek.sim.operating.files import survey_of
+from odradek.sim.world.host import Host
+
+ROUNDS_MAX: Final = 6
+PATIENCE_MS: Final = 4000
+"""How long the auditor waits for a partition in the first round. Each further round waits that much longer."""
+ELECTION_MS: Final = 15_000
+
+
+def repair_and_read(client: Client, operator: Operator, auditor: Auditor) -> Program:
+    """Repair what is in quarantine, and read the records, until no partition is left or the rounds are used up."""
+    for number in range(1, ROUNDS_MAX + 1):
+        yield from _repair_metadata(operator)
+        for host in operator.brokers:
+            if _needs_repair(host):
+                operator.stop([host])
+                operator.repair(host)
+        operator.start(operator.hosts)
+        image = operator.metadata()
+        if image is not None and any(
+            state.leader == NO_LEADER and is_undecidable(state) for _, _, state in image.partitions()
+        ):
+            yield from operator.elect_uncleanly(client)
+        yield from auditor.read(client, number * PATIENCE_MS)
+        if not auditor.unreadable:
+            return
+
+
+def _needs_repair(host: Host) -> bool:
+    """Return whether a node is down, or has a log in quarantine that it cannot copy from another broker."""
+    if host.node is None:
+        return True
+    if not host.ready:
+        return False
+    broker = host.node.broker
+    damaged = [replica.partition for replica in broker.replicas.by_log.values() if replica.log.quarantined]
+    states = filter(None, map(broker.metadata.image.partition, damaged))
+    return any({*state.isr, *state.elr} <= {host.plan.node_id} for state in states)
+
+
+def _has_damaged_metadata(host: Host) -> bool:
+    """Run `odradek log verify` on the metadata log of a stopped node."""
+    survey = survey_of(host)
+    log = survey.store.logs.get(METADATA_LOG)
+    if log is not None:
+        read_all(log, survey.disk, host.now)
+    return log is not None and bool(log.quarantined)
+
+
+def _repair_metadata(operator: Operator) -> Program:
+    """Deal with the nodes that stop because their metadata log cannot be used."""
+    halting = [
+        host
+        for host in operator.hosts
+        if host.node is None or (operator.faults.refusals.get(host.name) and not host.ready)
+    ]
+    operator.stop(halting)
+    damaged = [host for host in halting if _has_damaged_metadata(host)]
+    if not damaged:
+        return
+    operator.start(host for host in halting if host not in damaged)
+    has_others = any(host not in damaged for host in operator.controllers)
+    if not (has_others and (yield from wait_until(operator.metadata, ELECTION_MS))):
+        survivor = _recover_quorum(operator)
+        damaged = [host for host in damaged if host is not survivor]
+        operator.start(host for host in operator.hosts if host not in damaged)
+        yield from wait_until(operator.metadata, ELECTION_MS)
+    for host in damaged:
+        image = operator.metadata()
+        is_needed = image is None or _has_only_copy(host, image, damaged)
+        if not (is_needed and operator.repair(host, METADATA_TOPIC).patches):
+            operator.replace_disk(host)
+
+
+def _recover_quorum(operator: Operator) -> Host:
+    """Recover the quorum on the controller with the most metadata, and return that controller."""
+    operator.stop(operator.hosts)
+    positions = {host: survey_of(host).metadata().last for host in operator.controllers}
+    survivor = max(positions, key=lambda host: (positions[host].epoch, positions[host].end))
+    operator.recover_quorum(survivor)
+    operator.repair(survivor, METADATA_TOPIC)
+    operator.repair(survivor)
+    return survivor
+
+
+def _has_only_copy(host: Host, image: Image, damaged: list[Host]) -> bool:
+    """Return whether the node has a partition that no node with intact metadata has in full."""
+    lost = {other.plan.node_id for other in damaged}
+    return any(
+        host.plan.node_id in state.replicas and {*state.isr, *state.elr} <= lost for _, _, state in image.partitions()
+    )

@@ -1,0 +1,46 @@
+"""The workload `operator` adds incidents that need an operator: lost disks, lost replicas, a lost quorum and damage.
+
+Invariant: the plan is beyond the fault budget, because an operator may give up records. It has no silent faults other
+than those of its incidents.
+"""
+
+from functools import partial
+from random import Random
+from typing import TYPE_CHECKING, Final
+
+import attrs
+
+from odradek.sim.operating.incidents import INCIDENTS, handle
+from odradek.sim.plans.plan import ClientPlan, Plan
+from odradek.sim.world.randomness import between, chosen
+
+if TYPE_CHECKING:
+    from odradek.sim.run import Run
+
+KIND: Final = "incident-operator"
+
+
+def fits(plan: Plan) -> bool:
+    """Return whether the plan has no damage of its own, and no other client that changes the voters."""
+    return not plan.beyond and not plan.voters
+
+
+def extend(plan: Plan, rng: Random) -> Plan:
+    """Add an operator with up to three incidents. A single node can only be repaired."""
+    names = list(INCIDENTS) if len(plan.nodes) > 1 else ["damage"]
+    incidents = [[chosen(rng, names), rng.random() < 0.4] for _ in range(between(rng, 1, 3))]
+    start_ms = between(rng, plan.safety_ms // 4, plan.safety_ms // 2)
+    client = ClientPlan(name=KIND, kind=KIND, start_ms=start_ms, ops=1, gap_ms=2000, options={"incidents": incidents})
+    return attrs.evolve(plan, beyond=True, dead=(), clients=(*plan.clients, client))
+
+
+def needs(plan: Plan) -> tuple[str, ...]:
+    """Return the workloads that the incidents need. A quorum outlives most brokers only on dedicated controllers."""
+    incidents = [name for client in plan.clients if client.kind == KIND for name, _ in client.options["incidents"]]
+    return ("controllers",) if "replicas" in incidents else ()
+
+
+def attach(run: "Run") -> None:
+    """Give the run the operator's program. It must finish before the cluster is expected to settle."""
+    run.programs[KIND] = partial(handle, operator=run.operator)
+    run.disturbers += [client for client in run.clients if client.plan.kind == KIND]
