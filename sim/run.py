@@ -127,6 +127,8 @@ class Run:
         self.faults = Faults(world, self.net, self.hosts, plan)
         evidence = Evidence(world, plan, self.hosts, self.watch.marks)
         self.watch.others.append(evidence)
+        self.faults.on_risk.append(partial(evidence.put_at_risk, evidence.partitions.values()))
+        self.model.is_at_risk = self._is_at_risk
         self.ledger = Ledger(evidence)
         self.operator = Operator(self.faults, evidence)
         self.faults.on_power_cut += [self.model.power_cut, self.watch.power_cut]
@@ -368,32 +370,40 @@ class Run:
         nodes = [f"{name} {describe(host)}" for name, host in self.hosts.items()]
         return "; ".join(doing + nodes)
 
+    def _is_at_risk(self, name: tuple[str, int]) -> bool:
+        partition = self.ledger.evidence.partitions.get(name)
+        return partition is None or partition.is_at_risk
+
     def _check_history(self) -> None:
         """Run the independent history checker."""
         verdict = judge(self.history.entries, Terms())
         if verdict.valid:
             return
-        allowed = ALLOWED_BEYOND_BUDGET if self.faults.beyond else ()
+        safe_keys = {str(key) for partition, key in self.history.keys.items() if not self._is_at_risk(partition)}
         for finding in verdict.findings:
+            allowed: tuple[str, ...] = ALLOWED_BEYOND_BUDGET if self.faults.beyond else ()
+            if self.faults.beyond and finding.key not in safe_keys:
+                allowed += ALLOWED_AT_RISK
             if not finding.allowed and finding.error not in allowed:
                 raise Violation(finding.error, finding.text)
 
 
-ALLOWED_BEYOND_BUDGET = (
-    "unseen",
-    "vanished",
+ALLOWED_BEYOND_BUDGET = ("unseen", "vanished", "committed-offset-regressed")
+"""The findings of the history checker that damage anywhere may cause. It may keep a final reader from finishing, whose
+records the auditor then reads, and it may strike the committed offsets."""
+ALLOWED_AT_RISK = (
     "lost-write",
     "int-poll-skip",
     "poll-skip",
     "offset-gap",
-    "committed-offset-regressed",
     "end-offset-below-ack",
     "end-offset-regressed",
     "inconsistent-offsets",
     "offset-reuse",
+    "zero-offset",
 )
-"""What a client may see after silent disk faults: missing records and reused offsets, but no wrong record.  Bytes that
-are corrupted before a certificate covers them look like a torn tail."""
+"""What a client may see in a partition that damage or an operator has touched: missing records and reused offsets, but
+no wrong record. The account judges each missing record."""
 
 
 class Stuck(Exception):

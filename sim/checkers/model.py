@@ -136,6 +136,8 @@ class Model:
         self.partitions: dict[NamedPartition, PartitionKnowledge] = {}
         self.deletions: dict[NamedPartition, int] = {}
         """By partition, the offset below which clients requested deletion, whatever the response."""
+        self.is_at_risk: Callable[[NamedPartition], bool] = lambda partition: True
+        """Returns whether the faults beyond the budget have touched a partition."""
         self.witness: Witness | None = None
         self.leads: dict[tuple[NamedPartition, str], int] = {}
         """By partition and node, the newest epoch in which the node has led, or has claimed to lead."""
@@ -147,6 +149,11 @@ class Model:
     def expect(self, partition: NamedPartition, survives_power: bool, shrinks: bool, judged: bool) -> None:
         """Register a partition that clients will use."""
         self.partitions[partition] = PartitionKnowledge(judged, survives_power, shrinks)
+
+    def may_lose(self, partition: NamedPartition) -> bool:
+        """Return whether a client may find records of this partition missing, after damage or an operator's act.
+        `account` decides at the end whether each such loss was justified."""
+        return self.beyond and self.is_at_risk(partition)
 
     def send(self, partition: NamedPartition, times: dict[str, int]) -> None:
         """Record that records are about to be sent. `times` has the timestamp of each, by its text."""
@@ -218,7 +225,7 @@ class Model:
             return
         for known in (kept.acked.get(offset), kept.seen.get(offset), kept.written.get(offset)):
             # Beyond the budget a rotten tail may be cut off, and its offsets used again.
-            if known is not None and known != text and not self.beyond:
+            if known is not None and known != text and not self.may_lose(partition):
                 raise Violation("LogEqualsModel", f"{partition} at {offset}: {known} was there, {text} was {how}")
 
     def check_high_watermark(
@@ -231,7 +238,7 @@ class Model:
         may.
         """
         kept = self.partitions[partition]
-        if high_watermark < known_at_request and not self.beyond and (listed or self.alone):
+        if high_watermark < known_at_request and not self.may_lose(partition) and (listed or self.alone):
             raise Violation(
                 "HwMonotone", f"high watermark of {partition} went from {known_at_request} back to {high_watermark}"
             )
@@ -258,7 +265,7 @@ class Model:
         `known` are the offsets of the records that the node must have known of when the request was sent.
         """
         kept = self.partitions[partition]
-        if self.beyond or kept.shrinks:
+        if self.may_lose(partition) or kept.shrinks:
             return
         records = kept.acked | kept.seen
         earlier = [offset for offset in known if offset in records and (found < 0 or offset < found)]
@@ -274,7 +281,7 @@ class Model:
         """Check that no acknowledged record is missing in `records`, which were read at the end of the run from the
         partition's start to its high watermark."""
         kept = self.partitions[partition]
-        if self.beyond:
+        if self.may_lose(partition):
             return
         if start > 0 and not kept.shrinks:
             raise Violation("LogEqualsModel", f"{partition} begins at {start}, but no client deleted that far")

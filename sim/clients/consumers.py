@@ -214,7 +214,7 @@ class Consuming:
         if 0 <= named < leads:
             raise Violation("FencedByEpoch", f"{node} served {partition} for epoch {named}, it leads in {leads}")
         if part.diverging_epoch is not None:
-            if not model.beyond:
+            if not model.may_lose(partition):
                 raise Violation(
                     "CommittedStable",
                     f"{self.client.name} read up to {self.positions[partition]} of {partition}, which now diverges from"
@@ -235,21 +235,21 @@ class Consuming:
             records = messages.texts(part.records, self.positions[partition])
         except messages.CorruptBatch as torn:
             self.client.world.count("damage seen by a client")
-            if not model.beyond:
+            if not model.may_lose(partition):
                 raise Violation("NeverWrongData", f"{self.client.name} read from {partition}: {torn}") from None
             return
         at, start, read = self.positions[partition], self.before[partition].start, self.read[partition]
         for offset, time_ms, epoch, text in records:
-            if offset != at and not model.beyond:
+            if offset != at and not model.may_lose(partition):
                 raise Violation("NoHole", f"{partition}: {self.client.name} was given {offset} where {at} is next")
             if offset < at:
                 continue  # The disk wrote this batch over another one.  Clients skip offsets that they have read.
             if offset >= part.high_watermark:
-                if offset != at and model.beyond:
+                if offset != at and model.may_lose(partition):
                     self.client.world.count("damage seen by a client")  # No checksum covers a batch's base offset.
                     return
                 raise Violation("ConsistentRead", f"{partition}: {offset} read, the high is {part.high_watermark}")
-            if offset < start and not model.beyond:
+            if offset < start and not model.may_lose(partition):
                 raise Violation(
                     "DeletedStaysDeleted", f"{partition} at {offset}: deleted up to {self.before[partition]}"
                 )
@@ -277,7 +277,7 @@ class Consuming:
     def _reset(self, partition: NamedPartition) -> Generator[ClientOperation, Any, None]:
         """Move a position that is out of range to the log start offset."""
         expected = self.model.partitions[partition]
-        if not expected.shrinks and not expected.forgiven and not self.model.beyond:
+        if not expected.shrinks and not expected.forgiven and not self.model.may_lose(partition):
             raise Violation(
                 "PositionStays", f"{self.client.name} at {self.positions[partition]} of {partition} is out of range"
             )
@@ -352,7 +352,7 @@ def final_reader(client: Client, model: Model) -> Program:
                 else starts[topic_partition]
             )
             model.check_complete(topic_partition, start, consuming.read[topic_partition])
-        elif not model.beyond:
+        elif not model.may_lose(topic_partition):
             raise Violation(
                 "LsoReachesHw", f"{topic_partition} cannot be read beyond {consuming.positions[topic_partition]}"
             )
@@ -364,7 +364,7 @@ def final_ends(client: Client, model: Model) -> Generator[ClientOperation, Any, 
     high_watermarks = {partition: expected.high_watermark for partition, expected in model.partitions.items()}
     ends = yield from _positions(client, sorted(high_watermarks), messages.LATEST)
     for checked, end in ends.items():
-        if not model.beyond and high_watermarks[checked] > end:
+        if not model.may_lose(checked) and high_watermarks[checked] > end:
             raise Violation("HwMonotone", f"{checked} ends at {end}, a client was told {high_watermarks[checked]}")
     return ends
 

@@ -14,8 +14,9 @@ from typing import Final
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.config.tiering import ENABLE
-from odradek.core.log.store import log_name
+from odradek.core.log.store import log_name, partition_of
 from odradek.core.log.tokens import Appended
+from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.quorum.image import TOPIC_RESOURCE, Image, PartitionImage
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, FileName, TopicPartition
@@ -57,7 +58,9 @@ class Partition:
         """By node, the records that a power cut took from the segments of a `sync` topic. Those that were committed are
         in the commit journal too, so these copies count as destroyed only if that is damaged."""
         self.forgotten: Cause | None = None
-        """The recovery of the quorum that went back to metadata without this topic, if there was one."""
+        """The loss of metadata after which the cluster no longer has this topic, if there was one."""
+        self.is_at_risk = False
+        """Whether damage has struck a file that the partition depends on, or an operator has risked its records."""
 
 
 class Evidence:
@@ -112,6 +115,9 @@ class Evidence:
         for partition in struck:
             self._note_recoveries(partition)
         before = [intact(host.disk, partition.log) for partition in struck]
+        if kind in (DAMAGE, MISREAD):
+            is_shared = log_of(file) == METADATA_LOG or partition_of(log_of(file)) is None
+            self.put_at_risk(self.partitions.values() if is_shared else struck)
         yield
         for partition, held in zip(struck, before, strict=True):
             lost = held - intact(host.disk, partition.log)
@@ -128,6 +134,11 @@ class Evidence:
             self._recovers(host, file)
         elif kind == DAMAGE and not host.ready:
             self._recovers(host)
+
+    def put_at_risk(self, partitions: Iterable[Partition]) -> None:
+        """Let clients meet missing records in these partitions. The account still judges each record."""
+        for partition in partitions:
+            partition.is_at_risk = True
 
     def _lost_power(self, partition: Partition, cause: Cause, held: Records, lost: Records) -> None:
         if lost:  # A log ends at its first hole.
@@ -201,6 +212,8 @@ class Evidence:
     # Processes ---------------------------------------------------------------------------------------------------
 
     def began(self, host: Host) -> None:
+        if host.timed_disk.fsync_failed:
+            self.put_at_risk(self.partitions.values())
         if any(file.corruptions for file in host.disk.files.values()):
             self._recovers(host)
 
@@ -308,7 +321,8 @@ class Evidence:
         then relies on replicas that have fallen behind since."""
         for (name, index), partition in self.partitions.items():
             if name not in image.topics:
-                partition.forgotten = self.cause("quorum recovery", host.name)
+                if len(self.hosts) > 1 or partition.is_at_risk:
+                    partition.forgotten = self.cause("loss of the metadata", host.name)
                 continue
             for node in self.eligible(image.topics[name].partitions[index]):
                 if node == host.name or node not in self.eligible(partition.state):
