@@ -31,7 +31,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
     incidents = [[chosen(rng, names), rng.random() < 0.4] for _ in range(between(rng, 1, 3))]
     start_ms = between(rng, plan.safety_ms // 4, plan.safety_ms // 2)
     client = ClientPlan(name=KIND, kind=KIND, start_ms=start_ms, ops=1, gap_ms=2000, options={"incidents": incidents})
-    return attrs.evolve(plan, beyond=True, dead=(), clients=(*plan.clients, client))
+    return attrs.evolve(plan, beyond=True, dead=(), short_ending=True, clients=(*plan.clients, client))
 
 
 def needs(plan: Plan) -> tuple[str, ...]:

@@ -11,6 +11,8 @@ from collections import Counter
 from random import Random
 from typing import TYPE_CHECKING, Final
 
+import attrs
+
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.wire.metadata import MetadataRequest
@@ -46,8 +48,8 @@ STEPS_MAX: Final = 10_000
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Return the plan unchanged: the workload needs nothing in it."""
-    return plan
+    """Give the plan a short ending, because idle time is most of the cost of the phase after the faults."""
+    return attrs.evolve(plan, short_ending=True)
 
 
 def fits(plan: Plan) -> bool:

@@ -84,7 +84,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "mixed": Workload(mixed.extend, mixed.attach, share=0.25, fits=mixed.fits),
     "oauth": Workload(oauth.extend, oauth.attach, share=0.5, fits=oauth.fits),
     "operator": Workload(
-        operator.extend, operator.attach, share=0.0, fits=operator.fits, is_first=True, needs=operator.needs
+        operator.extend, operator.attach, share=0.2, fits=operator.fits, is_first=True, needs=operator.needs
     ),
     "quotas": Workload(quotas.extend, quotas.attach, share=0.4, fits=quotas.fits),
     "racks": Workload(racks.extend, racks.attach, share=0.3, fits=racks.fits),
@@ -110,7 +110,6 @@ def extended(plan: Plan, names: Iterable[str]) -> Plan:
     wanted = set(names)
     if DRAWN in wanted:
         wanted.remove(DRAWN)
-        plan = attrs.evolve(plan, short_ending=True)
         wanted |= {
             name for name, workload in WORKLOADS.items() if stream(plan.seed, "draws", name).random() < workload.share
         }

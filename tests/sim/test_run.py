@@ -95,16 +95,16 @@ def test_who_never_finishes_is_named(monkeypatch):
     assert "p1 (" in outcome.what
 
 
-def test_beyond_the_budget_a_run_ends_when_no_client_makes_progress():
+def test_beyond_the_budget_a_node_that_never_returns_leaves_its_records_unaccounted_for():
     run = Run(attrs.evolve(SHORT, beyond=True, tied=False))
     run.faults._exceed_budget()
     run.world.at(5_000 * MS, "test", run.hosts["n1"].kill)
     run.faults.up = lambda host: None
 
-    run.all()
+    with pytest.raises(Violation, match=r"cannot be read \(no leader\); disks with it: n1"):
+        run.all()
 
-    assert run.world.tallies["unfinished beyond the budget"] == 2
-    assert run.world.now < SHORT.liveness_ms * MS
+    assert run.world.tallies["unfinished beyond the budget"] == 1
 
 
 @pytest.mark.parametrize(
