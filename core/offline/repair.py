@@ -28,12 +28,12 @@ from odradek.core.offline.overlay import Overlay
 from odradek.core.offline.patching import LogPatch, content
 from odradek.core.offline.ports import Row, StoppedNode, WritableDisk
 from odradek.core.offline.recovering import read_all
-from odradek.core.offline.salvage import SegmentBytes, salvage
-from odradek.core.offline.survey import LIMITS, Survey, drain, extent_of, inventory, recovered
+from odradek.core.offline.salvage import DamagedRange, IntactBatch, SegmentBytes, salvage
+from odradek.core.offline.survey import LIMITS, METADATA_END_FILE, Survey, drain, extent_of, inventory, recovered
 from odradek.core.quorum import level
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.quorum.names import METADATA_TOPIC
-from odradek.core.types import FileName, NodeId
+from odradek.core.types import FileName, NodeId, Offset
 
 INTERRUPTED = "a repair was interrupted: run `odradek log repair` again"
 EPOCH_MAX = 2**31 - 1
@@ -43,6 +43,7 @@ EFFECTS = {
     "__transaction_state": "transactions may be forgotten or hang: check `odradek txn find-hanging`",
 }
 COMPACTED = "the topic is compacted: a key whose last value or tombstone is lost has an older value again, or none"
+FETCHED_AGAIN = "the node fetches the metadata from offset {} again: start it only while the other voters have a leader"
 JOURNAL_LOST = "the commit journal is damaged: the last records may be missing without a trace"
 
 
@@ -81,6 +82,8 @@ class Repair:
         self._metadata = survey.metadata()
         self.patches: dict[str, LogPatch] = {}
         self.rows: list[Row] = []
+        self._former_metadata_end: Offset | None = None
+        """Where the metadata log ended, if the repair shortens it."""
         self.selected = 0
         self.refused = 0
         """The number of damaged logs that cannot be repaired and have no other replica."""
@@ -97,7 +100,7 @@ class Repair:
     def _owner_of(self, name: str) -> _LogOwner:
         image, me = self._metadata.image, self._survey.node.node_id
         if name == METADATA_LOG:
-            nodes = sorted({*image.brokers, *image.controllers} - {me})
+            nodes = sorted({*image.brokers, *image.controllers, *map(NodeId, self._metadata.voter_ids)} - {me})
             return _LogOwner(METADATA_TOPIC, 0, copies=tuple(nodes))
         partition = partition_of(name)
         assignment = None if partition is None else image.partition(partition)
@@ -128,6 +131,10 @@ class Repair:
             return
         extent = extent_of(log)
         salvaged = salvage(self._survey.disk, log.name, self._survey.segments(log.name), extent)
+        if log.name == METADATA_LOG and not self._metadata.complete and self._has_other_voters:
+            self._shorten_metadata(list(salvaged), extent)
+            self.rows.append({"kind": "note", **identity, "text": FETCHED_AGAIN.format(self._metadata.last.end)})
+            return
         patch = LogPatch(salvaged, extent[0], owner.epoch, choice.commit, owner.tier)
         if why := self._obstacle(patch):
             self.refused += 1
@@ -137,7 +144,26 @@ class Repair:
         self.rows += [{"kind": row["kind"], **identity, **row} for row in patch.rows]
         self.rows += [{"kind": "note", **identity, "text": text} for text in self._warnings(owner, patch)]
 
+    @property
+    def _has_other_voters(self) -> bool:
+        return any(voter != self._survey.node.node_id for voter in self._metadata.voter_ids)
+
+    def _shorten_metadata(self, salvaged: list[IntactBatch | DamagedRange], extent: tuple[Offset, Offset]) -> None:
+        """Plan to end the metadata log before its first lost record. The quorum has the rest, so the node keeps its
+        partitions, of which it may have the only copies."""
+        ends = [item.header.next_offset if isinstance(item, IntactBatch) else item.end for item in salvaged]
+        kept = [item for item, end in zip(salvaged, ends, strict=True) if end <= self._metadata.last.end]
+        patch = self.patches[METADATA_LOG] = LogPatch(kept, extent[0], EPOCH_MAX, False, None)
+        if kept:
+            patch.changed[kept[-1].source.file] = None
+        self._former_metadata_end = max(extent[1], self._metadata.last.end + 1)
+
     def _obstacle(self, patch: LogPatch) -> str:
+        if not self._metadata.complete and self._has_other_voters:
+            return (
+                f"records of the metadata are lost: repair with --topic {METADATA_TOPIC}, let the node fetch them, and "
+                "then repair again; without a quorum, see `odradek log recover-quorum`"
+            )
         if not self._metadata.complete:
             return "records of the metadata are lost: see `odradek log recover-quorum`, and then repair again"
         if patch.fills and not level.reached(self._metadata.image, level.COMPACTION):
@@ -167,6 +193,8 @@ class Repair:
         }
         changing = [file for name, patch in self.patches.items() for file in (*patch.changed, *spare[name])]
         folder = files.set_aside([*_journals(survey.files.files), *changing], self.rows, survey.node.now)
+        if self._former_metadata_end is not None:
+            files.replace(METADATA_END_FILE, (b"%d" % self._former_metadata_end,))
 
         _checkpoint(files, survey.node, self.patches)
 

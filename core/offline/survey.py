@@ -21,6 +21,7 @@ from odradek.core.offline.ports import OfflineDisk, StoppedNode
 from odradek.core.offline.recovering import perform_all
 from odradek.core.offline.salvage import IntactBatch, salvage
 from odradek.core.quorum.image import Image
+from odradek.core.raft.control import LeaderChangeMessage, VotersRecord, read_control
 from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.types import FileName, Now, Offset
@@ -29,6 +30,11 @@ from odradek.core.wire.primitives import WireError
 LIMITS = Limits(disk_reserve_bytes=0, producers_max=1 << 62)
 """The limits for an offline recovery. The node's settings are not known here, so the disk reserve is left unchanged and
 no producer state is evicted."""
+
+
+METADATA_END_FILE = "damaged/metadata-end"
+"""The file in which a repair that shortens the metadata log notes its former end offset, in decimal. Until the node has
+fetched the log up to there again, its metadata is older than its partitions, and no repair may rely on it."""
 
 
 class KnownMetadata(NamedTuple):
@@ -43,6 +49,8 @@ class KnownMetadata(NamedTuple):
     complete: bool
     """Whether the metadata log was read to its end, so that no durable record after the offset `last.end` was lost to
     damage."""
+    voter_ids: tuple[int, ...]
+    """The voters that the last intact record about them names, even if it follows damage; empty if there is none."""
 
 
 def recovered(disk: OfflineDisk, node: StoppedNode) -> Store:
@@ -109,16 +117,28 @@ class Survey:
         covered = last.end
         log = self.store.logs.get(METADATA_LOG)
         extent = (0, 0) if log is None else extent_of(log)
-        end = extent[1]
+        former_end = self.disk.read(METADATA_END_FILE, 0, 20)
+        end = max(extent[1], int(former_end) if former_end.isdigit() else 0)
+        voter_ids: tuple[int, ...] = tuple(history.current.ids)
         for item in salvage(self.disk, METADATA_LOG, self.segments(METADATA_LOG), extent):
             if not isinstance(item, IntactBatch):
                 continue
             source, at, header = item
             end = max(end, header.next_offset)
+            if header.is_control and header.base_offset >= covered:
+                voter_ids = _voters_in(source.read(at, header.size)) or voter_ids
             if header.base_offset == last.end:
                 batch = memoryview(source.read(at, header.size))
                 history.learn_batch(batch, header)
                 for record in tail.read(batch)[0].records:
                     image.apply(record)
                 last = SnapshotId(header.next_offset, max(last.epoch, header.leader_epoch))
-        return KnownMetadata(image, history, last, covered, last.end >= end)
+        return KnownMetadata(image, history, last, covered, last.end >= end, voter_ids)
+
+
+def _voters_in(batch: bytes) -> tuple[int, ...]:
+    """Return the ids of the voters that a control batch names. A new leader names them even if they are static."""
+    for record in read_control(batch):
+        if isinstance(record.body, LeaderChangeMessage | VotersRecord):
+            return tuple(voter.voter_id for voter in record.body.voters)
+    return ()

@@ -86,8 +86,9 @@ def _repair_metadata(operator: Operator) -> Program:
         yield from wait_until(operator.metadata, ELECTION_MS)
     for host in damaged:
         image = operator.metadata()
-        is_needed = image is None or _has_only_copy(host, image, damaged)
-        if not (is_needed and operator.repair(host, METADATA_TOPIC).patches):
+        if image is None or _has_only_copy(host, image, damaged):
+            operator.repair(host, METADATA_TOPIC)
+        else:
             operator.replace_disk(host)
 
 

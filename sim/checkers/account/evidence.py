@@ -123,6 +123,7 @@ class Evidence:
             lost = held - intact(host.disk, partition.log)
             if kind == WIPE:
                 partition.emptied.add(host.name)
+                lost = lost.union(partition.unsynced.pop(host.name, ()))
             if kind == POWER_CUT:
                 self._lost_power(partition, cause, held, lost)
             else:
