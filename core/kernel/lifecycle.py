@@ -125,7 +125,6 @@ class Life:
         assert store.directory is not None
         self.stage = Stage.LOADING
         self.clean = store.directory.clean is not None or not fact.names
-        self.logs_intact = store.directory.whole
         self._opening_logs[METADATA_LOG] = None
         store.open(METADATA_LOG, metadata_log_config(), now, out)
 
@@ -176,6 +175,8 @@ class Life:
         `JOINING_QUORUM`, upon which the I/O layer accepts connections on the controller listeners."""
         self.stage = Stage.JOINING
         broker = self._broker
+        assert broker.store.directory is not None
+        self.logs_intact = broker.store.directory.whole
         if BROKER_ROLE in broker.config.process_roles:
             request = registration(broker, self._identity.directory_id, self.logs_intact, self._rng)
             self._broker_registration = BrokerRegistration(broker, request, self)

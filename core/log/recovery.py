@@ -361,7 +361,18 @@ class Scanner:
     """Recovers the part of one log that was appended after its newest usable stored state, by reading it and checking
     the CRC of each batch."""
 
-    __slots__ = ("config", "directory", "durable_end", "log", "log_directory", "name", "now", "out", "picture")
+    __slots__ = (
+        "config",
+        "directory",
+        "durable_end",
+        "garbled",
+        "log",
+        "log_directory",
+        "name",
+        "now",
+        "out",
+        "picture",
+    )
 
     def __init__(
         self,
@@ -381,6 +392,8 @@ class Scanner:
         self.picture = picture
         self.out = out
         self.durable_end: Offset = 0
+        self.garbled = False
+        """Whether the scan has ended at wrong bytes, and not merely at a batch that is incomplete."""
 
     def run(self, bases: list[Offset]) -> LogOpening:
         """Recover the log."""
@@ -538,8 +551,18 @@ class Scanner:
         if self.directory.damaged:
             log.quarantine(f"{file}, byte {segment.size}, and the commit journal is damaged too: {why}", self.out)
             return True
+        if self.garbled and self.directory.whole:
+            yield from self._record_loss()
         yield from self._drop_from(segment, size, why)
         return True
+
+    def _record_loss(self) -> Generator[list[Effect], Values, None]:
+        """Record that the logs may lack acknowledged records, as after a power cut, so that the broker is not elected
+        in place of a replica that has them. A killed process leaves incomplete batches, but no wrong bytes."""
+        self.directory.whole = False
+        [done] = yield [Replace(MARKER, open_marker(""), None)]
+        if isinstance(done, Fault):
+            raise Unrecoverable(f"the clean-shutdown marker cannot be replaced: {done.why}")
 
     def _batches(self, segment: Segment, size: int) -> Generator[list[Effect], Values, str]:
         """Read the segment's file, and add every complete batch to the log. Returns the reason for stopping before the
@@ -553,6 +576,7 @@ class Scanner:
                 return ""
             taken, need, why = self._take(segment, memoryview(data))
             if why:
+                self.garbled = True
                 return why
             if taken == 0:
                 if need > size - segment.size or need <= len(data):

@@ -48,6 +48,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "alone-with-a-damaged-journal": _without(
         "core.log.recovery", " or beheaded:", ":", "CommitFencedByGen", "EvictedForAReason", "NoDoubleOwnership"
     ),
+    "eligible-after-a-garbled-tail": _without(
+        "core.log.recovery", "self.garbled = True", "pass", "CandidateCompleteness", "LogEqualsModel"
+    ),
     "beheaded-journal": _without(
         "core.log.recovery",
         "parsed.headless",

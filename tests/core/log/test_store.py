@@ -92,6 +92,20 @@ def test_logs_are_whole_after_a_kill_and_not_after_a_power_cut() -> None:
     assert again.store.directory.whole
 
 
+@pytest.mark.parametrize(
+    ("tail", "whole"), [(batch()[:-1], True), (batch()[:-1] + b"?", False)], ids=["short", "wrong"]
+)
+def test_logs_are_whole_after_a_kill_only_if_a_kill_explains_their_torn_tails(tail, whole) -> None:
+    world = filled(2)
+    world.disk.files["t/00000000000000000000.log"].cache += tail
+
+    recovered = world.kill()
+
+    assert "torn tail dropped" in texts(recovered)
+    assert recovered.store.directory.whole == whole
+    assert recovered.kill().store.directory.whole == whole
+
+
 @pytest.mark.parametrize("room", [False, True], ids=["the disk stays full", "room returns"])
 def test_a_torn_journal_is_not_taken_for_damaged_when_the_next_one_finds_no_room(room: bool) -> None:
     world, out = filled(1), Out()
