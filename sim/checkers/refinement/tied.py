@@ -155,6 +155,8 @@ class Tied(Tie):
                 if walk.followed:
                     walk.quarantined(new, damaged)
                 continue
+            if damaged and leads is None and name != METADATA_LOG:
+                continue  # No checksum covers the epoch of a batch: that damage is found when the log gets its role.
             if damaged and walk.has_lost(log):
                 if name == METADATA_LOG:
                     raise Unspecified("damage has shortened the only metadata log")
