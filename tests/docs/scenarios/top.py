@@ -6,7 +6,15 @@ from tests.docs.scenarios.records import values
 def readme(page):
     page.replace("pip install . && ", "")
     assert "ready on" in page.step()
+    page.replace("pip install . confluent-kafka pytest", "true")
+    page.run("Examples")
     assert "1 passed" in page.run("In your tests")
+    # The tests move the ports of real servers, but the simulated cluster has the default port.
+    page.replace('"localhost:9092"', '"localhost"')
+    page.run("In the simulator")
+    page.shell("sed -i 's/consumer.commit/producer.flush(); consumer.commit/' invoicing.py")
+    options = "--topic orders --records orders.jsonl --group invoicing --output invoices --seeds 1"
+    assert "1 seeds passed" in page.shell(f"sim service invoicing.py {options}")
     assert sorted(page.run("On the command line").splitlines()[-2:]) == ["alice says hello", "bob says hi"]
 
     page.shell('kill -9 "${servers[0]}"; wait "${servers[0]}" || servers=(); odradek serve')
