@@ -18,6 +18,7 @@ from odradek.core.config.groups import POLICIES, assignor_warnings
 from odradek.core.config.node import Listener, NodeTopology, QuorumVoter, parse_topology
 from odradek.core.config.operating import http_address
 from odradek.core.config.remote import DRIVER_SETTINGS, check_store
+from odradek.core.config.schemas import REGISTRY, TOPIC_SCHEMAS
 from odradek.core.config.setting import (
     ConfigError,
     ConfigType,
@@ -332,6 +333,8 @@ class TopicConfig(NamedTuple):
     segment_ms: int
     unclean_leader_election_enable: bool
     record_validation_enable: bool
+    schema_validation: tuple[tuple[str, Value], ...]
+    """The name and value of each setting of `config.schemas` that the topic has."""
 
 
 def parse_broker(properties: Mapping[str, str]) -> BrokerConfig:
@@ -408,6 +411,7 @@ def topic_config(overrides: Mapping[str, str], broker: BrokerConfig) -> TopicCon
         for name, behind in _BROKER_DEFAULT_FIELDS
     ]
     values.append(own.get(RECORD_VALIDATION.name, True))
+    values.append(tuple([(name, own[name]) for name in TOPIC_SCHEMAS if name in own]))
     config = TopicConfig(*values)
     if config.remote_storage_enable:  # The brokers' default may have become `compact` since.
         config = config._replace(
@@ -498,6 +502,7 @@ _STATIC_FIELDS = (*NodeTopology._fields, "without_effect", "ignored", "warnings"
 _ABSORBED = frozenset(name for row in BROKER.values() for name, _ in row.synonyms) | {
     *AUTHENTICATION,
     *DRIVER_SETTINGS,
+    *REGISTRY,
     "broker.id",
     "listener.security.protocol.map",
 }

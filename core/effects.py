@@ -179,6 +179,16 @@ class ListObjects(NamedTuple):
     then: Any
 
 
+class LookUpSchema(NamedTuple):
+    """Run `schema_validation.registry.look_up(query, …)` against the schema registry, without blocking the node.
+
+    `SchemaLookedUp` comes exactly once, in a later step. The driver caches nothing. The node emits this only if it was
+    started with `confluent.schema.registry.url`, and it bounds the number in flight.
+    """
+
+    query: Any
+
+
 class Send(NamedTuple):
     """Send one whole frame, with its length bytes first: a response, or a request on an outgoing connection.
 
@@ -253,7 +263,7 @@ class Halt(NamedTuple):
 
 _OnFiles = Append | Sync | Read | Truncate | Replace | Remove | List | Clean | StopCleaning
 ObjectEffect = PutObject | GetObject | DeleteObject | ListObjects
-Effect = _OnFiles | ObjectEffect | Dial | Send | Close | Pause | Resume | Taken | Note | Halt
+Effect = _OnFiles | ObjectEffect | LookUpSchema | Dial | Send | Close | Pause | Resume | Taken | Note | Halt
 
 
 def note(text: str, **fields: Any) -> Note:

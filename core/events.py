@@ -135,6 +135,16 @@ LOCAL: Final = "local"
 """The reason for a failed `PutObject` when the bytes to upload, a `FileSlice`, cannot be read from the local disk."""
 
 
+class SchemaLookedUp(NamedTuple):
+    """The effect `LookUpSchema` with this query has ended. If both texts are empty, the schema id is registered."""
+
+    query: Any
+    rejection: str = ""
+    """Why records with the schema id are invalid, for the producer."""
+    failure: str = ""
+    """Why the registry gave no result, for the node's log. It contains no password."""
+
+
 class Unreadable(NamedTuple):
     """A `FileSlice` could not be sent because its bytes cannot be read; the connection is closed.
 
@@ -194,5 +204,5 @@ class Stopping(NamedTuple):
 
 _OnConnections = Opened | Received | Offered | Closed | Spent | HandshakeFailed
 _OfTheMachine = Provided | SpaceMeasured | CertificateLoaded
-_OfEffects = Done | AllDone | Failed | ObjectDone | ObjectFailed | Unreadable
+_OfEffects = Done | AllDone | Failed | ObjectDone | ObjectFailed | SchemaLookedUp | Unreadable
 Event = _OnConnections | _OfTheMachine | _OfEffects | Started | Woke | Stopping

@@ -114,6 +114,7 @@ class Node:
             ev.Failed: self._failed,
             ev.ObjectDone: self._object_completed,
             ev.ObjectFailed: self._object_completed,
+            ev.SchemaLookedUp: self._schema_looked_up,
             ev.Started: life.started,
             ev.Stopping: life.stopping,
         }
@@ -293,6 +294,9 @@ class Node:
 
     def _object_completed(self, event: ev.ObjectDone | ev.ObjectFailed, now: Now, out: Out) -> None:
         self.broker.features.remote_storage().request_completed(event, now, out)
+
+    def _schema_looked_up(self, event: ev.SchemaLookedUp, now: Now, out: Out) -> None:
+        self.broker.features.schema_checks().lookup_completed(event, now, out)
 
     def _unreadable(self, event: ev.Unreadable, now: Now, out: Out) -> None:
         """Quarantine the log whose bytes could not be read for a response, as for any other read. A segment that was

@@ -108,6 +108,7 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
         for path in ROOT.glob("core/features/audit/*changes.py")
     },
     "core/features/audit/handlers.py": "tests/core/features/audit/test_service.py",
+    "core/features/schema_validation/metrics.py": "tests/core/features/schema_validation/test_service.py",
     "core/features/telemetry/readings.py": "tests/core/features/telemetry/test_service.py",
     "core/features/telemetry/metrics.py": "tests/core/features/telemetry/test_service.py",
     "core/features/telemetry/handlers.py": "tests/core/features/telemetry/test_service.py",

@@ -66,7 +66,19 @@ class Scheduler:
     is already due.
     """
 
-    __slots__ = ("_clocked", "_holding", "_limits", "_ready", "_starved", "_turn", "deadline", "lanes", "left", "spent")
+    __slots__ = (
+        "_clocked",
+        "_holding",
+        "_limits",
+        "_ready",
+        "_starved",
+        "_turn",
+        "deadline",
+        "lanes",
+        "left",
+        "spent",
+        "suspended",
+    )
 
     def __init__(self, limits: Limits, clocked: list[Any]) -> None:
         self._limits = limits
@@ -80,6 +92,8 @@ class Scheduler:
         self.deadline: Instant | None = None
         self.lanes: dict[Hashable, deque[Task]] = {}
         """The unfinished tasks by their key: a connection, or a machine of the node."""
+        self.suspended: dict[Hashable, list[Task]] = {}
+        """The lanes that wait for `resume`, with their tasks. They are not in `lanes`, and do not wake the node."""
         self._ready: dict[Hashable, None] = {}
         """The lanes that can run, in round-robin order."""
         self._holding: dict[Hashable, None] = {}
@@ -115,7 +129,7 @@ class Scheduler:
     def run(self, key: Hashable, task: Task, now: Now, out: Out) -> bool:
         """Start `task` now, or queue it if an earlier task with the same `key` is unfinished. Returns whether the task
         is already done."""
-        if key in self.lanes:
+        if key in self.lanes or key in self.suspended:
             self.add(key, task)
             return False
         if now.mono != self._turn:
@@ -127,6 +141,9 @@ class Scheduler:
 
     def add(self, key: Hashable, task: Task) -> None:
         """Queue a task at the end of the lane `key`, without running it now."""
+        if key in self.suspended:
+            self.suspended[key].append(task)
+            return
         if key in self.lanes:
             self.lanes[key].append(task)
             return
@@ -136,8 +153,23 @@ class Scheduler:
             self.deadline = self._turn
             self._clocked.append(self)
 
+    def suspend(self, key: Hashable) -> None:
+        """Run no task of this lane until `resume`. Only the lane's running task may call this. It must then return
+        False from `advance`, and keep no interrupted computation."""
+        assert key not in self.suspended
+        lane = self.lanes.get(key, deque())
+        self.suspended[key] = list(lane)
+        lane.clear()
+
+    def resume(self, key: Hashable) -> None:
+        """Let the tasks of a suspended lane run again, in their order."""
+        for task in self.suspended.pop(key):
+            self.add(key, task)
+
     def cancel(self, key: Hashable, task: Task) -> None:
         """Remove a waiting task from its lane. A task that does not wait is ignored."""
+        if task in self.suspended.get(key, ()):
+            self.suspended[key].remove(task)
         lane = self.lanes.get(key)
         if lane is not None and task in lane:
             lane.remove(task)

@@ -12,6 +12,7 @@ from odradek.core.config.connections import OVERRIDES
 from odradek.core.config.groups import GROUPS
 from odradek.core.config.operating import OPERATING
 from odradek.core.config.remote import REMOTE
+from odradek.core.config.schemas import REGISTRY
 from odradek.core.config.setting import INT_MAX, LONG_MAX, ConfigType, Setting
 from odradek.core.config.tiering import OF_BROKERS as TIERING
 from odradek.core.config.topic import COMPRESSIONS, DECOMPRESSED_MAX, DURABILITIES, SEGMENT_BYTES_MIN, TIMESTAMP_TYPES
@@ -463,7 +464,7 @@ DEFINITIONS = (
     *OPERATING,
 )
 
-BROKER: dict[str, Setting] = {row.name: row for row in DEFINITIONS} | AUTHENTICATION
+BROKER: dict[str, Setting] = {row.name: row for row in DEFINITIONS} | AUTHENTICATION | REGISTRY
 
 _LOOSE = (
     "connections.max.idle.ms",

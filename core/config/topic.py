@@ -4,6 +4,7 @@ Invariant: the default of a setting in `TOPIC` is either a broker setting, which
 definition.  So each of these settings always has a value.
 """
 
+from odradek.core.config.schemas import TOPIC_SCHEMAS
 from odradek.core.config.setting import INT_MAX, LONG_MAX, ConfigType, Setting
 from odradek.core.config.tiering import OF_TOPICS as TIERED
 from odradek.core.config.topic_policy import DELETION_PROTECTION
@@ -305,11 +306,12 @@ ACCEPTED: dict[str, Setting] = {
     **WITHOUT_EFFECT,
     SMALL_SEGMENTS.name: SMALL_SEGMENTS,
     DELETION_PROTECTION.name: DELETION_PROTECTION,
+    **TOPIC_SCHEMAS,
     **TOPIC,
 }
 """All settings that a topic can have."""
 
-OWN = ("durability", RECORD_VALIDATION.name, DELETION_PROTECTION.name)
+OWN = ("durability", RECORD_VALIDATION.name, DELETION_PROTECTION.name, *TOPIC_SCHEMAS)
 """Topic settings that Kafka does not have. DescribeConfigs reports them as read-only, although a client can change
 them, so that MirrorMaker 2 does not copy them. A Kafka cluster would reject all settings of the mirrored topic because
 of a single unknown one."""

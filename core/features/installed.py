@@ -7,6 +7,7 @@ from odradek.core.features.audit.feature import AUDIT
 from odradek.core.features.feature import Feature
 from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.mirroring.feature import MIRRORING
+from odradek.core.features.schema_validation.feature import SCHEMA_VALIDATION
 from odradek.core.features.share_partitions.feature import SHARE_PARTITIONS
 from odradek.core.features.telemetry.feature import TELEMETRY
 from odradek.core.features.tiering.feature import TIERING
@@ -22,6 +23,7 @@ INSTALLED: Final[tuple[Feature[Any], ...]] = (
     TIERING,
     TELEMETRY,
     AUDIT,
+    SCHEMA_VALIDATION,
 )
 """The features of a node, in the order in which their hooks are called. Mirroring comes before tiered storage, because
 it may reset a log, which tiered storage must then compare with what is in the object store."""

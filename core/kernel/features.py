@@ -9,20 +9,22 @@ Invariant: hooks are called in the order of `features/installed.py`, and a node 
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from random import Random
 from typing import Any, Generic, Protocol, TypeVar
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.totals import Total
 from odradek.core.configs import TopicConfig
-from odradek.core.events import ObjectDone, ObjectFailed
+from odradek.core.connections.session import Call
+from odradek.core.events import ObjectDone, ObjectFailed, SchemaLookedUp
 from odradek.core.kernel.broker import Broker
 from odradek.core.log.log import Log
 from odradek.core.log.lookup import RecordSearch
 from odradek.core.log.tier import Tier
 from odradek.core.quorum.image import Image, PartitionImage
 from odradek.core.quorum.records import Metadata
+from odradek.core.records.validate import Accepted
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.core.replica.topic import Topic
@@ -52,6 +54,30 @@ class RemoteStorage(Protocol):
 
     def request_completed(self, event: ObjectDone | ObjectFailed, now: Now, out: Out) -> None:
         """A request to the object store has ended."""
+
+
+class SchemaCheck(Protocol):
+    """The check of the schema ids in one Produce request."""
+
+    def admits(self, lane: Hashable, topic: Topic, log: Log, batch: Accepted, now: Now, out: Out) -> bool:
+        """Return whether a batch may be appended to this log now, or raise `Refused`.
+
+        False means that the request's lane of the scheduler is suspended until the schema registry has responded. The
+        request must then offer the batch again.
+        """
+
+    def stop_waiting(self) -> None:
+        """Resume the lane if this check has suspended it."""
+
+
+class SchemaChecks(Protocol):
+    """What the kernel needs for topics whose records must have registered schema ids."""
+
+    def begin(self, call: Call) -> SchemaCheck:
+        """Create the check for one Produce request."""
+
+    def lookup_completed(self, event: SchemaLookedUp, now: Now, out: Out) -> None:
+        """A lookup in the schema registry has ended."""
 
 
 class FeatureHooks(ABC, Generic[State]):
@@ -91,6 +117,10 @@ class FeatureHooks(ABC, Generic[State]):
 
     def remote_storage(self, broker: Broker) -> RemoteStorage | None:
         """The access to the object store, if this is the feature that provides it."""
+        return None
+
+    def schema_checks(self, broker: Broker) -> SchemaChecks | None:
+        """The checks of schema ids, if this is the feature that provides them."""
         return None
 
     def totals(self, broker: Broker) -> Iterable[Total]:
@@ -211,3 +241,11 @@ class Features:
             if storage is not None:
                 return storage
         raise AssertionError("no installed feature provides remote storage")
+
+    def schema_checks(self) -> SchemaChecks:
+        """The checks of schema ids, which are loaded if this is their first use."""
+        for feature in self.hooks:
+            checks = feature.schema_checks(self._broker)
+            if checks is not None:
+                return checks
+        raise AssertionError("no installed feature checks schema ids")

@@ -80,6 +80,9 @@ CONSUMER_GROUPS: Final = 3
 """The level that allows the records of consumer, share and streams groups in `__consumer_offsets` and
 `__share_group_state`, and the settings of groups."""
 
+SCHEMA_VALIDATION: Final = 4
+"""The level that allows the topic settings for the validation of schema ids, which a node of level 3 cannot read."""
+
 SHARE_DELAYS: Final = 4
 """The level that allows the settings with which a share group delays deliveries. A partition leader of level 3 would
 ignore them."""

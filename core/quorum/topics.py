@@ -7,7 +7,9 @@ Invariant: nothing here changes the image; each function returns the records tha
 
 from collections.abc import Iterable, Sequence
 
+from odradek.core.config.node import BROKER_ROLE
 from odradek.core.config.released import is_new
+from odradek.core.config.schemas import check_topic_schemas, enabled_validation, has_registry
 from odradek.core.config.setting import ConfigError, shown
 from odradek.core.config.tiering import ENABLE, OF_TOPICS, check_untiered
 from odradek.core.config.topic import ACCEPTED, COMPACTION, RECORD_VALIDATION, SEGMENT_BYTES_MIN, WITHOUT_EFFECT
@@ -176,6 +178,8 @@ def check_overrides(view: View, name: str, overrides: dict[str, str]) -> None:
         config = check_topic_settings(overrides, view.config, internal=name in INTERNAL_TOPICS)
         if not config.remote_storage_enable and is_true(view.image.settings(TOPIC_RESOURCE, name).get(ENABLE)):
             check_untiered(config)
+        if config.schema_validation:
+            _check_schema_validation(view, name, overrides)
     except ConfigError as error:
         raise Refused(ErrorCode.INVALID_CONFIG, error.message) from None
     if config.remote_storage_enable:
@@ -192,6 +196,17 @@ def check_overrides(view: View, name: str, overrides: dict[str, str]) -> None:
             level.require(view.image, level.RECORD_VALIDATION, setting)
         if setting in COMPACTION or (setting == "cleanup.policy" and "compact" in value and not kept):
             level.require(view.image, level.COMPACTION, f"{setting}={shown(value)} of a topic")
+
+
+def _check_schema_validation(view: View, name: str, overrides: dict[str, str]) -> None:
+    """Check the settings with which a topic validates schema ids. A controller that is no broker cannot know whether
+    the brokers have a registry, and a topic that validates already can always be changed."""
+    level.require(view.image, level.SCHEMA_VALIDATION, "A topic setting for schema validation")
+    needs_registry = BROKER_ROLE in view.config.process_roles and not enabled_validation(
+        view.image.settings(TOPIC_RESOURCE, name)
+    )
+    lacks_registry = needs_registry and not has_registry(view.config.properties)
+    check_topic_schemas(name, overrides, name in INTERNAL_TOPICS, lacks_registry)
 
 
 def internal_settings(name: str, config: BrokerConfig, factor: int = 0) -> dict[str, str]:

@@ -1,6 +1,7 @@
 """This module holds a topic as one node serves it, and derives from its settings the rules for its batches."""
 
 from odradek.core.base.traffic import Traffic
+from odradek.core.config.schemas import VALIDATION
 from odradek.core.config.topic import DECOMPRESSED_MAX
 from odradek.core.configs import TopicConfig
 from odradek.core.limits import Limits
@@ -58,6 +59,7 @@ class Topic:
             before_max_ms=config.message_timestamp_before_max_ms,
             after_max_ms=config.message_timestamp_after_max_ms,
             keys_required="compact" in config.cleanup_policy,
+            schema_prefixes=any(value for name, value in config.schema_validation if name in VALIDATION),
             target=target,
             level=self._level(target),
             produce_version=version,

@@ -17,6 +17,7 @@ from odradek.core.base.work import Interrupted, Sliced
 from odradek.core.connections.session import NO_RESPONSE, Call
 from odradek.core.errors import ErrorCode, InvalidRecords, Refused
 from odradek.core.kernel.broker import Broker
+from odradek.core.kernel.features import SchemaCheck
 from odradek.core.records.batch import TRANSACTIONAL_BIT, Header
 from odradek.core.records.validate import (
     UNDECIDED,
@@ -196,7 +197,8 @@ class ProduceTask:
     """This is the task that validates and appends the batches of one Produce request (see `work.Task`)."""
 
     __slots__ = (
-        "body", "broker", "crowded", "guard", "lane", "partial", "pending", "record_errors", "results", "work",
+        "body", "broker", "crowded", "guard", "lane", "partial", "pending", "record_errors", "results", "schemas",
+        "work",
     )  # fmt: skip
 
     def __init__(self, broker: Broker, call: Call, guard: TxnGuard | None) -> None:
@@ -213,6 +215,8 @@ class ProduceTask:
         self.crowded = self.body.acks != 0 and broker.parked_limit_reached
         """Whether too many requests are waiting on this node. The remaining batches are then rejected."""
         self.work = self.record_errors = 0
+        self.schemas: SchemaCheck | None = None
+        """The check of schema ids, from the first batch that needs it."""
 
     def advance(self, now: Now, out: Out) -> bool:
         """Append batches until the scheduler's work budget is used up, and return whether all are appended. A request
@@ -274,6 +278,8 @@ class ProduceTask:
             header, buffer = accepted.header, accepted.buffer
             if accepted.unchecked:
                 out.note(UNCHECKED, level="debug", topic=topic.name, why=accepted.unchecked)
+            if accepted.prefixes:
+                self._check_schema_ids(topic, leader, accepted, now, out)
         if header[5] & TRANSACTIONAL_BIT:
             if self.guard is None:
                 raise Refused(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "the request has no transactional id")
@@ -355,6 +361,15 @@ class ProduceTask:
         finally:
             self.work += turns.spent - before
 
+    def _check_schema_ids(self, topic: Topic, leader: Leader, batch: Accepted, now: Now, out: Out) -> None:
+        """Raise `Refused` unless the schema ids of a batch are registered, or `Interrupted` if the request must wait
+        for the schema registry. After that wait the batch is validated again, with a new allowance of work."""
+        self.schemas = self.schemas or self.broker.features.schema_checks().begin(self.pending.call)
+        if not self.schemas.admits(self.lane, topic, leader.log, batch, now, out):
+            self.partial = None
+            self.work = 0
+            raise Interrupted
+
     def _finish(self, now: Now, out: Out) -> None:
         broker, pending, call = self.broker, self.pending, self.pending.call
         pending.open = False
@@ -382,6 +397,8 @@ class ProduceTask:
         without waiting."""
         broker = self.broker
         broker.scheduler.cancel(self.lane, self)
+        if self.schemas is not None:
+            self.schemas.stop_waiting()
         self.pending.abandon(out)
         if self.guard is not None:
             self.guard.end()

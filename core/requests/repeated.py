@@ -163,13 +163,15 @@ class ExpectedProduce:
     def _topic(self, session: Session) -> Topic | None:
         """Return the topic of the connection's Produce template, or None if the next Produce must be decoded and
         handled in full. That is so if other requests of the connection are ahead of it, or if the topic is unknown,
-        internal, not authorized or uses LogAppendTime."""
+        internal or not authorized, uses LogAppendTime, or validates schema ids."""
         broker, calls, form = self.broker, session.calls, self.form
         if calls and (calls[-1].api_key != PRODUCE or session.held or session.conn in broker.scheduler.lanes):
             return None
+        if calls and session.conn in broker.scheduler.suspended:
+            return None
         by_name = self.served.version < TOPIC_IDS_SINCE
         topic = broker.topics.get(form.name) if by_name else broker.topics_by_id.get(form.topic_id)
-        if topic is None or topic.internal or topic.log_append_time:
+        if topic is None or topic.internal or topic.log_append_time or topic.rules.schema_prefixes:
             return None
         if broker.authorizer.enabled and not broker.authorizer.allows(session, _WRITE, _TOPIC, topic.name):
             return None

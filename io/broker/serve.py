@@ -25,6 +25,7 @@ import trio
 from odradek.core.config.address import parse_address
 from odradek.core.config.node import first_beside_secured, listener_name
 from odradek.core.config.operating import FORMATS, LEVELS, http_address
+from odradek.core.config.schemas import has_registry
 from odradek.core.configs import BrokerConfig, ConfigError, Listener, parse_broker
 from odradek.core.kernel.machine_settings import bounded_by
 from odradek.core.limits import Limits
@@ -371,6 +372,7 @@ class _NodeRunner:
             self.tasks.append(secured.run)
         if config.remote_storage_url:
             _attach_bucket(self.hub, config)
+        self.tasks += _schema_lookups(self.hub, config)
         if config.testing_faults_enable:
             from odradek.io.faults.injector import Injector  # noqa: PLC0415 - only for tests
 
@@ -470,6 +472,18 @@ def _attach_bucket(hub: Hub, config: BrokerConfig) -> None:
         raise CannotStart(f"{error.name}: {error.message}") from None
     hub.transfers = Transfers(store, hub.disk.root, timeout_ms, hub.ring)
     hub.transfers.join(hub.acts)
+
+
+def _schema_lookups(hub: Hub, config: BrokerConfig) -> list[Callable[[], Awaitable[None]]]:
+    """Return the task that looks up schema ids, if the node has a schema registry."""
+    if not has_registry(config.properties):
+        return []
+    from odradek.io.broker.schema_lookups import SchemaLookups  # noqa: PLC0415 - costs time and memory
+
+    try:
+        return [SchemaLookups(hub, config.properties).run]
+    except ConfigError as error:
+        raise CannotStart(f"{error.name}: {error.message}") from None
 
 
 def _directory_to_remove(owned: str, path: str) -> str:

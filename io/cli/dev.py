@@ -10,6 +10,7 @@ import socket
 from contextlib import ExitStack, closing
 from functools import partial
 
+from odradek.core.config.schemas import REGISTRY_URL
 from odradek.io.base.errors import Failed
 from odradek.io.cli.cluster_dev import NODES_MAX, check_size, watch
 from odradek.io.cli.starting import prepare, provide, ready_json, start_options
@@ -52,7 +53,7 @@ def _serve(args: argparse.Namespace, stack: ExitStack) -> None:
     declared = prepare(args, registry=True)
     console_site = Site(stack.enter_context(_listening(args.console_port, "--console-port")))
     registry_site = Site(stack.enter_context(_listening(args.registry_port, "--registry-port")))
-    brokers = stack.enter_context(closing(_brokers(args)))
+    brokers = stack.enter_context(closing(_brokers(args, registry_site.url)))
     if isinstance(brokers, Broker):
         brokers.launch()
 
@@ -84,10 +85,11 @@ def _serve(args: argparse.Namespace, stack: ExitStack) -> None:
     watch((brokers,) if isinstance(brokers, Broker) else brokers.nodes)
 
 
-def _brokers(args: argparse.Namespace) -> Broker | Cluster:
+def _brokers(args: argparse.Namespace, registry_url: str) -> Broker | Cluster:
     """Create a cluster or, for one node, a standalone broker, which has no quorum to wait for. It is not started
     yet."""
-    config, home = dict(args.config), args.data_dir
+    config = {REGISTRY_URL: registry_url} | dict(args.config)
+    home = args.data_dir
     durability = "sync" if home else "replicated"
     if args.port:  # A node's own message would name an option that this command does not have.
         for port in range(args.port, args.port + (1 if args.nodes == 1 else 2 * args.nodes)):

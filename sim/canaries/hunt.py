@@ -20,6 +20,7 @@ from odradek.sim.canaries.guard_rails import GUARD_RAIL_CANARIES
 from odradek.sim.canaries.mirror import MIRROR_CANARIES
 from odradek.sim.canaries.misbehaviour import MISBEHAVIOUR_CANARIES
 from odradek.sim.canaries.planted import SINGLE_NODE_CANARIES, TIED, Canary, planted
+from odradek.sim.canaries.schemas import SCHEMA_CANARIES
 from odradek.sim.canaries.share_waits import SHARE_WAIT_CANARIES
 from odradek.sim.canaries.shares import SHARE_CANARIES
 from odradek.sim.canaries.tiering import TIERING_CANARIES
@@ -44,6 +45,7 @@ CANARIES: Final = (
     *MIRROR_CANARIES,
     *SHARE_CANARIES,
     *SHARE_WAIT_CANARIES,
+    *SCHEMA_CANARIES,
 )
 SURVIVED: Final = 2
 STEPS_MAX: Final = 25_000

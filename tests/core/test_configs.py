@@ -102,7 +102,11 @@ def test_every_setting_has_a_field_or_is_folded_into_another() -> None:
     extra = {"properties", "without_effect", "alone", "controller_listeners", "advertised_controller_listeners"}
     expected = {row.field for name, row in BROKER.items() if name not in configs._ABSORBED}
     assert set(BrokerConfig._fields) - extra - {"secured", "ignored", "warnings"} == expected
-    assert TopicConfig._fields == (*(row.field for row in TOPIC.values()), "record_validation_enable")
+    assert TopicConfig._fields == (
+        *(row.field for row in TOPIC.values()),
+        "record_validation_enable",
+        "schema_validation",
+    )
 
 
 def test_a_topics_fields_come_from_settings_of_their_own_name() -> None:
@@ -132,7 +136,8 @@ def test_no_setting_that_a_client_can_change_names_a_class_or_is_a_secret() -> N
     for row in (
         row
         for row in ROWS
-        if row.dynamic or row.name not in (*configs.AUTHENTICATION, *DRIVER_SETTINGS, "remote.storage.url")
+        if row.dynamic
+        or row.name not in (*configs.AUTHENTICATION, *DRIVER_SETTINGS, *configs.REGISTRY, "remote.storage.url")
     ):
         assert row.type is not ConfigType.PASSWORD
         names = row.name.endswith((".class", ".class.name", ".classes", ".password", ".path", ".url", ".location"))

@@ -12,6 +12,7 @@ from pathlib import Path
 from time import time
 from typing import NamedTuple
 
+from odradek.core.config.schemas import enabled_validation
 from odradek.core.config.topic import DECOMPRESSED_MAX, OWN
 from odradek.core.records.read import Record
 from odradek.core.wire.schema import INT32_MAX
@@ -162,7 +163,7 @@ def _loading(name: str, topic: SavedTopic, checked: Mapping[TopicPartition, Back
         settings["internal.segment.bytes"] = str(bytes_max)
     if "compression.type" in topic.configs:
         settings["compression.type"] = "producer"
-    return settings
+    return settings | dict.fromkeys(enabled_validation(topic.configs), "false")
 
 
 def load(

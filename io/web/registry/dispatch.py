@@ -5,7 +5,8 @@ Otherwise the request goes to this instance's writer if this instance is the lea
 not.
 
 Invariant: a request is forwarded at most once. An instance whose state may be behind reads the topic to its end before
-it responds with "not found", and before it responds to anything but a GET.
+it responds with "not found", and before it responds to anything but a GET. With the header CURRENT, which
+brokers send to validate schema ids, it does so for every request, and fails if it cannot.
 """
 
 import asyncio
@@ -41,6 +42,7 @@ SLOW_THREADS = 4
 PAUSE_S = 0.05
 SUCCESSOR_CHECK_S = 0.5
 FORWARDED, TOPIC = "x-forward", "x-odradek-topic"
+CURRENT = "x-odradek-current"
 
 
 class RegistryRequest(NamedTuple):
@@ -96,6 +98,8 @@ class Dispatcher:
         decision = Decision(route(self._library, request.method, request.target, request.body), self._tail, budget)
         try:
             async with asyncio.timeout(ANSWER_S):
+                if request.headers.get(CURRENT) == "true":
+                    await self._require_current_state()
                 change = await self._decide(decision, cautious=request.method != "GET")
                 return await self._change(request, decision) if change.entries else success(change.answer)
         except TimeoutError:
@@ -104,9 +108,19 @@ class Dispatcher:
         finally:
             budget.cancel()
 
-    async def _decide(self, decision: Decision, cautious: bool) -> Change:
+    def _may_be_behind(self) -> bool:
         term = self._election.term
-        if term is None or not self._writer.is_current(term.generation):
+        return term is None or not self._writer.is_current(term.generation)
+
+    async def _require_current_state(self) -> None:
+        arrived = time.monotonic()
+        if self._may_be_behind():
+            await self._catch_up()
+            if self._caught_up_at < arrived:
+                raise RegistryError(Code.TIMEOUT, "This instance cannot read its topic, so it may lack new schemas")
+
+    async def _decide(self, decision: Decision, cautious: bool) -> Change:
+        if self._may_be_behind():
             if not cautious:
                 try:
                     return await self._decide_now(decision)

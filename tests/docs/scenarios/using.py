@@ -103,6 +103,12 @@ def console(page):
     assert page.shell("curl -fsS http://127.0.0.1:8081/subjects").strip() == "[]"
 
 
+def schema_validation(page):
+    page.run()
+
+    assert page.shell("odradek consume orders -e --decode").strip() == '{"total": 7}'
+
+
 def kafka_tools(page):
     page.serve()
 

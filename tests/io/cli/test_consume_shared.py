@@ -7,10 +7,12 @@ from functools import partial
 from itertools import count
 
 import pytest
+from confluent_kafka import Producer
 
 from odradek.io.cli import consume
 from odradek.io.cli.shims import tools
 from odradek.io.client import Client, TopicPartition, share_member
+from odradek.io.client.admin.configs import GROUP
 from odradek.io.client.errors import ClientError
 from odradek.io.client.share_consumer import ACCEPT, REJECT, RELEASE, ShareConsumer
 from odradek.io.client.share_session import runs
@@ -199,6 +201,27 @@ def test_the_console_previews_and_resets_the_start_offsets(odradek, broker, clie
         assert scene.ask(url, {"offsets": f"{name}:0:1"}).status < 400
 
     assert client.share_offsets(name)[TopicPartition(name, 0)].start == 1
+
+
+def test_the_command_and_the_console_show_what_waits(odradek, broker, client, name):
+    odradek("consume NAME --share NAME -o start -n 4")
+    assert "No record" in odradek("group describe NAME --waiting")[1]
+    client.change_configs(GROUP, name, {"share.retry.backoff.ms": "3600000"})
+    consumer = ShareConsumer(client, name, (name,))
+    taken(consumer)
+    consumer.close()
+    client.change_configs(GROUP, name, {"share.delivery.delay.ms": "7200000"})
+    producer = Producer({"bootstrap.servers": broker.bootstrap_servers})
+    producer.produce(name, b"young")
+    assert producer.flush(60) == 0
+
+    rows = [json.loads(line) for line in odradek("group describe NAME --waiting -o json")[0].splitlines()]
+
+    assert [(row["first_offset"], row["records"], row["reason"]) for row in rows] == [(4, 2, "retry"), (6, 1, "delay")]
+    assert 0 < rows[0]["remaining_ms"] <= 3_600_000 < rows[1]["remaining_ms"] <= 7_200_000
+    wait_until(lambda: "a delay: 3 records" in odradek("group describe NAME")[1], "the hint")
+    with console(partial(Client, broker.bootstrap_servers), Site(bound("127.0.0.1:0")), Options()) as pages:
+        wait_until(lambda: "4 to 5" in scene.ask(f"{pages.url}/group?group={name}").text, "the list")
 
 
 def test_the_shim_releases_and_rejects(odradek, broker, capfd, name):
