@@ -40,8 +40,9 @@ def quantities(metrics: Mapping[str, float]) -> dict[str, float]:
     return found
 
 
-def growing(life: Sequence[Mapping[str, float]]) -> Iterator[str]:
-    """A sentence for each quantity that grows, from the `quantities` of one process at regular intervals."""
+def growing(life: Sequence[Mapping[str, float]], allowed: Mapping[str, int] = ALLOWED) -> Iterator[str]:
+    """A sentence for each quantity that grows, from the `quantities` of one process at regular intervals.
+    `allowed` has the accepted growth of each quantity."""
     if len(life) < SCRAPES_MIN:
         return
     size = len(life) * 2 // 3 // WINDOWS
@@ -49,7 +50,7 @@ def growing(life: Sequence[Mapping[str, float]]) -> Iterator[str]:
     for key in life[-1]:
         lowest = [min(scrape[key] for scrape in window) for window in windows]
         rises = [after - before for before, after in pairwise(lowest)]
-        if ALLOWED[_name(key)] < sum(rises) < 10 * min(rises) and rises[-1] >= rises[0] / 2:
+        if allowed[_name(key)] < sum(rises) < 10 * min(rises) and rises[-1] >= rises[0] / 2:
             yield f"{key} keeps growing: {', '.join(f'{value:,.0f}' for value in lowest)}"
 
 
