@@ -27,6 +27,7 @@ def main(argv: list[str]) -> int:
     table = {
         "describe": (describe, "show nodes, quorum and features"),
         "health": (_in("health", "health"), "ask every node; say what is wrong, and what to do"),
+        "check": (_in("check", "check"), "is it ready for production? show each gap, and how to close it"),
         "dev": (_in("cluster_dev", "dev"), "run several nodes on this machine"),
         "rebalance": (_in("rebalance", "rebalance"), "spread replicas and leaders; empty or fill brokers"),
         "serve": (_in("machine", "serve"), "use all cores of this machine: a supervised node for each"),

@@ -72,7 +72,10 @@ class Parser(argparse.ArgumentParser):
     def parse_args(self, args: Sequence[str], namespace: None = None) -> argparse.Namespace:  # type: ignore[override]
         """Parse the command line, and apply the profile. Options may stand between positional arguments, as in `produce
         TOPIC -K: FILE`."""
-        parsed, rest = self.parse_known_intermixed_args(args, namespace)
+        # Intermixed parsing loses a `--` that precedes all positional arguments, as in `topic describe -- -name`.
+        parsed, rest = self.parse_known_args(args, namespace) if "--" in args else (None, [])
+        if parsed is None or rest:
+            parsed, rest = self.parse_known_intermixed_args(args, namespace)
         if rest:
             self.error(unrecognized(rest, self._option_string_actions))
         if "profile_properties" in parsed:

@@ -288,21 +288,39 @@ def fetch_first_record(
 ) -> FirstRecord:
     """Fetch the first record at or after `offset` from the leader, with one small request and no retries. A record
     above `record_bytes_max` is `Omitted`."""
-    partition = FetchPartition(partition=place.partition, fetch_offset=offset, partition_max_bytes=GLIMPSE_BYTES)
-    topics = (FetchTopic(topic=place.topic, partitions=(partition,)),)
-    request = FetchRequest(replica_id=-1, max_bytes=GLIMPSE_BYTES, isolation_level=int(read_committed), topics=topics)
-    response = link.ask(request, highest=BY_NAME)
-    check(response.error_code, "fetch")
-    result = next((entry for topic in response.responses for entry in topic.partitions), None)
-    if result is None:  # The client is throttled.
+    result = _fetch_once(link, place, offset, GLIMPSE_BYTES, read_committed)
+    if result is None:
         return FirstRecord(None, offset, 0)
-    check(result.error_code, f"fetch from {place}")
     data = _data(result)
     batches, after = _readable(place, data, offset, result.aborted_transactions or ())
     each = (unpacked(place, batch, offset, record_bytes_max=record_bytes_max, omit=True) for batch in batches)
     first = next((record for records in each for record in records), None)
     open_transaction = result.last_stable_offset if 0 <= result.last_stable_offset < result.high_watermark else None
     return FirstRecord(first, after if first is None else first.offset, len(data), open_transaction)
+
+
+def fetch_batches(link: Link, partition: TopicPartition, offset: int, max_bytes: int) -> list[memoryview]:
+    """Fetch the undecoded batches of producers from `offset` on, committed or not, with one request to the leader. The
+    first batch may be larger than `max_bytes`. Raises `ClientError`."""
+    result = _fetch_once(link, partition, offset, max_bytes, read_committed=False)
+    if result is None:
+        raise ServerError(ErrorCode.THROTTLING_QUOTA_EXCEEDED, f"fetch from {partition}")
+    return _readable(partition, _data(result), offset, ())[0]
+
+
+def _fetch_once(
+    link: Link, partition: TopicPartition, offset: int, max_bytes: int, read_committed: bool
+) -> PartitionData | None:
+    """Send one Fetch for one partition. Returns None if the response is empty because the client is throttled."""
+    entry = FetchPartition(partition=partition.partition, fetch_offset=offset, partition_max_bytes=max_bytes)
+    topics = (FetchTopic(topic=partition.topic, partitions=(entry,)),)
+    request = FetchRequest(replica_id=-1, max_bytes=max_bytes, isolation_level=int(read_committed), topics=topics)
+    response = link.ask(request, highest=BY_NAME)
+    check(response.error_code, "fetch")
+    result = next((data for topic in response.responses for data in topic.partitions), None)
+    if result is not None:
+        check(result.error_code, f"fetch from {partition}")
+    return result
 
 
 def _data(partition_data: PartitionData) -> memoryview:

@@ -25,6 +25,7 @@ from odradek.io.web.console.options import COLOURS, Options
 from odradek.io.web.console.pages import (
     access,
     acl_forms,
+    check,
     cluster,
     groups,
     messages,
@@ -80,6 +81,7 @@ def _missing(visit: Visit) -> Response:
 PAGES: dict[str, tuple[Callable[[Visit], Response], Needs]] = {
     "": (cluster.overview, Needs.NOTHING),
     "cluster": (cluster.nodes, Needs.NOTHING),
+    "check": (check.report, Needs.NOTHING),
     "broker": (cluster.broker, Needs.NOTHING),
     "topics": (topics.listed, Needs.NOTHING),
     "partitions": (topics.partitions, Needs.NOTHING),
@@ -170,7 +172,8 @@ def _backend(
         HealthWatch(health_client, connection_options=connection_options).repeating(options.interval_s) as health,
         closing(Pool(connect)) as pool,
     ):
-        yield Backend(options, watch, health, pool, registry, None if registry is None else Decoder(registry), links)
+        decoder = None if registry is None else Decoder(registry)
+        yield Backend(options, watch, health, pool, registry, decoder, links, connection_options)
 
 
 def _routes(backend: Backend) -> list[Route]:

@@ -6,7 +6,7 @@ Invariant: a parameter is validated where it is read. An invalid parameter raise
 
 import re
 import secrets
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractContextManager, suppress
 from datetime import UTC, datetime, tzinfo
 from functools import cache
@@ -66,6 +66,8 @@ class Backend(NamedTuple):
     decoder: Decoder | None
     others: dict[str, str]
     """The links to the other clusters, by name."""
+    connection_options: Sequence[tuple[str, str]] = ()
+    """The options with which a recommended command reaches this cluster."""
 
 
 class Visit:

@@ -104,6 +104,7 @@ def test_hidden_and_masked_contents_are_on_no_page(serve):
 def test_no_parameter_breaks_a_page_or_becomes_markup(serve):
     url, chance = serve(writable=True), Random(1)
     names = [*NAMES, "q", "at", "cursor", "until", "limit", "sort", "page", "tz", "view", "state", "near", "self"]
+    names.append("waive")
     values = ["", "-1", "9" * 19, "0." + "9" * 19, "0001-01-01", "-" + "9" * 30 + "d", "²", "\0", "..", "x" * 5000]
     for name in names:
         for value in (MARKUP, chance.choice(values)):

@@ -420,6 +420,15 @@ def test_users_acls_and_quotas_are_listed(page, world):
         look(page, name, "billing", text)
 
 
+def test_the_production_check_shows_gaps_with_commands_and_takes_waivers(page):
+    page.goto("cluster")
+    follow(page, "Production check")
+    look(page, "check", "Not ready", "has no TLS", "odradek topic alter")
+    submit(page, "Check again", waive="tls")
+    expect(page.locator("main")).not_to_contain_text("has no TLS")
+    expect(page.locator("#verdict")).to_contain_text("1 waived")
+
+
 def test_transactions_are_listed_and_their_messages_read(page, world):
     producer = Producer({"bootstrap.servers": world.cluster.bootstrap_servers, "transactional.id": "ledger-writer"})
     producer.init_transactions(WAIT_S)
