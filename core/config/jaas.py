@@ -5,6 +5,7 @@ JAAS text.
 """
 
 import re
+from collections.abc import Mapping
 from typing import Final
 
 from odradek.core.config.authentication import MECHANISMS, OAUTHBEARER, PLAIN, SCRAM_256, SCRAM_512, ListenerSettings
@@ -35,22 +36,22 @@ _HEAD: Final = re.compile(r"\s*+([\w.$]++)\s++(?i:required|requisite|sufficient|
 _OPTION: Final = re.compile(rf"\s*+{_WORD}\s*+=\s*+{_WORD}", re.DOTALL)
 
 
-def parse(text: str) -> tuple[tuple[str, ...], dict[str, str]]:
-    """Parse a JAAS entry, and return the SASL mechanisms of its login module and the module's options. Raises
-    ValueError."""
+def parse(text: str, modules: Mapping[str, tuple[str, ...]] = _MODULES) -> tuple[tuple[str, ...], dict[str, str]]:
+    """Parse a JAAS entry, and return the SASL mechanisms of its login module and the module's options. `modules` has
+    the accepted login modules with their mechanisms. Raises ValueError."""
     head = _HEAD.match(text)
     if head is None:
         raise ValueError('write it as MODULE required NAME="VALUE" ...;')
     module = head[1].rpartition(".")[2]
-    if module not in _MODULES:
-        raise ValueError(NO_KERBEROS if module == "Krb5LoginModule" else f"use one of {', '.join(_MODULES)}")
+    if module not in modules:
+        raise ValueError(NO_KERBEROS if module == "Krb5LoginModule" else f"use one of {', '.join(modules)}")
     module_options, position = {}, head.end()
     while option := _OPTION.match(text, position):
         module_options[_unquoted(option[1])] = _unquoted(option[2])
         position = option.end()
     if text[position:].strip() != ";":
         raise ValueError(f'expected NAME="VALUE" or the final ; after character {position}')
-    return _MODULES[module], module_options
+    return modules[module], module_options
 
 
 def _unquoted(word: str) -> str:

@@ -4,10 +4,12 @@ Invariant: a password is sent without TLS only if `security.protocol` says so.
 """
 
 import os
+import re
 import socket
 import ssl
 from collections.abc import Callable, Mapping
 from time import time
+from typing import TYPE_CHECKING
 
 from odradek.core.config.authentication import LISTENER_SETTINGS, OAUTHBEARER, SCRAM_512, TOKEN_URL, ListenerSettings
 from odradek.core.config.foreign import has_no_effect
@@ -22,8 +24,14 @@ from odradek.io.base.oauth import TokenSource
 from odradek.io.base.tls.contexts import client_context, reason
 from odradek.io.base.tls.stores import key_pair
 from odradek.io.client.errors import ClientError, NotAuthenticated
+from odradek.io.client.link import Address
+from odradek.io.client.msk import MECHANISM, IamIdentity, as_oauthbearer, iam_identity
 
-PROTOCOL, MECHANISM = "security.protocol", "sasl.mechanism"
+if TYPE_CHECKING:
+    from odradek.io.client.msk_signer import IamSigner
+
+PROTOCOL = "security.protocol"
+EXTENSIONS = "sasl.oauthbearer.extensions"
 
 ALIASES = {
     "sasl.mechanisms": MECHANISM,
@@ -36,7 +44,7 @@ ALIASES = {
 }
 """librdkafka's names of properties, each with the name in Java's client."""
 
-_KNOWN = frozenset({PROTOCOL, MECHANISM, "sasl.oauthbearer.method", *LISTENER_SETTINGS})
+_KNOWN = frozenset({PROTOCOL, MECHANISM, EXTENSIONS, "sasl.oauthbearer.method", *LISTENER_SETTINGS})
 
 
 class ClientSecurity:
@@ -48,17 +56,34 @@ class ClientSecurity:
         self._context: ssl.SSLContext | None = None
         self._credentials: OwnCredentials | None = None
         self._tokens: TokenSource | None = None
+        self._iam_signer: IamSigner | None = None
         try:
+            identity = iam_identity(texts)
+            if identity is not None:
+                texts = as_oauthbearer(texts)
             protocol, settings = _protocol(texts), ListenerSettings(texts)
             if "SSL" in protocol:
                 self._context = client_context(settings, key_pair(settings))
             if "SASL" in protocol:
-                settings = _login(settings, texts.get(MECHANISM, "").strip())
-                self._credentials = OwnCredentials(settings, Entropy(os.urandom(32)))
-            if settings.mechanism == OAUTHBEARER and settings[TOKEN_URL]:
-                self._tokens = TokenSource(settings)
+                self._prepare_login(texts, identity)
         except ConfigError as error:
             raise ClientError(f"{error.name}: {error.message}") from None
+
+    def _prepare_login(self, texts: Mapping[str, str], identity: IamIdentity | None) -> None:
+        if identity is not None:
+            settings = ListenerSettings(texts).of(OAUTHBEARER)
+            self._iam_signer = _iam_signer(identity)
+        else:
+            settings = _login(ListenerSettings(texts), texts.get(MECHANISM, "").strip())
+        if settings.mechanism == OAUTHBEARER and settings[TOKEN_URL]:
+            self._tokens = TokenSource(settings)
+        extensions = parse_extensions(texts.get(EXTENSIONS, ""))
+        if extensions and settings.mechanism != OAUTHBEARER:
+            raise ConfigError(
+                EXTENSIONS, f"only {OAUTHBEARER} has extensions, and the mechanism is {settings.mechanism}"
+            )
+        self._credentials = OwnCredentials(settings, Entropy(os.urandom(32)))
+        self._credentials.extensions |= extensions
 
     def wrap(self, sock: socket.socket, host: str) -> socket.socket:
         """Perform the TLS handshake on a socket, and return the TLS socket; without TLS, return the socket itself.
@@ -82,7 +107,7 @@ class ClientSecurity:
             return None
         return NotAuthenticated(f"TLS with {address} failed: {reason(error)}")
 
-    def log_in(self, ask: Callable[[object], object], address: object) -> float:
+    def log_in(self, ask: Callable[[object], object], address: Address) -> float:
         """Authenticate with SASL, if it is configured, and return the number of seconds after which to re-authenticate.
         Raises `ClientError`."""
         if self._credentials is None:
@@ -90,6 +115,8 @@ class ClientSecurity:
         try:
             if self._tokens is not None:
                 self._credentials.token = self._tokens.token()
+            elif self._iam_signer is not None:
+                self._credentials.token = self._iam_signer.token(address.host)
             attempt = self._credentials.attempt(int(time() * 1000))
             while attempt.request is not None:
                 attempt.on_response(ask(attempt.request))
@@ -103,6 +130,33 @@ class ClientSecurity:
     def logs_in(self) -> bool:
         """Whether SASL is used."""
         return self._credentials is not None
+
+
+def parse_extensions(text: str) -> dict[str, str]:
+    """Parse SASL extensions in librdkafka's form, `NAME=VALUE,…`, where a backslash makes a comma part of a value. The
+    names and values must be valid by RFC 7628 §3.1. Raises `ConfigError`, which repeats no value."""
+    extensions: dict[str, str] = {}
+    entries = [entry.strip() for entry in re.split(r"(?<!\\),", text) if entry.strip()]
+    for number, entry in enumerate(entries, 1):
+        match = re.fullmatch(r"([A-Za-z]+)=([ -~]+)", entry)
+        if match is None:
+            raise ConfigError(EXTENSIONS, f"entry {number} must be NAME=VALUE: letters, and printable ASCII characters")
+        if match[1] == "auth" or match[1] in extensions:
+            raise ConfigError(
+                EXTENSIONS, f"the name '{match[1]}' is {'reserved' if match[1] == 'auth' else 'repeated'}"
+            )
+        extensions[match[1]] = match[2].replace("\\,", ",")
+    return extensions
+
+
+def _iam_signer(identity: IamIdentity) -> "IamSigner":
+    try:
+        from odradek.io.client.msk_signer import IamSigner  # noqa: PLC0415 - needs the extra
+    except ModuleNotFoundError:
+        raise ConfigError(
+            MECHANISM, "the IAM login needs packages that are not installed: pip install 'odradek[msk]'"
+        ) from None
+    return IamSigner(identity)
 
 
 def _protocol(texts: Mapping[str, str]) -> str:

@@ -61,6 +61,12 @@ class OwnCredentials:
         self.token = ""
         """The current token for OAUTHBEARER. The owner of this object sets it."""
         self._options = options(settings)
+        self.extensions = {
+            key.removeprefix("extension_"): value
+            for key, value in self._options.items()
+            if key.startswith("extension_")
+        }
+        """The SASL extensions that OAUTHBEARER sends with the token (KIP-342)."""
         self._entropy = entropy
         if self.mechanism in SCRAMS:
             self._salted = lru_cache(4)(partial(SCRAMS[self.mechanism].salted, self._options["password"]))
@@ -72,8 +78,7 @@ class OwnCredentials:
     def _prover(self, wall: int) -> Prover:
         given = self._options
         if self.mechanism == OAUTHBEARER:
-            extensions = {key.removeprefix("extension_"): given[key] for key in given if key.startswith("extension_")}
-            return BearerProver(self.token or unsigned_token(given.get(UNSIGNED_USER, ""), wall), extensions)
+            return BearerProver(self.token or unsigned_token(given.get(UNSIGNED_USER, ""), wall), self.extensions)
         if self.mechanism == PLAIN:
             return PlainProver(given["username"], given["password"])
         is_token = given.get("tokenauth", "").lower() == "true"
