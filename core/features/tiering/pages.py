@@ -92,6 +92,24 @@ class TierPages:
         """Remove an object from the cache, if it is there."""
         self.bytes -= self._kept.pop(name, (None, 0))[1]
 
+    def cached_names(self) -> list[str]:
+        """Return the names of all cached objects."""
+        return list(self._kept)
+
+    def forget_if_deleted(self, name: str, tier: Tier | None) -> None:
+        """Remove an object from the cache if it describes only deleted records. `tier` is the tier to which it belongs,
+        or None if this broker has no such tier any more."""
+        parsed = names.parse_name(name)
+        if tier is None or parsed is None:
+            self.forget(name)
+        elif name in self._kept and name != tier.manifest:
+            content = self._kept[name][0]
+            end = parsed.offset  # The name of a manifest or a page has its end offset, and that of an index its first.
+            if isinstance(content, SegmentIndex) and content.chunks:
+                end = content.chunks[-1].next
+            if end <= tier.start:
+                self.forget(name)
+
     def root(self, tier: Tier) -> Entries:
         """Return the entries of the manifest, which is the root of the tree that lists a partition's uploaded segments.
         Raises `Awaited` until it is downloaded."""

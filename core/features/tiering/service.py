@@ -18,6 +18,7 @@ from odradek.core.base.work import Sweep
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.tiering.bucket_health import UploadBacklog
 from odradek.core.features.tiering.cache import ChunkCache
+from odradek.core.features.tiering.cache_cleaner import CacheCleaner
 from odradek.core.features.tiering.describer import Describer
 from odradek.core.features.tiering.evidence import BucketChecks
 from odradek.core.features.tiering.forgotten import ForgottenTierGuard
@@ -61,6 +62,7 @@ class Tiering:
         self.calls: StoreCalls = StoreCalls(broker)
         self.pages = TierPages(broker, self.calls)
         self.cache = ChunkCache(broker, self.calls)
+        self._cache_cleaner = CacheCleaner(broker, self.cache, self.pages)
         self.reader = RemoteReader(self)
         self.checks = BucketChecks(broker, self.calls)
         self.seeder = Seeder(self)
@@ -289,6 +291,7 @@ class Tiering:
         if self.describer is None:
             self._release(now, out)
         self.backlog.measure(now, out)
+        self._cache_cleaner.clean_if_due(self.tiered, now, out)
         self.checks.begin_check()
         broker.scheduler.run(self, Sweep(broker.scheduler, self.tiered, self._visit, self._checked), now, out)
 
