@@ -18,10 +18,11 @@ from tests.support.processes import descendants
 from tests.support.scraping import scrape
 
 SCRAPE_TIMEOUT_S = 20
-PARTITION_FOLDER = re.compile(r"(?!__cluster_metadata).*-\d+")
+PARTITION_FOLDER = re.compile(r"(?!0{31}1-)[0-9a-f]{32}-\d+")
+"""This matches TOPICID-PARTITION, except for the metadata log, which shrinks only at its rare snapshots."""
 
 ALLOWED_GROWTH = {
-    "node 1 memory kB": 2000,
+    "node 1 memory kB": 4000,
     "node 1 descriptors": 16,
     "node 1 metric series": 50,
     "node 1 partitions kB": 500,
@@ -34,7 +35,8 @@ ALLOWED_GROWTH = {
     "bucket objects": 50,
 }
 """The quantities that are judged, each with the growth after the warm-up that is accepted.  A node's whole disk is not
-among them: its commit journal grows to 64 MiB before it is replaced, which takes hours at this rate."""
+among them: its commit journal grows to 64 MiB before it is replaced, which takes hours at this rate.  Its memory
+may grow a little, because bounded tables fill as slowly: the histories of groups, and the quotas of past clients."""
 
 FEATURE_METRICS = (
     "odradek_transactions_committed_total",

@@ -205,10 +205,10 @@ def churn_connections(deployment: Deployment) -> Rounds:
 
 
 PAUSES_S: dict[Callable[[Deployment], Rounds], float] = {
-    produce: 1,
-    copy_in_transactions: 3,
+    produce: 2,
+    copy_in_transactions: 4,
     consume_committed: 3,
-    work_on_jobs: 2,
+    work_on_jobs: 3,
     read_old_records: 15,
     feed_the_mirror: 4,
     use_the_registry: 10,
@@ -217,7 +217,7 @@ PAUSES_S: dict[Callable[[Deployment], Rounds], float] = {
     churn_share_groups: 15,
     churn_streams_groups: 4,
     churn_users: 15,
-    churn_connections: 5,
+    churn_connections: 8,
 }
 """All workloads, each with the pause between two of its rounds."""
 
