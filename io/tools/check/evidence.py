@@ -17,7 +17,7 @@ from odradek.io.client.admin.configs import BROKER, TOPIC, ConfigEntry
 from odradek.io.client.admin.groups import GroupState, states_at
 from odradek.io.client.errors import ClientError, is_denied
 from odradek.io.client.retries import Results
-from odradek.io.tools.check.findings import CLUSTER, Unchecked, unchecked
+from odradek.io.tools.check.findings import CLUSTER, Unchecked, broker_resource, unchecked
 from odradek.io.tools.check.sampling import Sample, sample_topics
 
 TOPIC_SETTINGS = (
@@ -118,9 +118,9 @@ class Evidence:
     def unread_brokers(self) -> Iterator[Unchecked]:
         """Explain why brokers are missing from `broker_settings`."""
         for broker, error in self._broker_configs.errors.items():
-            yield unchecked(broker, error, "DescribeConfigs on the cluster")
+            yield unchecked(broker_resource(broker), error, "DescribeConfigs on the cluster")
         for offline in self.offline_brokers:
-            yield Unchecked(str(offline), "the broker is not running")
+            yield Unchecked(broker_resource(offline), "the broker is not running")
 
     @cached_property
     def acls(self) -> list[Acl] | ClientError:

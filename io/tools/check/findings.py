@@ -32,7 +32,7 @@ class Gap(NamedTuple):
     """A `Gap` is one way in which one resource is not ready for production."""
 
     resource: str
-    """The name of the topic, group or listener, the id of the broker, or `CLUSTER`.  Waivers are matched against it."""
+    """The name of the topic, group or listener, a `broker_resource`, or `CLUSTER`.  Waivers are matched against it."""
     text: str
     advice: str
     commands: Sequence[Command] = ()
@@ -57,6 +57,11 @@ def unchecked(resource: str, error: ClientError, right: str) -> Unchecked:
     if isinstance(error, TimedOut):
         return Unchecked(resource, "the cluster did not respond within the timeout")
     return Unchecked(resource, error.reason if isinstance(error, Unreachable) else str(error))
+
+
+def broker_resource(broker_id: int | str) -> str:
+    """Return the name of a broker as the resource of a finding."""
+    return f"broker-{broker_id}"
 
 
 def set_on_topic(topic: str, setting: str) -> Command:

@@ -13,7 +13,7 @@ from odradek.core.errors import ErrorCode
 from odradek.core.security.acl import WILDCARD, Acl, PatternType, Permission, ResourceType
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.check.evidence import Evidence
-from odradek.io.tools.check.findings import CLUSTER, Command, Findings, Gap, Unchecked, unchecked
+from odradek.io.tools.check.findings import CLUSTER, Command, Findings, Gap, Unchecked, broker_resource, unchecked
 
 PROTOCOL_MAP = "listener.security.protocol.map"
 ALLOW_EVERYONE = "allow.everyone.if.no.acl.found"
@@ -81,7 +81,7 @@ def _check_listeners(evidence: Evidence, check: Callable[[Listener], Findings]) 
         protocols = protocols_named({name: value for name, value in settings.items() if value})
         # A hosted service may hide its listeners, or the protocols that their names stand for.
         if not settings.get("listeners") or not (settings.get(PROTOCOL_MAP) or protocols.keys() <= set(PROTOCOLS)):
-            yield Unchecked(broker, "the broker does not report its listeners")
+            yield Unchecked(broker_resource(broker), "the broker does not report its listeners")
             continue
         for name, protocol in protocols.items():
             for finding in check(Listener(name, protocol, settings)):
@@ -127,8 +127,8 @@ def _open_by_default(evidence: Evidence) -> Findings:
     for broker, settings in evidence.broker_settings.items():
         value = settings.get(ALLOW_EVERYONE, "false")
         if value is None:  # Apache Kafka lists the settings of its authorizer, but without their values.
-            yield Unchecked(broker, f"the broker sets {ALLOW_EVERYONE} and hides the value; the default is safe")
+            yield Unchecked(broker_resource(broker), f"the broker sets {ALLOW_EVERYONE} and hides its value: remove it")
         elif value.strip().lower() == "true":
             advice = "A resource without ACLs is open to all. Remove the setting from the node's file, and restart it."
-            yield Gap(broker, f"broker {broker} has {ALLOW_EVERYONE}=true", advice)
+            yield Gap(broker_resource(broker), f"broker {broker} has {ALLOW_EVERYONE}=true", advice)
     yield from evidence.unread_brokers()

@@ -8,7 +8,7 @@ from collections import Counter
 from odradek.io.base.text import plural
 from odradek.io.client import Topic
 from odradek.io.tools.check.evidence import Evidence
-from odradek.io.tools.check.findings import CLUSTER, Command, Findings, Gap, Unchecked, set_on_topic
+from odradek.io.tools.check.findings import CLUSTER, Command, Findings, Gap, Unchecked, broker_resource, set_on_topic
 
 REPLICAS_MIN = 3
 IN_SYNC_REPLICAS_MIN = 2
@@ -70,11 +70,11 @@ def unclean_election(evidence: Evidence) -> Findings:
 
 def racks(evidence: Evidence) -> Findings:
     for broker in evidence.offline_brokers:
-        yield Unchecked(str(broker), "the broker is not running")
+        yield Unchecked(broker_resource(broker), "the broker is not running")
     for broker, rack in evidence.racks.items():
         if not rack:
             advice = "Set broker.rack to the rack or availability zone in the broker's file, and restart it."
-            yield Gap(str(broker), f"broker {broker} has no rack", advice)
+            yield Gap(broker_resource(broker), f"broker {broker} has no rack", advice)
     known = {broker: rack for broker, rack in evidence.racks.items() if rack}
     if len(set(known.values())) > 1:
         replica_counts = _replicas_by_broker(evidence)
@@ -130,7 +130,12 @@ def partitions_per_broker(evidence: Evidence) -> Findings:
     rebalance = Command("cluster rebalance", options=["--tolerance", "0", "--sample", "0", "--execute"])
     for broker, count in sorted(replica_counts.items()):
         if count > limit:
-            yield Gap(str(broker), f"broker {broker} holds {count:,} partitions, above {limit:,}", advice, [rebalance])
+            yield Gap(
+                broker_resource(broker),
+                f"broker {broker} holds {count:,} partitions, above {limit:,}",
+                advice,
+                [rebalance],
+            )
     yield from evidence.hidden_topics
 
 

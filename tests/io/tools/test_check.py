@@ -105,7 +105,7 @@ def test_the_command_relieves_a_broker_with_too_many_partitions(checker, admin, 
     held = sum(1 in state.replicas for listed in admin.metadata().topics.values() for state in listed.partitions)
     checker.options += ["--max-partitions-per-broker", held - 2]
 
-    assert "broker 1 holds" in checker.close_gap("partitions-per-broker", "1")["text"]
+    assert "broker 1 holds" in checker.close_gap("partitions-per-broker", "broker-1")["text"]
 
 
 def test_the_command_gives_idle_members_a_partition_and_a_group_name_stays_text(checker, cluster, admin, name):
@@ -249,7 +249,9 @@ def test_a_broker_that_is_down_leaves_its_checks_open(checker, cluster, admin, n
         return {(entry["check"], entry["resource"]) for report in reports for entry in report["not_checked"]}
 
     try:
-        wait_until(lambda: open_checks() >= {("racks", "3"), ("tls", "3"), ("idempotence", name)}, "not reported")
+        wait_until(
+            lambda: open_checks() >= {("racks", "broker-3"), ("tls", "broker-3"), ("idempotence", name)}, "not reported"
+        )
     finally:
         cluster.start()
 
