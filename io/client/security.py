@@ -20,6 +20,7 @@ from odradek.core.config.setting import ConfigError, shown
 from odradek.core.security.sasl.entropy import Entropy
 from odradek.core.security.sasl.exchange import LoginFailed
 from odradek.core.security.sasl.proving import OwnCredentials
+from odradek.io.base.installer import install_command
 from odradek.io.base.oauth import TokenSource
 from odradek.io.base.tls.contexts import client_context, reason
 from odradek.io.base.tls.stores import key_pair
@@ -154,7 +155,7 @@ def _iam_signer(identity: IamIdentity) -> "IamSigner":
         from odradek.io.client.msk_signer import IamSigner  # noqa: PLC0415 - needs the extra
     except ModuleNotFoundError:
         raise ConfigError(
-            MECHANISM, "the IAM login needs packages that are not installed: pip install 'odradek[msk]'"
+            MECHANISM, f"the IAM login needs packages that are not installed: {install_command('msk')}"
         ) from None
     return IamSigner(identity)
 
