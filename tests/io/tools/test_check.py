@@ -2,7 +2,8 @@
 
 import shlex
 import subprocess
-from contextlib import ExitStack, closing
+import threading
+from contextlib import closing, contextmanager
 from functools import partial
 from random import Random
 
@@ -108,14 +109,32 @@ def test_the_command_relieves_a_broker_with_too_many_partitions(checker, admin, 
     assert "broker 1 holds" in checker.close_gap("partitions-per-broker", "broker-1")["text"]
 
 
+@contextmanager
+def polling_consumer(settings, topic_name):
+    """Run a consumer in a thread: it completes a rebalance only while it is polled."""
+    stopping = threading.Event()
+
+    def poll():
+        with closing(Consumer(settings | {"topic.metadata.refresh.interval.ms": 1000})) as consumer:
+            consumer.subscribe([topic_name])
+            while not stopping.is_set():
+                consumer.poll(0.1)
+
+    thread = threading.Thread(target=poll, daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        stopping.set()
+        thread.join(60)
+
+
+@pytest.mark.extended
 def test_the_command_gives_idle_members_a_partition_and_a_group_name_stays_text(checker, cluster, admin, name):
     group = "$(reboot) `x`\x1b[2J\nREADY"
     topic(admin, name, [record(b"value")])
     settings = {"bootstrap.servers": cluster.bootstrap_servers, "group.id": group, "heartbeat.interval.ms": 200}
-    with ExitStack() as stack:
-        for _ in range(2):
-            consumer = Consumer(settings | {"topic.metadata.refresh.interval.ms": 500})
-            stack.enter_context(closing(consumer)).subscribe([name])
+    with polling_consumer(settings, name), polling_consumer(settings, name):
         wait_until(lambda: r"`x`\x1b[2J\nREADY has 2 members for 1 partition" in checker.run().out, "no gap")
         checker.close_gap("idle-members", group)
 
@@ -240,6 +259,7 @@ def test_no_check_passes_for_a_user_without_its_rights(odradek, secured):
     assert {entry["status"] for entry in report["checks"]} == {"failed", "not checked"}
 
 
+@pytest.mark.extended
 def test_a_broker_that_is_down_leaves_its_checks_open(checker, cluster, admin, name):
     topic(admin, name, [record(b"value")], assignment=[[3]])
     cluster.nodes[2].stop()
