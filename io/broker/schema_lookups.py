@@ -126,7 +126,7 @@ class SchemaLookups:
 
 def _split(url: str) -> SplitResult:
     try:
-        parts = urlsplit(url)
+        parts = urlsplit(url if "://" in url else f"http://{url}")
         has_address = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0
         if has_address and re.fullmatch(r"[\w/.:%~-]*", parts.path, re.ASCII) and not re.search(r"[\s?#]", url):
             return parts

@@ -44,7 +44,7 @@ def lookups_with(properties):
 
 
 def test_an_instance_that_lags_does_not_cause_a_rejection(instance):
-    urls = f"http://{instance(200, ['other'])}, http://{instance(200, ['t-value'])}"
+    urls = f"http://{instance(200, ['other'])}, {instance(200, ['t-value'])}"
 
     assert trio.run(lookups_with({REGISTRY_URL: urls})._result, QUERY) == (QUERY, "", "")
 
@@ -68,7 +68,7 @@ def test_a_rejected_login_is_a_failure_whose_text_has_no_password(instance):
 @pytest.mark.parametrize(
     ("name", "text"),
     [
-        (REGISTRY_URL, "127.0.0.1:8081"),
+        (REGISTRY_URL, "ftp://127.0.0.1:8081"),
         (REGISTRY_URL, "http://app:secret@127.0.0.1:port"),
         (REGISTRY_URL, "http://127.0.0.1:8081/?secret"),
         (USER_INFO, "secret"),
