@@ -149,12 +149,15 @@ Forgets(d, b) ==
                    [] OTHER                       -> (SUBSET d.replicas) \ {{}}
     IN  {[d EXCEPT !.fresh = fresh, !.last = last] : last \in lasts}
 
-(* A process of b registers with another disk, so b has no records.  own: it is the controller's own process. *)
+(* A process of b registers with another disk, so b has no records.  own: it is the controller's own process.
+   A partition without a leader also records which fresh replicas are empty, so it may change although b is fresh already. *)
 Replace(b, e, own) ==
     LET d     == Registered(b, e)
         after == IF b \in d.replicas THEN UNION {Becomes(w, d.isr \ {b}, {b}, Live(d)) : w \in Forgets(d, b)} ELSE {d}
+        marks == IF Draft.leader = None /\ b \in Draft.fresh THEN {TRUE} ELSE {}
     IN  /\ life[b] = 0     \* defensive: as in Register
-        /\ \E s \in after : \E t \in (IF own THEN Led([s EXCEPT !.fenced = @ \ {b}]) ELSE {s}) : Decide(t)
+        /\ \E s \in after : \E t \in (IF own THEN Led([s EXCEPT !.fenced = @ \ {b}]) ELSE {s}) :
+               \E changes \in {Shape(t) # Shape(Draft)} \union marks : Write(t, changes)
 
 Fence(b) ==
     /\ b \notin Draft.fenced     \* defensive: else nothing changes

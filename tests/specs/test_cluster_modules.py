@@ -25,7 +25,7 @@ COUNTS = {
     "Controller_leave": (925, 255, 13),
     "Controller_reassign": (5392, 885, 7),
     "Controller_recover": (419, 182, 9),
-    "Controller_replace": (44_203, 3256, 9),
+    "Controller_replace": (56_395, 3608, 9),
     "Controller_return": (19_751, 2927, 12),
     "Elr": (38_577, 3726, 21),
     "Elr_force": (3054, 386, 12),

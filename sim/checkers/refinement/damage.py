@@ -46,6 +46,10 @@ class Damage:
         if host.timed_disk.fsync_failed:
             folders.add(JOURNAL)
 
+    def repaired(self, host: Host, log: str) -> None:
+        """Record that a log was repaired. Its damage may have come and gone while the node was down."""
+        self.inspect(host).add(log)
+
     def wiped(self, host: Host) -> None:
         """Forget the damage of a disk that was replaced."""
         self._folders.pop(host.name, None)

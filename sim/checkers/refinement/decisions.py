@@ -247,6 +247,8 @@ class Decisions(Tie):
 
     def quorum_recovered(self, host: Host, snapshot: SnapshotId) -> None:
         """Compute the metadata that has survived on `host`. The snapshot is compared with it when the node starts."""
+        if host.name not in self.logs or (self.recovery is not None and self.high_watermark < self.recovery.end):
+            raise Unspecified("the quorum was recovered from metadata that no node has run with")
         log, survived = self.logs[host.name], self.first.copy()
         kept = [decision_id for decision_id in self.log if decision_id[1] <= log.start]
         kept += sorted(decision_id for decision_id in self.written if decision_id[1] > log.start)

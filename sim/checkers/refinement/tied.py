@@ -84,6 +84,8 @@ class Tied(Tie):
 
     def repaired(self, host: Host, log: str) -> None:
         """Stop comparing the producers and groups that a repaired log may have lost. Its own walk begins again."""
+        for walk in self.logs[host.name].values():
+            walk.died(False, frozenset())  # The tool is one more process. It may mark the directory as clean.
         self._lost_records(host, log)
 
     def _lost_records(self, host: Host, log: str) -> None:

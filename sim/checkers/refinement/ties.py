@@ -113,6 +113,7 @@ class Ties:
 
     def repaired(self, host: Host, log: str) -> None:
         """Notify each tie that an offline repair has rewritten a log."""
+        self.damage.repaired(host, log)
         if log == METADATA_LOG:
             self.abandon("the metadata log was rewritten")
         for tie in self._running():
