@@ -26,6 +26,7 @@ from odradek.sim.canaries.shares import SHARE_CANARIES
 from odradek.sim.canaries.tiering import TIERING_CANARIES
 from odradek.sim.canaries.transactions import TXN_CANARIES
 from odradek.sim.canaries.voters import VOTER_CANARIES
+from odradek.sim.canaries.walkthroughs import WALKTHROUGH_CANARIES
 from odradek.sim.plans.draw import draw_fixed
 from odradek.sim.plans.plan import Plan
 from odradek.sim.run import OK, Enough, Outcome, perform
@@ -36,6 +37,7 @@ CANARIES: Final = (
     *SINGLE_NODE_CANARIES,
     *CLUSTER_CANARIES,
     *VOTER_CANARIES,
+    *WALKTHROUGH_CANARIES,
     *COMPACTION_CANARIES,
     *TIERING_CANARIES,
     *TXN_CANARIES,

@@ -9,9 +9,11 @@ from functools import partial
 from typing import Any
 
 from odradek.core.features.mirroring.client.interface import NoResponse, ScriptMachine, ScriptRequest, Side
+from odradek.core.features.mirroring.client.machine import Mirror
 from odradek.core.types import MS, Instant, Now
 from odradek.core.wire.mirrors import CLIENT_IDS
 from odradek.core.wire.registry import APIS
+from odradek.sim.checkers.mirror_requests import MirrorRequests
 from odradek.sim.clients.channel import Channel
 from odradek.sim.plans.plan import PORT
 from odradek.sim.world import World
@@ -36,6 +38,7 @@ class MirrorProcess:
         """The names of the nodes in the source cluster and in the target cluster."""
         self.rng = world.stream("mirror", name)
         self.alive = True
+        self._checker = MirrorRequests(name, copies=isinstance(machine, Mirror))
         self._lanes: dict[tuple[Side, int, str], MirrorLane] = {}
         self._armed: Instant | None = None
         world.soon(self._step)
@@ -54,6 +57,7 @@ class MirrorProcess:
         """Pass the result of a request to the state machine of the mirror: the response, or `NoResponse` if none will
         ever come."""
         if self.alive:
+            self._checker.received(response)
             self.machine.on_response(request, response, self.now)
             self._arm(self.world.now)
 
@@ -62,6 +66,7 @@ class MirrorProcess:
             return
         self._armed = None
         for request in self.machine.step(self.now):
+            self._checker.check(request)
             self._lane(request).send(request)
         if self.machine.ended:
             self.kill()

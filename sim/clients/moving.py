@@ -30,7 +30,7 @@ from odradek.sim.world.randomness import between, chosen
 
 GROUP: Final = "g1"
 PROMOTION_MS: Final = 45_000
-OBSTACLES: Final = ("open transaction", "cannot be copied within delete.retention.ms")
+OBSTACLES: Final = ("open transaction at the source", "cannot be copied within delete.retention.ms")
 """Parts of the error messages that legitimately prevent a planned promotion: a transaction that hangs at the source,
 and a network that is too slow."""
 
@@ -115,8 +115,19 @@ class Move:
             client.world.count("planned promotions")
         elif self._source_start_moved_back(promotion):
             client.world.count("promotions refused for a log start")
+        elif self._marker_expired_early(promotion):
+            client.world.count("promotions refused for a marker that a wrong clock removed")
         elif not any(obstacle in promotion.failure for obstacle in OBSTACLES):
             raise Violation("MirrorCatchesUp", promotion.failure)
+
+    def _marker_expired_early(self, promotion: Promotion) -> bool:
+        """Return whether the promotion was refused for a transaction that is open only in the copy of a compacted
+        partition, whose source had a clock that may have let the marker expire early."""
+        return any(
+            promotion.failure.startswith(f"{name}-{index} has an open transaction")
+            for (name, index), mirrored in self.tie.partitions.items()
+            if not mirrored.timely and "compact" in self.topics[name].config.get("cleanup.policy", "")
+        )
 
     def _source_start_moved_back(self, promotion: Promotion) -> bool:
         """Return whether the promotion of the mirrored topics was refused because a copy begins later than its source

@@ -294,13 +294,18 @@ class Sharer:
         ids: dict[str, Any] = {"group_id": GROUP, "member_id": self.id, "share_session_epoch": epoch}
         if partitions is None:
             batch, entry = wire.ShareAcknowledgeRequestAcknowledgementBatch, wire.AcknowledgePartition
-            acked = [entry(partition_index=at[1], acknowledgement_batches=_batches(batch, acks[at])) for at in acks]
+            acked = [
+                entry(partition_index=at[1], acknowledgement_batches=acknowledgement_batches(batch, acks[at]))
+                for at in acks
+            ]
             topic = wire.AcknowledgeTopic(topic_id=topic_id, partitions=tuple(acked))
             return wire.ShareAcknowledgeRequest(is_renew_ack=True, topics=(topic,), **ids)
         named = [
             wire.FetchPartition(
                 partition_index=partition[1],
-                acknowledgement_batches=_batches(wire.ShareFetchRequestAcknowledgementBatch, acks.get(partition, {})),
+                acknowledgement_batches=acknowledgement_batches(
+                    wire.ShareFetchRequestAcknowledgementBatch, acks.get(partition, {})
+                ),
             )
             for partition in sorted({*acks, *partitions})
             if partition in acks or partition not in wanted
@@ -353,7 +358,8 @@ class Sharer:
         self.client.history.add(kind, process, f, value, group=GROUP, member=self.id)
 
 
-def _batches(kind: Any, acks: dict[int, str]) -> tuple[Any, ...]:
+def acknowledgement_batches(kind: Any, acks: dict[int, str]) -> tuple[Any, ...]:
+    """Build one batch of the class `kind` for each run of adjacent offsets. The offsets of `acks` must ascend."""
     runs: list[tuple[int, list[int]]] = []
     for offset, what in acks.items():
         if not runs or runs[-1][0] + len(runs[-1][1]) != offset:

@@ -17,6 +17,7 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.sim.checkers.growth import growing, sizes
+from odradek.sim.checkers.pending_work import pauses_until_work_ends
 from odradek.sim.clients import messages
 from odradek.sim.clients.client import Client, Connect, Program, Sleep
 from odradek.sim.plans.plan import Plan
@@ -103,6 +104,7 @@ class Rest:
     def rest(self, client: Client) -> Program:
         """Leave the cluster idle, and count what the nodes do without clients."""
         yield Sleep(int(SETTLE_MS * self.share))
+        yield from map(Sleep, pauses_until_work_ends(self.run.hosts.values()))
         self.run.watch.others.append(self)
         yield Sleep(int(REST_MS * self.share))
         client.world.count(JUDGED, len(self.samples))

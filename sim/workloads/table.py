@@ -41,6 +41,7 @@ from odradek.sim.workloads import (
     trespass,
     uneven,
     waiting,
+    walkthroughs,
     zombies,
 )
 from odradek.sim.world.randomness import stream
@@ -103,6 +104,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "trespass": Workload(trespass.extend, trespass.attach, share=0.7, fits=trespass.fits),
     "uneven": Workload(uneven.extend, fits=uneven.fits),
     "waiting": Workload(waiting.extend, waiting.attach, share=0.5, fits=waiting.fits),
+    "walkthroughs": Workload(walkthroughs.extend, walkthroughs.attach, share=0.9),
     "zombies": Workload(zombies.extend, zombies.attach, share=0.6, fits=zombies.fits),
 }
 

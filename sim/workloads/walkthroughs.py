@@ -1,0 +1,86 @@
+"""The workload `walkthroughs` plays some walkthroughs at the end of a run: scripted checks of the manual's promises,
+each on small clusters of its own. A plan lists each as a client, so that shrinking can remove it.
+
+Invariant: a walkthrough takes the same steps in every plan that has the same seed.
+"""
+
+from functools import partial
+from random import Random
+from typing import TYPE_CHECKING, Final
+
+import attrs
+
+from odradek.sim.clients.client import Client, Program
+from odradek.sim.plans.plan import PORT, ClientPlan, Life, NodePlan, Plan
+from odradek.sim.walkthroughs.cluster import DISK
+from odradek.sim.walkthroughs.sandbox import NET
+from odradek.sim.walkthroughs.table import WALKTHROUGHS, play
+
+if TYPE_CHECKING:
+    from odradek.sim.run import Run
+
+NAME, KIND = "walkthroughs", "walkthrough"
+FEATURES: Final = frozenset(walkthrough.workload for walkthrough in WALKTHROUGHS.values())
+"""The workloads whose features have walkthroughs."""
+SHARE, SHARE_WITH_FEATURE = 0.2, 0.5
+"""The probability that a plan has a given walkthrough: without the workload of its feature, and with it."""
+PLAYED: Final = "walkthroughs played"
+NOTE_PREFIX: Final = "in a walkthrough: "
+"""This prefix sets the notes of walkthroughs apart from those of the plan's own nodes, in the outcome of a run."""
+
+
+def extend(plan: Plan, rng: Random) -> Plan:
+    """Draw the walkthroughs of a plan."""
+    drawn = [
+        _entry(name)
+        for name, walkthrough in WALKTHROUGHS.items()
+        if rng.random() < (SHARE_WITH_FEATURE if walkthrough.workload in plan.workloads else SHARE)
+    ]
+    return attrs.evolve(plan, clients=(*plan.clients, *drawn))
+
+
+def _entry(name: str) -> ClientPlan:
+    return ClientPlan(name=name, kind=KIND, start_ms=0, ops=1, gap_ms=1, options={})
+
+
+def names_in(plan: Plan) -> list[str]:
+    """Return the names of the walkthroughs of a plan."""
+    return [client.name for client in plan.clients if client.kind == KIND]
+
+
+def without_walkthroughs(plan: Plan) -> Plan:
+    return attrs.evolve(plan, clients=tuple(client for client in plan.clients if client.kind != KIND))
+
+
+def walkthrough_plan(name: str, seed: str) -> Plan:
+    """Return the smallest plan that plays this walkthrough as the seed does. Its one node has nothing to do."""
+    life = Life(config={"node.id": "1", "listeners": f"PLAINTEXT://n1:{PORT}"}, limits={})
+    return Plan(
+        seed=seed,
+        beyond=False,
+        safety_ms=0,
+        liveness_ms=1000,
+        off=(),
+        nodes=(NodePlan(name="n1", lives=(life,)),),
+        topics=(),
+        clients=(_entry(name),),
+        faults=(),
+        net=NET,
+        disk=DISK,
+        workloads=(NAME,),
+    )
+
+
+def attach(run: "Run") -> None:
+    """Replace the clients that stand for walkthroughs by one program at the end of the run."""
+    run.clients[:] = [client for client in run.clients if client.plan.kind != KIND]
+    run.last_programs.append((NAME, partial(_play_all, run)))
+
+
+def _play_all(run: "Run", client: Client) -> Program:
+    notes = next(iter(run.hosts.values())).notes
+    for name in names_in(run.plan):
+        for text, count in play(name, run.world).items():
+            notes[NOTE_PREFIX + text] = notes.get(NOTE_PREFIX + text, 0) + count
+        run.world.count(PLAYED)
+    yield from ()
