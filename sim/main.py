@@ -6,6 +6,7 @@ Exit codes: 0 success, 1 the node crashed, 2 a rule was violated, 3 the run neve
 import argparse
 import secrets
 import sys
+import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -19,13 +20,18 @@ from odradek.sim.plans.draw import SAFETY_MS, command_options, draw_deaths, draw
 from odradek.sim.plans.plan import Plan, described, from_json, to_json
 from odradek.sim.plans.shrink import shrunk
 from odradek.sim.report.box import box, summary
+from odradek.sim.report.corpus import Corpus
 from odradek.sim.report.explain import explained
 from odradek.sim.report.fleet import collect_seldom, fleet
 from odradek.sim.report.mutation import measure, target_of
+from odradek.sim.report.search import search
 from odradek.sim.report.terminal import printing
 from odradek.sim.report.trace import traced, walked, write_history
 from odradek.sim.report.twice import twice
+from odradek.sim.report.walkthroughs import play_seeds
 from odradek.sim.run import OK, perform
+from odradek.sim.walkthroughs.table import WALKTHROUGHS
+from odradek.sim.workloads import walkthroughs
 from odradek.sim.workloads.table import DRAWN, NONE, WORKLOADS, extended, known
 from odradek.specs.checker.trace import TraceError
 
@@ -62,7 +68,8 @@ and to see whether the simulator can be trusted:
   sim canaries                        known bugs of the field, planted and hunted
   sim traces traces/*.json            whether each stored trace still fails without its fix
   sim mutate log --seeds 1..10        changes of core/log made by machine: how many are found
-  sim fleet --seeds 1..100 --jobs 2   many seeds, one table
+  sim fleet --seeds 1..100 --jobs 2   many seeds, one table; --search 50 then varies those that reached rare states
+  sim walkthroughs --seeds 1..3       the promises of the manual, each on a small cluster
 
 to test a service of your own, without writing a scenario:
 
@@ -120,6 +127,7 @@ def parser() -> Parser:
     add_traces_options(add("traces", review_files, "check that stored traces fail without their fixes"))
     add_mutate_options(add("mutate", mutate_core, "change the core by machine, and count the changes that seeds find"))
     add_fleet_options(add("fleet", fleet_seeds, "run many seeds, print one table"))
+    add_walkthroughs_options(add("walkthroughs", walk_through, "play the scripted checks of the manual's promises"))
     add_service_options(add("service", run_service, "test your own service against a simulated cluster with faults"))
     return top
 
@@ -149,13 +157,14 @@ def add_plan_options(command: Parser) -> None:
     add_shape_options(command)
 
 
-def add_deaths_option(command: Parser) -> None:
+def add_special_plan_options(command: Parser) -> None:
     command.add_argument("--deaths", action="store_true", help="nodes are killed, nothing else: is the next ack soon")
+    command.add_argument("--walkthrough", choices=WALKTHROUGHS, metavar="NAME", help="this walkthrough, nothing else")
 
 
 def add_run_options(command: Parser) -> None:
     add_seed_options(command, required=False)
-    add_deaths_option(command)
+    add_special_plan_options(command)
     command.add_argument("--trace", metavar="FILE", help="write every step as a line of JSON")
     help_text = "write the walks through this specification instead, for `python -m odradek.specs trace` and for TLC"
     command.add_argument("--module", choices=(*MODULES, *CLUSTER_MODULES, *WORKLOAD_OF), help=help_text)
@@ -167,14 +176,14 @@ def add_run_options(command: Parser) -> None:
 
 def add_explain_options(command: Parser) -> None:
     add_plan_options(command)
-    add_deaths_option(command)
+    add_special_plan_options(command)
     command.add_argument("--grep", default="", metavar="TEXT", help="only lines that hold this text")
     command.add_argument("--last", type=count, default=0, metavar="N", help="only the last N lines")
 
 
 def add_shrink_options(command: Parser) -> None:
     add_plan_options(command)
-    add_deaths_option(command)
+    add_special_plan_options(command)
     command.add_argument(
         "-o", "--output", metavar="FILE", required=True, help="where the small plan goes, as it shrinks"
     )
@@ -202,7 +211,9 @@ def add_traces_options(command: Parser) -> None:
 
 
 def add_mutate_options(command: Parser) -> None:
-    command.add_argument("places", nargs="+", metavar="PLACE", help="of core/, such as log or log/index.py[:LINE]")
+    command.add_argument(
+        "places", nargs="+", metavar="PLACE", help="core, or a part such as log or log/index.py[:LINE]"
+    )
     command.add_argument(
         "--seeds", type=span, required=True, metavar="A..B", help="the runs; A also selects the sample"
     )
@@ -212,14 +223,28 @@ def add_mutate_options(command: Parser) -> None:
         "--clients", metavar="KIND[,KIND]", help="only the clients of these kinds: runs take less time"
     )
     command.add_argument("--alone", action="store_true", help="seeds that are odd numbers have one node, not --nodes")
+    command.add_argument("--quick", action="store_true", help="do not count the reached lines, nor hash the steps")
+    command.add_argument("--keep", type=Path, metavar="DIR", help="store each result there; the same command resumes")
     command.add_argument("--jobs", type=count, default=1, metavar="J", help="processes at once (1)")
     add_shape_options(command)
 
 
 def add_fleet_options(command: Parser) -> None:
     command.add_argument("--seeds", type=span, required=True, metavar="A..B", help="first and last, both included")
+    help_text = "after the seeds, run N variants of the plans that reached rare notes or states"
+    command.add_argument("--search", type=count, default=0, metavar="N", help=help_text)
+    help_text = "keep those plans there, and continue with the ones that it has (a new temporary folder)"
+    command.add_argument("--keep", type=Path, metavar="DIR", help=help_text)
     command.add_argument("--jobs", type=count, default=1, metavar="J", help="processes at once (1)")
     add_shape_options(command)
+
+
+def add_walkthroughs_options(command: Parser) -> None:
+    command.add_argument("--seeds", type=span, required=True, metavar="A..B", help="first and last, both included")
+    help_text = f"one walkthrough, or those of one of the workloads {', '.join(sorted(walkthroughs.FEATURES))}"
+    command.add_argument(
+        "--only", choices=[*sorted(walkthroughs.FEATURES), *WALKTHROUGHS], metavar="NAME", help=help_text
+    )
 
 
 def add_service_options(command: Parser) -> None:
@@ -282,6 +307,10 @@ def span(text: str) -> tuple[int, int]:
 
 def plan_of(options: argparse.Namespace) -> tuple[Plan, str]:
     """Return the plan that the options select, and the command line that runs it again."""
+    if name := getattr(options, "walkthrough", None):
+        if options.seed is None or options.workload or options.deaths or options.nodes > 1:
+            refuse("a walkthrough depends only on its --seed: leave out --plan, --workload, --deaths and --nodes")
+        return walkthroughs.walkthrough_plan(name, options.seed), f"sim run --seed {options.seed} --walkthrough {name}"
     if getattr(options, "plan", None) is not None:
         if options.workload:
             refuse("--workload extends the plan of a seed; a plan in a file names its own workloads")
@@ -299,10 +328,12 @@ def plan_of(options: argparse.Namespace) -> tuple[Plan, str]:
 def selected_workloads(options: argparse.Namespace) -> tuple[str, ...]:
     """Return the names of the optional workloads to run: those of --workload, or by default `DRAWN`, which lets the
     seed choose. The default is none with --module, and with --deaths, which measures the time to recover from a node's
-    death."""
+    death. The workload of a feature that has walkthroughs brings those along, except with --module."""
     names: tuple[str, ...] | None = options.workload
     if names is None:
         return () if getattr(options, "deaths", False) or getattr(options, "module", None) else (DRAWN,)
+    if walkthroughs.FEATURES.intersection(names) and not getattr(options, "module", None):
+        return known([*names, walkthroughs.NAME])
     return names
 
 
@@ -414,7 +445,9 @@ def review_files(options: argparse.Namespace) -> int:
 def mutate_core(options: argparse.Namespace) -> int:
     try:
         targets = [target_of(text) for text in options.places]
-    except ValueError as error:
+        if options.keep:
+            options.keep.mkdir(parents=True, exist_ok=True)
+    except (OSError, ValueError) as error:
         refuse(str(error))
     first, last = options.seeds
     sizes = {str(seed): 1 if options.alone and seed % 2 else options.nodes for seed in range(first, last + 1)}
@@ -429,12 +462,29 @@ def mutate_core(options: argparse.Namespace) -> int:
         plans = [
             evolve(plan, clients=tuple(client for client in plan.clients if client.kind in kinds)) for plan in plans
         ]
-    return measure(targets, plans, options.sample, options.tries, options.jobs)
+    return measure(
+        targets, plans, options.sample, options.tries, options.jobs, quick=options.quick, folder=options.keep
+    )
 
 
 def fleet_seeds(options: argparse.Namespace) -> int:
     first, last = options.seeds
-    return fleet(first, last, options.jobs, options.safety_ms, options.nodes, selected_workloads(options))
+    corpus = None
+    if options.search or options.keep:
+        try:
+            corpus = Corpus(options.keep or Path(tempfile.mkdtemp(prefix="sim-fleet-")))
+        except (OSError, ValueError) as error:
+            refuse(str(error))
+    code = fleet(first, last, options.jobs, options.safety_ms, options.nodes, selected_workloads(options), corpus)
+    if corpus is not None and options.search:
+        code = max(code, search(corpus, options.search, options.jobs))
+    return code
+
+
+def walk_through(options: argparse.Namespace) -> int:
+    first, last = options.seeds
+    names = [name for name, walkthrough in WALKTHROUGHS.items() if options.only in (None, name, walkthrough.workload)]
+    return play_seeds(names, [str(seed) for seed in range(first, last + 1)])
 
 
 if __name__ == "__main__":

@@ -5,7 +5,7 @@ Invariant: a mutant differs from its module in one expression inside a function,
 """
 
 import ast
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 SWAPPED: Final[dict[type[ast.cmpop], type[ast.cmpop]]] = {
@@ -59,12 +59,19 @@ def statements(text: str) -> set[int]:
     return {node.lineno for node in _statements(ast.parse(text))}
 
 
-def probed(module: str, text: str, some: Sequence[Mutant] = ()) -> str:
+def statement_at(line: int, first_lines: Iterable[int]) -> int:
+    """Return the first line of the statement that contains `line`, given the first lines of all statements."""
+    return max((first for first in first_lines if first <= line), default=0)
+
+
+def probed(module: str, text: str, some: Sequence[Mutant] = (), lines: bool = True) -> str:
     """Return source that behaves as `text` does, and also calls methods of the global `PROBE`.
 
     It calls `ran(line)` before each statement. For the mutant `selected[n]` it calls the method that the mutant's
     `matters` names, with `n` and the value of the expression. For `IF_EQUAL`, the left side goes to `left`, and then
     the right side to that method. Each method returns the value.
+
+    Without `lines`, `ran` is called only before the statements of these mutants, and once in each turn of a `while`.
     """
     tree = ast.parse(text)
     wrappers: dict[ast.AST, list[tuple[str, int]]] = {}
@@ -77,6 +84,10 @@ def probed(module: str, text: str, some: Sequence[Mutant] = ()) -> str:
             node = node.comparators[0]
         wrappers.setdefault(node, []).append((mutant.matters, number))
     counted = set(_statements(tree))
+    if not lines:
+        starts = {statement_at(mutant.line, [node.lineno for node in counted]) for mutant in some}
+        loops = {node.body[0] for node in counted if isinstance(node, ast.While)}
+        counted = loops | {node for node in counted if node.lineno in starts}
 
     class Probing(ast.NodeTransformer):
         def visit(self, node: ast.AST) -> ast.AST | list[ast.AST]:
@@ -154,7 +165,8 @@ def _changes(node: ast.AST) -> Iterator[tuple[ast.expr, str, str]]:
         case ast.Expr(value=ast.Call() as call):
             if _is_note(node):
                 return
-            yield call, "None", ALWAYS
+            # A method must keep its mention of `super`, or its code would no longer fit its closure.
+            yield call, "super" if "super()" in ast.unparse(call) else "None", ALWAYS
     for child in ast.iter_child_nodes(node):
         yield from _changes(child)
 

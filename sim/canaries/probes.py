@@ -58,10 +58,12 @@ _probed = lru_cache(maxsize=1024)(probed)
 
 
 @contextmanager
-def probing(module: str, source: str, selected: Sequence[Mutant] = (), most: int = sys.maxsize) -> Iterator[Probe]:
+def probing(
+    module: str, source: str, selected: Sequence[Mutant] = (), most: int = sys.maxsize, *, lines: bool = True
+) -> Iterator[Probe]:
     """Let a module run this source, with probes for the selected mutants. More than `most` statements count
-    as an endless loop, and raise Violation."""
+    as an endless loop, and raise Violation. Without `lines`, few statements are counted (see `mutants.probed`)."""
     # The name stays in the module: a generator that began in the block may be closed after it.
     probe = vars(import_module(module))[PROBE] = Probe(most)
-    with edited(module, _probed(module, source, tuple(selected))):
+    with edited(module, _probed(module, source, tuple(selected), lines)):
         yield probe

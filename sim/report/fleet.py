@@ -12,13 +12,17 @@ from functools import partial
 from typing import NamedTuple
 
 from odradek.sim.checkers.reached import unreached
+from odradek.sim.checkers.refinement import compared_time
 from odradek.sim.checkers.refinement.backlog import BrokenEarlier
 from odradek.sim.checkers.refinement.coverage import shares
 from odradek.sim.plans.draw import command_options, draw_plan
 from odradek.sim.plans.plan import REPLICAS_MAX, Plan
+from odradek.sim.report.account import account_lines
 from odradek.sim.report.box import box, commit
+from odradek.sim.report.corpus import Corpus
 from odradek.sim.report.marks import marks
 from odradek.sim.run import OK, Outcome, perform
+from odradek.sim.workloads.walkthroughs import NOTE_PREFIX
 from odradek.sim.world import TOOK_EFFECT
 
 STANDARD_OPS, STANDARD_FAULTS, STANDARD_MS = 1000, 30, 60_000
@@ -54,11 +58,13 @@ def run_one(seed: str, safety_ms: int, nodes: int = 1, workloads: tuple[str, ...
     return SeedResult(seed, quickly(plan), plan.beyond, time.process_time_ns() - began)
 
 
-def workers(jobs: int) -> ProcessPoolExecutor:
-    """Create a pool of processes for runs."""
+def workers(jobs: int, *, fresh: bool = False) -> ProcessPoolExecutor:
+    """Create a pool of processes for runs. With `fresh`, each task gets a new process."""
     if sys.platform == "win32":
         jobs = min(jobs, 61)  # ProcessPoolExecutor refuses more there.
-    return ProcessPoolExecutor(jobs, multiprocessing.get_context("spawn"), collect_seldom)
+    return ProcessPoolExecutor(
+        jobs, multiprocessing.get_context("spawn"), collect_seldom, max_tasks_per_child=1 if fresh else None
+    )
 
 
 def collect_seldom() -> None:
@@ -67,8 +73,16 @@ def collect_seldom() -> None:
     gc.set_threshold(500_000, 2, 2)
 
 
-def fleet(first: int, last: int, jobs: int, safety_ms: int, nodes: int = 1, workloads: tuple[str, ...] = ()) -> int:
-    """Run seeds `first` to `last`; the exit code is the worst of theirs."""
+def fleet(
+    first: int,
+    last: int,
+    jobs: int,
+    safety_ms: int,
+    nodes: int = 1,
+    workloads: tuple[str, ...] = (),
+    corpus: Corpus | None = None,
+) -> int:
+    """Run seeds `first` to `last`, and add those that pass to `corpus`. The exit code is the worst of theirs."""
     began = time.monotonic()
     seeds = [str(number) for number in range(first, last + 1)]
     results: list[SeedResult] = []
@@ -78,6 +92,8 @@ def fleet(first: int, last: int, jobs: int, safety_ms: int, nodes: int = 1, work
             if finished.outcome.code != OK:
                 again = f"sim run --seed {finished.seed}{command_options(safety_ms, nodes, workloads)}"
                 print(box(finished.outcome, finished.seed, again), flush=True)
+            elif corpus is not None:
+                corpus.add(draw_plan(finished.seed, safety_ms, nodes=nodes, workloads=workloads), finished.outcome)
             if sys.stderr.isatty():
                 failed = sum(known.outcome.code != OK for known in results)
                 print(f"\r{len(results)} of {len(seeds)} seeds, {failed} failed ", end="", file=sys.stderr, flush=True)
@@ -130,11 +146,15 @@ def table(results: list[SeedResult], jobs: int, nodes: int, wall_s: float) -> li
     lines = [f"{name:<22} {text}" for name, text in rows]
     lines += [f"{'':<22} {share}" for share in shares(tallies, nodes)]
     lines.append(f"{'never met':<22} {'; '.join(unreached(tallies, nodes)) or 'nothing'}")
+    for section in filter(None, (account_lines(tallies), compared_time.report(tallies))):
+        lines += ["", *section]
     lines.append("\nwhat happened, over all seeds")
     lines += [f"{count:>10,} {what}" for what, count in sorted(tallies.items())]
     reached = total([result.outcome.notes for result in results])
     known = marks()
-    missed = sorted(text for text in known if text not in reached)
+    missed = sorted(text for text in known if text not in reached and NOTE_PREFIX + text not in reached)
+    scripted = sum(text not in reached for text in known) - len(missed)
+    lines.append(f"{scripted:>10,} notes of the core that only walkthroughs reached")
     lines.append(f"\nmarks: {len(known) - len(missed)} of {len(known)} notes of the core were reached; never:")
     lines += [f"  {known[text]:<28} {text}" for text in missed]
     return lines
@@ -147,12 +167,12 @@ def terms(nodes: int) -> str:
 
 
 def tie(results: list[SeedResult]) -> str:
-    """Describe what it cost to compare every step with the specifications."""
+    """Describe what it cost to compare the steps with the specifications."""
     tied = [result for result in results if result.outcome.tied_ns]
     if not tied:
         return "no seed was tied"
     whole, part = sum(result.cpu_ns for result in tied), sum(result.outcome.tied_ns for result in tied)
-    return f"every step of {len(tied)} seeds judged: {whole / (whole - part):.1f}x the time without   (aim: <= 2x)"
+    return f"{len(tied)} seeds compared: {whole / (whole - part):.1f}x the time without   (aim: <= 2x)"
 
 
 def total(counts: list[dict[str, int]]) -> dict[str, int]:

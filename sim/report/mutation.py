@@ -5,21 +5,29 @@ It cannot decide whether a surviving mutant is a bug.
 Invariant: a mutant is run only with seeds in which its change matters, and which pass without it.
 """
 
-import pkgutil
+import gc
+import signal
+import sys
+import time
 from collections import Counter
-from collections.abc import Sequence
-from contextlib import ExitStack
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from importlib import import_module
 from itertools import groupby, zip_longest
+from pathlib import Path
 from typing import Final, NamedTuple
 
 from odradek.sim.canaries.edits import source_of
-from odradek.sim.canaries.mutants import Mutant, mutants, statements
+from odradek.sim.canaries.mutants import Mutant, mutants, statement_at, statements
 from odradek.sim.canaries.probes import probing
+from odradek.sim.checkers.refinement.backlog import BrokenEarlier
 from odradek.sim.plans.plan import Plan
-from odradek.sim.report.fleet import quickly, workers
-from odradek.sim.run import OK, Outcome
+from odradek.sim.report.fleet import workers
+from odradek.sim.report.saved_results import SavedResults
+from odradek.sim.run import OK, Outcome, perform
+from odradek.sim.workloads.walkthroughs import names_in, walkthrough_plan, without_walkthroughs
+from odradek.sim.world import Violation
 from odradek.sim.world.randomness import stream
 
 CORE: Final = "odradek.core"
@@ -27,6 +35,9 @@ LINES_GROWN: Final = 20
 """A run with a mutant is ended when it has executed this many times as many statements of the mutated module as the
 baseline run did, plus `LINES_SPARE`."""
 LINES_SPARE: Final = 1_000_000
+SECONDS_GROWN, SECONDS_SPARE = 6, 20
+"""The same limit for the processor time of a run, which ends a loop outside the mutated module."""
+WALKTHROUGHS_PER_TRY: Final = 6
 
 FOUND, CHANGED, SAME, NO_CASE, UNREACHED = FATES = ("found", "lives", "same steps", "no case", "not reached")
 ROW: Final = "{:<24} {:>8} {:>6} {:>6} {:>11} {:>8} {:>12}  {}"
@@ -41,7 +52,10 @@ class MutationSite(NamedTuple):
 
     def mutants(self) -> list[Mutant]:
         every = [mutant for module in self.modules for mutant in mutants(module, source_of(module))]
-        return [mutant for mutant in every if self.line in (None, mutant.line)]
+        return [mutant for mutant in every if self.has(mutant)]
+
+    def has(self, mutant: Mutant) -> bool:
+        return mutant.module in self.modules and self.line in (None, mutant.line)
 
 
 class Baseline(NamedTuple):
@@ -52,13 +66,17 @@ class Baseline(NamedTuple):
     outcome: Outcome
     lines: dict[str, Counter[int]]
     cases: Counter[Mutant]
+    seconds: float
+    """The processor time of the run."""
 
 
 def target_of(text: str) -> MutationSite:
-    """Parse a folder, file or line of the core, named as `log`, `log/retention.py` or `log/retention.py:40`. Raises
-    ValueError if there is none."""
+    """Parse a folder, file or line of the core, named as `log`, `log/retention.py` or `log/retention.py:40`. `core`
+    is all of it. Raises ValueError if there is none."""
     path, colon, line = text.partition(":")
     name = ".".join([CORE, *path.removeprefix("core/").removesuffix(".py").strip("/").split("/")])
+    if path.rstrip("/") == "core":
+        name = CORE
     try:
         module = import_module(name)
     except ImportError:
@@ -69,8 +87,9 @@ def target_of(text: str) -> MutationSite:
         return target
     if not hasattr(module, "__path__"):
         return MutationSite(text, [name], None)
-    inside = pkgutil.walk_packages(module.__path__, f"{name}.")
-    return MutationSite(text, sorted(submodule.name for submodule in inside if not submodule.ispkg), None)
+    folder = Path(module.__path__[0])
+    files = [file.relative_to(folder).with_suffix("") for file in folder.rglob("*.py") if file.stem != "__init__"]
+    return MutationSite(text, sorted(".".join([name, *file.parts]) for file in files), None)
 
 
 def sampled(targets: Sequence[MutationSite], size: int, seed: str) -> list[Mutant]:
@@ -82,74 +101,167 @@ def sampled(targets: Sequence[MutationSite], size: int, seed: str) -> list[Mutan
     return sorted(list(in_turn)[:size])
 
 
-def baseline(plan: Plan, modules: Sequence[str], sample: Sequence[Mutant]) -> Baseline:
+def _run(plan: Plan, quick: bool) -> Outcome:
+    """Run a plan. A failure is not run again to find its step, unless only the exact run can confirm it. With `quick`
+    the steps are not hashed, and the digest is made of the run's counters."""
+    outcome = perform(plan, hashed=not quick, exact=False)
+    if outcome.rule == BrokenEarlier.__name__:
+        outcome = perform(plan, hashed=not quick)
+    if quick:
+        outcome.digest = f"{outcome.steps} {outcome.happenings} {outcome.simulated_ms} {sum(outcome.notes.values())}"
+    outcome.history.clear()
+    gc.collect(1)
+    return outcome
+
+
+def baselines_of(plan: Plan, modules: Sequence[str], sample: Sequence[Mutant], quick: bool = False) -> list[Baseline]:
     """Run a plan with the unmutated code, and count the executed lines of `modules` and how often each mutant in
-    `sample` would have behaved differently."""
+    `sample` would have behaved differently. Each walkthrough of the plan is a run of its own, because it costs a small
+    part of the rest and does not depend on it."""
     selected = {name: [mutant for mutant in sample if mutant.module == name] for name in modules}
+    runs = []
     with ExitStack() as stack:
-        probes = {name: stack.enter_context(probing(name, source_of(name), selected[name])) for name in modules}
-        outcome = quickly(plan, hashed=True)
-    cases = Counter({selected[name][n]: count for name, probe in probes.items() for n, count in probe.cases.items()})
-    return Baseline(plan, outcome, {name: probe.lines for name, probe in probes.items()}, cases)
+        probes = {
+            name: stack.enter_context(probing(name, source_of(name), selected[name], lines=not quick))
+            for name in modules
+        }
+        for part in (without_walkthroughs(plan), *(walkthrough_plan(name, plan.seed) for name in names_in(plan))):
+            for probe in probes.values():
+                probe.lines = Counter()
+                probe.cases = Counter()
+            began = time.process_time()
+            outcome = _run(part, quick)
+            cases = {selected[name][n]: count for name, probe in probes.items() for n, count in probe.cases.items()}
+            lines = {name: probe.lines for name, probe in probes.items()}
+            runs.append(Baseline(part, outcome, lines, Counter(cases), time.process_time() - began))
+    return runs
 
 
 def chosen(mutant: Mutant, baselines: Sequence[Baseline], tries: int) -> list[Baseline]:
-    """Return up to `tries` runs of the unmutated code in which the mutant would have behaved differently most often.
-    Runs with faults that may lose data come last, because fewer checks apply to them."""
-    selected = [run for run in baselines if run.cases[mutant]]
-    return sorted(selected, key=lambda run: (run.plan.beyond, -run.cases[mutant]))[:tries]
+    """Return the runs with which to try a mutant, the shortest first: `tries` seeds, and `WALKTHROUGHS_PER_TRY` times
+    as many walkthroughs, in which it would have behaved differently most often. Seeds within the fault budget are
+    preferred, because more checks apply to them, and so are walkthroughs of different names."""
+    by_walkthrough: dict[tuple[str, ...], list[Baseline]] = {}
+    for run in sorted(baselines, key=lambda run: (run.plan.beyond, -run.cases[mutant])):
+        if run.cases[mutant]:
+            by_walkthrough.setdefault(tuple(names_in(run.plan)), []).append(run)
+    seeds = by_walkthrough.pop((), [])[:tries]
+    in_turn = [run for row in zip_longest(*by_walkthrough.values()) for run in row if run is not None]
+    return sorted([*in_turn[: WALKTHROUGHS_PER_TRY * tries], *seeds], key=lambda run: run.outcome.steps)
 
 
-def result_of(mutant: Mutant, baselines: Sequence[Baseline]) -> tuple[str, str]:
+@contextmanager
+def _processor_limit(seconds: float) -> Iterator[None]:
+    """Raise Violation in the block when it has used this much processor time. Windows has no timer for that."""
+
+    def interrupt(number: int, frame: object) -> None:
+        raise Violation("RunEnds", f"the run has taken {seconds:.0f} processor seconds")
+
+    if sys.platform == "win32":
+        yield
+        return
+    previous = signal.signal(signal.SIGPROF, interrupt)
+    signal.setitimer(signal.ITIMER_PROF, seconds)
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_PROF, 0)
+        signal.signal(signal.SIGPROF, previous)
+
+
+def result_of(mutant: Mutant, baselines: Sequence[Baseline], quick: bool = False) -> tuple[str, str]:
     """Run a mutant with the plans of these unmutated runs. Returns `FOUND` if a run fails, `CHANGED` if only its steps
     differ, or else `SAME`, and a text that names the seeds."""
     changed = []
+    source = mutant.source(source_of(mutant.module))
     for run in baselines:
         most = LINES_GROWN * run.lines[mutant.module].total() + LINES_SPARE
-        with probing(mutant.module, mutant.source(source_of(mutant.module)), most=most):
-            outcome = quickly(run.plan, hashed=True)
+        seconds_max = SECONDS_GROWN * run.seconds + SECONDS_SPARE
+        try:
+            with probing(mutant.module, source, most=most, lines=not quick), _processor_limit(seconds_max):
+                outcome = _run(run.plan, quick)
+        except (AssertionError, Violation) as error:  # The mutant has broken the set-up of the run, or its end.
+            return FOUND, f"{error!r:.60} in seed {run.plan.seed}"
         if outcome.code != OK:
             return FOUND, f"{outcome.rule} in seed {run.plan.seed}"
         if outcome.digest != run.outcome.digest:
             changed.append(run)
-    return CHANGED if changed else SAME, "in seeds " + " ".join(compared.plan.seed for compared in changed or baselines)
+    seeds = dict.fromkeys(compared.plan.seed for compared in changed or baselines)
+    return CHANGED if changed else SAME, "in seeds " + " ".join(seeds)
 
 
-def measure(targets: Sequence[MutationSite], plans: Sequence[Plan], size: int, tries: int, jobs: int) -> int:
+def measure(
+    targets: Sequence[MutationSite],
+    plans: Sequence[Plan],
+    size: int,
+    tries: int,
+    jobs: int,
+    *,
+    quick: bool = False,
+    folder: Path | None = None,
+) -> int:
     """Try a sample of the mutants of these targets, and print the report. A plan that fails with the unchanged code is
-    left out. Returns the worst exit code of such plans, or 0."""
-    modules = list(dict.fromkeys(name for target in targets for name in target.modules))
+    left out. Returns the worst exit code of such plans, or 0.
+
+    With `quick`, only the mutated statements are probed. Results are stored in `folder`, and taken from there.
+    """
     sample = sampled(targets, size, plans[0].seed)
-    results = {}
+    modules = list(dict.fromkeys(name for target in targets for name in target.modules))
+    if quick:
+        modules = sorted({mutant.module for mutant in sample})
     with workers(jobs) as pool:
-        runs = list(pool.map(partial(baseline, modules=modules, sample=sample), plans))
-        for run in runs:
-            if run.outcome.code != OK:
-                print(f"seed {run.plan.seed} fails without any change: {run.outcome.rule}: {run.outcome.what}")
-        baselines = [candidate for candidate in runs if candidate.outcome.code == OK]
-        missed = {name: unreached(name, baselines) for name in modules}
-        seeds = {mutant: chosen(mutant, baselines, tries) for mutant in sample}
-        trials = {mutant: pool.submit(result_of, mutant, selected) for mutant, selected in seeds.items() if selected}
+        saved = SavedResults(pool, folder)
+        arguments = [(plan, modules, sample, quick) for plan in plans]
+        futures = [saved.submit(of_plan, partial(baselines_of, *of_plan)) for of_plan in arguments]
+        runs = [run for future in futures for run in future.result()]
+    for run in runs:
+        if run.outcome.code != OK:
+            print(f"seed {run.plan.seed} fails without any change: {run.outcome.rule}: {run.outcome.what}")
+    baselines = [run for run in runs if run.outcome.code == OK]
+    missed = {name: unreached(name, baselines) for name in modules}
+    selected = {mutant: some for mutant in sample if (some := chosen(mutant, baselines, tries))}
+    longest = sum(run.seconds for some in selected.values() for run in some)
+    print(
+        f"the seeds took {sum(run.seconds for run in runs):,.0f} CPU s; if all mutants live, they take {longest:,.0f}"
+    )
+
+    results = {}
+    with workers(jobs, fresh=True) as pool:  # A mutant may leave wrong values in the caches of its process.
+        saved = SavedResults(pool, folder)
+        trials = {
+            mutant: saved.submit((mutant, [run.plan for run in some], quick), partial(result_of, mutant, some, quick))
+            for mutant, some in selected.items()
+        }
         for mutant in sample:
             results[mutant], evidence = trials[mutant].result() if mutant in trials else (untried(mutant, missed), "")
             change = f"{mutant.old[:70]}  ->  {mutant.new[-70:]}"
             line = f"{results[mutant]:<11} {_file(mutant.module)}:{mutant.line}  {change}  {evidence}"
             print(line.rstrip(), flush=True)
-    print("\nlines that no seed reaches")
-    print("\n".join(f"  {_file(name)}: {spans(lines, name)}" for name, lines in missed.items() if lines))
+    _print_summary(targets, results, None if quick else missed)
+    return max(finished.outcome.code for finished in runs)
+
+
+def _print_summary(
+    targets: Sequence[MutationSite], results: dict[Mutant, str], missed: dict[str, set[int]] | None
+) -> None:
+    """Print a row for each target. `missed` has the lines that no seed reaches, or is None if they were not counted."""
+    if missed is not None:
+        print("\nlines that no seed reaches")
+        print("\n".join(f"  {_file(name)}: {spans(lines, name)}" for name, lines in missed.items() if lines))
     print("\n" + ROW.format("place", "mutants", *FATES, "lines reached"))
     for site in targets:
-        counts = Counter(results[mutant] for mutant in site.mutants() if mutant in results)
-        lines = sum(len(statements(source_of(name))) for name in site.modules)
-        reached = f"{lines - sum(len(missed[name]) for name in site.modules)} of {lines}"
+        counts = Counter(result for mutant, result in results.items() if site.has(mutant))
+        reached = "not counted"
+        if missed is not None:
+            lines = sum(len(statements(source_of(name))) for name in site.modules)
+            reached = f"{lines - sum(len(missed[name]) for name in site.modules)} of {lines}"
         print(ROW.format(site.name, counts.total(), *[counts[result] for result in FATES], reached))
-    return max(finished.outcome.code for finished in runs)
 
 
 def untried(mutant: Mutant, missed: dict[str, set[int]]) -> str:
     """Return the result for a mutant that matters in no run: `UNREACHED` if its statement was never executed, and
     otherwise `NO_CASE`."""
-    statement = max((line for line in statements(source_of(mutant.module)) if line <= mutant.line), default=0)
+    statement = statement_at(mutant.line, statements(source_of(mutant.module)))
     return UNREACHED if statement in missed[mutant.module] else NO_CASE
 
 

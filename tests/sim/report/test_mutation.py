@@ -3,6 +3,7 @@
 import importlib
 import sys
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from unittest.mock import Mock, call
 
 import attrs
@@ -18,13 +19,14 @@ from odradek.sim.report.mutation import (
     NO_CASE,
     SAME,
     UNREACHED,
-    baseline,
+    baselines_of,
     chosen,
     result_of,
     sampled,
     target_of,
     untried,
 )
+from odradek.sim.report.saved_results import SavedResults
 from odradek.sim.run import perform
 from odradek.sim.world import Violation
 
@@ -74,7 +76,7 @@ def test_probes_change_no_step_and_choose_the_runs_in_which_a_mutant_matters():
     vital = by_change["heappush(heap, (when, order))", "None"]
     idle = by_change["len(heap) > 2 * len(live) + 64", "len(heap) >= 2 * len(live) + 64"]
 
-    run = baseline(plan, [name], every)
+    (run,) = baselines_of(plan, [name], every)
 
     assert run.outcome.digest == perform(plan).digest
     assert result_of(vital, chosen(vital, [run], 1))[0] == FOUND
@@ -142,3 +144,28 @@ def test_a_folder_stands_for_its_modules_and_a_line_for_its_mutants():
 def test_a_place_without_mutants_is_refused(place):
     with pytest.raises(SystemExit, match=str(BAD_COMMAND)):
         main(["mutate", place, "--seeds", "1..1"])
+
+
+def test_the_whole_core_is_a_place():
+    assert {FLOOR, "odradek.core.node"} <= set(target_of("core/").modules)
+
+
+def test_quick_probes_count_only_the_mutated_statement_and_still_end_a_loop(module):
+    text = source_of(module.__name__)
+
+    with probing(module.__name__, text, mutants(module.__name__, text)[-1:], most=99, lines=False) as probe:
+        module.f(0, Mock())
+        assert probe.lines == {9: 1}
+        with pytest.raises(Violation, match="spin does not end"):
+            module.spin()
+
+
+def test_a_saved_result_is_computed_again_only_for_another_key_or_other_source(tmp_path, monkeypatch):
+    compute = Mock(side_effect=range(9))
+
+    def result(key, source):
+        monkeypatch.setattr("odradek.sim.report.saved_results._source_digest", lambda: source)
+        with ThreadPoolExecutor(1) as pool:
+            return SavedResults(pool, tmp_path).submit(key, compute).result()
+
+    assert [result("a", b"1"), result("a", b"1"), result("b", b"1"), result("a", b"2")] == [0, 0, 1, 2]
