@@ -20,6 +20,7 @@ from hypothesis import strategies as st
 from odradek.core.effects import Append, Effect, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.errors import Broken
 from odradek.core.events import Done, Event, Failed
+from odradek.core.log.journal import journal_file
 from odradek.io.base.system import system
 from odradek.io.broker.disk import Disk
 from odradek.sim.world import World
@@ -596,6 +597,19 @@ def test_a_cut_that_was_synced_survives_a_power_cut(disk, mood):
     disk.power(mood)
 
     assert contents(disk, "f") == [b"abX"]
+
+
+@pytest.mark.parametrize("disks", LOSING_POWER, indirect=True)
+@pytest.mark.parametrize("mood", MOODS)
+def test_a_journal_that_is_freed_in_pieces_is_gone_after_a_power_cut_and_the_next_is_whole(disk, mood, monkeypatch):
+    old, new = journal_file(1, 1), journal_file(2, 2)
+    disk.perform(Append(old, (b"old frames",), 1), Sync(old, 2), Append(new, (b"new frames",), 3), Sync(new, 4))
+    monkeypatch.setattr("odradek.io.broker.syncing.FREED_BYTES", 3)
+    disk.perform(Remove(old, 5))
+
+    disk.power(mood)
+
+    assert disk.perform(List(6)) == [Done(6, ((new, 10),))]
 
 
 @pytest.mark.parametrize("disks", LOSING_POWER, indirect=True)

@@ -13,6 +13,9 @@ READ = select.EPOLLIN
 WRITE = select.EPOLLOUT
 BROKEN = select.EPOLLERR | select.EPOLLHUP
 
+WRITE_ONLY = 2
+"""The flag WRITE of sync_file_range."""
+
 WRITE_AND_WAIT = 7
 """The flags WAIT_BEFORE, WRITE and WAIT_AFTER of sync_file_range, combined."""
 
@@ -24,14 +27,18 @@ sync_directory = os.fsync
 send_file = os.sendfile
 
 
-def write_back(fd: int, at: int, size: int, /) -> None:
+def write_back(fd: int, at: int, size: int, /, flags: int = WRITE_AND_WAIT) -> None:
     call = _sync_file_range()
-    if call is not None and (code := call(fd, at, size)) and code not in NO_WRITE_BACK:
+    if call is not None and (code := call(fd, at, size, flags)) and code not in NO_WRITE_BACK:
         raise OSError(code, os.strerror(code))
 
 
+def start_write_back(fd: int, /) -> None:
+    write_back(fd, 0, 0, WRITE_ONLY)  # The size 0 means up to the end of the file.
+
+
 @cache
-def _sync_file_range() -> Callable[[int, int, int], int] | None:
+def _sync_file_range() -> Callable[[int, int, int, int], int] | None:
     """Return a wrapper of sync_file_range that returns 0 or an errno; None without ctypes, or if the C library lacks
     the call."""
     try:
@@ -41,7 +48,7 @@ def _sync_file_range() -> Callable[[int, int, int], int] | None:
     except (ImportError, OSError, AttributeError):
         return None
     call.argtypes = ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint
-    return lambda fd, at, size: ctypes.get_errno() if call(fd, at, size, WRITE_AND_WAIT) else 0
+    return lambda fd, at, size, flags: ctypes.get_errno() if call(fd, at, size, flags) else 0
 
 
 def poller() -> select.epoll:

@@ -113,6 +113,10 @@ def write_back(fd: int, at: int, size: int, /) -> None:
     """Do nothing: POSIX has no call that writes back a part of a file."""
 
 
+def start_write_back(fd: int, /) -> None:
+    """Do nothing, like `write_back`."""
+
+
 def send_file(to: int, fd: int, at: int, size: int, /) -> int:
     """Read a piece of the file and write it to the socket. sendfile is not used: if it is interrupted, Python on macOS
     does not report how much was sent."""

@@ -15,6 +15,7 @@ from time import monotonic_ns
 from typing import Any, NamedTuple
 
 from odradek.core.errors import Broken
+from odradek.core.log.journal import JOURNAL_NAME
 from odradek.core.metrics.durations import Durations
 from odradek.core.types import FileName
 from odradek.io.base.system import system
@@ -37,6 +38,13 @@ for the lock of the file.
 PASSES = 3
 """The number of passes in which files are written to the disk piece by piece before a background sync. There are
 several passes because the files grow meanwhile. The sync itself writes what is left."""
+
+EARLY_START_BYTES = 8 << 10
+"""If a file has at least this many new bytes, the disk begins to write them while the files before it are synced."""
+
+FREED_BYTES = 4 << 20
+"""The blocks of a removed commit journal are freed in pieces of this size.  A file system that is mounted with
+`discard` passes freed blocks on to the disk, and a request for a whole journal can delay commits for a long time."""
 
 Directories = tuple[tuple[str, int], ...]
 
@@ -109,6 +117,8 @@ class Syncer:
         self.durations = Durations()
         """The durations of the syncs that succeeded."""
         self._counting = Lock()
+        self._pool = ThreadPoolExecutor(SYNCS_AT_ONCE, name)
+        """The threads for parallel syncs. They start at their first use, and stay."""
 
     def submit(self, jobs: list[Job]) -> None:
         """Queue jobs for the thread, which is started at the first call."""
@@ -135,6 +145,7 @@ class Syncer:
             self.queue.put(None)
             self.thread.join()
             self.thread = None
+        self._pool.shutdown()
 
     def _run(self) -> None:
         try:
@@ -176,15 +187,16 @@ class Syncer:
     def _sync(self, jobs: list[SyncJob]) -> str:
         """Sync each file and directory that these jobs name, once each. Returns '' or the errno name of a failure,
         which fails all of the jobs."""
-        files = {job.file: None for job in jobs if job.file is not None}
+        files = list({job.file: None for job in jobs if job.file is not None})
         for _ in range(PASSES if self.paced else 0):
             for file in files:
                 self._write_back(file)
         if len(files) <= SYNCS_IN_TURN:
+            for file in files[1:]:
+                self._start_write_back(file)
             why = next(filter(None, map(self._sync_file, files)), "")
         else:
-            with ThreadPoolExecutor(SYNCS_AT_ONCE) as pool:
-                why = max(pool.map(self._sync_file, files))
+            why = max(self._pool.map(self._sync_file, files))
         return why or self._sync_directories(tuple(directory for job in jobs for directory in job.directories))
 
     def _write_back(self, file: OpenFile) -> None:
@@ -199,6 +211,15 @@ class Syncer:
                 except OSError:
                     self.health.fail()
             file.given = at + PIECE_BYTES
+
+    def _start_write_back(self, file: OpenFile) -> None:
+        """Let the disk begin to write a file whose sync follows. A failure counts as in `_write_back`."""
+        if file.size - file.given >= EARLY_START_BYTES:
+            with file.lock:
+                try:
+                    system.start_write_back(file.fd)
+                except OSError:
+                    self.health.fail()
 
     def _sync_file(self, file: OpenFile) -> str:
         file.given = file.size
@@ -287,5 +308,20 @@ class Syncer:
     def _close(self, file: OpenFile) -> None:
         """Close the descriptor of a removed file, which frees its blocks. No other reference to the file remains. The
         count of open files is left unchanged here, because only the event loop's thread may change it."""
+        if file.size > FREED_BYTES and JOURNAL_NAME.fullmatch(file.name):
+            self._free_in_pieces(file)
         os.close(file.fd)
         file.fd = -1
+
+    def _free_in_pieces(self, journal: OpenFile) -> None:
+        """Shorten a removed commit journal step by step (see `FREED_BYTES`).
+
+        Its removal is synced first, so that a power cut cannot bring back a shortened journal. One with another hard
+        link stays whole. Segments are never freed this way, because sockets and other processes may still read them.
+        """
+        if self._sync_directories(tuple((path, 0) for path in journal.parents)):
+            return
+        with contextlib.suppress(OSError):  # Closing the file frees whatever is left.
+            if os.fstat(journal.fd).st_nlink == 0:
+                for size in reversed(range(FREED_BYTES, journal.size, FREED_BYTES)):
+                    os.ftruncate(journal.fd, size)

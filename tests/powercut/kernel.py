@@ -92,7 +92,8 @@ class Answers:
         directory = self.volume.is_directory(node)
         mode, size = (stat.S_IFDIR | 0o755, 0) if directory else (stat.S_IFREG | 0o644, self.volume.size(node))
         owner = (os.getuid(), os.getgid())
-        return ATTR.pack(node, size, (size + 511) // 512, 0, 0, 0, 0, 0, 0, mode, 1, *owner, 0, 4096, 0)
+        links = 0 if node in self.volume.unlinked else 1
+        return ATTR.pack(node, size, (size + 511) // 512, 0, 0, 0, 0, 0, 0, mode, links, *owner, 0, 4096, 0)
 
     def attr_out(self, node: int) -> bytes:
         return ATTR_OUT.pack(0, 0, 0) + self.attr(node)

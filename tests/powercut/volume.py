@@ -61,6 +61,8 @@ class Volume:
     """Operations by inode number; they raise OSError."""
 
     def __init__(self, seed: int) -> None:
+        self.unlinked: set[int] = set()
+        """The inodes of the files that were removed since the last power cut."""
         self.chance = Random(f"{seed}/entries")
         self.bytes = Disk(Random(f"{seed}/sectors"))
         self.directories: dict[int, Directory] = {ROOT: Directory()}
@@ -105,6 +107,7 @@ class Volume:
         if self.is_directory(number):
             raise OSError(errno.EISDIR, name)
         self.room += self.size(number)
+        self.unlinked.add(number)
         self.directory(above).change((name, None))
 
     def rmdir(self, above: int, name: str) -> None:
@@ -135,7 +138,8 @@ class Volume:
     def truncate(self, number: int, size: int) -> None:
         if size > self.size(number):
             raise OSError(errno.EOPNOTSUPP, "a file grows by writes alone")
-        self.room += self.size(number) - size
+        if number not in self.unlinked:
+            self.room += self.size(number) - size
         self.bytes.truncate(str(number), size)
 
     def sync(self, number: int) -> None:
@@ -149,6 +153,7 @@ class Volume:
         for number in sorted(self.directories):
             self.directories[number].power(mood, self.chance)
         self.bytes.power(mood)
+        self.unlinked.clear()
 
     def _fresh(self, above: int, name: str) -> int:
         if name in self.directory(above).entries:

@@ -9,10 +9,11 @@ import pytest
 
 from odradek.core.effects import Append, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.events import Done, Failed
+from odradek.core.log.journal import journal_file
 from odradek.core.log.marker import MARKER, open_marker
 from odradek.io.base.system import system
 from odradek.io.broker.disk import Disk
-from odradek.io.broker.syncing import PIECE_BYTES
+from odradek.io.broker.syncing import EARLY_START_BYTES, FREED_BYTES, PIECE_BYTES
 
 
 class Bench:
@@ -210,6 +211,50 @@ def test_a_write_error_in_a_piece_fails_the_sync_which_would_not_see_it(bench, m
 
     assert came == [Done(1), Failed(2, "EIO")]
     assert bench.perform(Append("g", (b"x",), 3)) == [Failed(3, "EIO")]
+
+
+def two_files_synced_together(bench):
+    data = (bytes(EARLY_START_BYTES),)
+    return bench.perform(Append("f", data, 1), Append("g", data, 2), Sync("f", 3), Sync("g", 4))[2:]
+
+
+def test_the_second_file_of_a_group_is_written_while_the_first_is_synced_and_is_then_synced_too(bench, monkeypatch):
+    monkeypatch.setattr(system, "start_write_back", bench.recorded(system.start_write_back))
+
+    assert two_files_synced_together(bench) == [Done(3), Done(4)]
+    assert bench.fresh()[:3] == ["g", "f", "g"]
+
+
+def test_a_write_error_at_an_early_start_fails_the_syncs(bench, monkeypatch):
+    def fail(fd):
+        raise OSError(errno.EIO, "lost write")
+
+    monkeypatch.setattr(system, "start_write_back", fail)
+
+    assert two_files_synced_together(bench) == [Failed(3, "EIO"), Failed(4, "EIO")]
+
+
+def test_a_journal_is_freed_in_pieces_after_its_removal_is_durable(bench, monkeypatch):
+    journal, steps = journal_file(1, 1), []
+    bench.perform(Append(journal, (bytes(2 * FREED_BYTES + 1),), 1), Append(journal_file(2, 2), (b"x",), 2))
+    monkeypatch.setattr(os, "ftruncate", lambda fd, size: steps.append((size, "journal" in bench.synced)))
+
+    assert bench.perform(Remove(journal, 3)) == [Done(3)]
+    assert steps == [(2 * FREED_BYTES, True), (FREED_BYTES, True)]
+
+
+@pytest.mark.parametrize("case", ["a segment", "a hard link", "a failed sync"])
+def test_a_removed_file_that_may_be_read_again_is_not_shortened(bench, monkeypatch, tmp_path, case):
+    name = "t-0/0.log" if case == "a segment" else journal_file(1, 1)
+    bench.perform(Append(name, (bytes(FREED_BYTES + 1),), 1))
+    if case == "a hard link":
+        os.link(tmp_path / name, tmp_path / "copy")
+    if case == "a failed sync":
+        monkeypatch.setattr(system, "sync_directory", lambda fd: os.close(-1))
+
+    with open(tmp_path / name, "rb") as reader:
+        bench.perform(Remove(name, 2))
+        assert len(reader.read()) == FREED_BYTES + 1
 
 
 def test_an_effect_for_which_the_system_has_no_descriptor_waits_for_one(bench, monkeypatch):
