@@ -1,6 +1,8 @@
-"""This module lists the planted bugs of readiness. Each is an edit of the core that removes one safeguard."""
+"""This module lists the planted bugs of readiness, of the rules for topics and of the audit log. Each is an edit of
+the core that removes one safeguard."""
 
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 import attrs
@@ -8,6 +10,7 @@ import attrs
 from odradek.sim.canaries.edits import Edit
 from odradek.sim.canaries.planted import Canary
 from odradek.sim.plans.plan import FaultPlan, Plan
+from odradek.sim.workloads import access, audit, topic_rules
 
 
 def _one_restart(plan: Plan) -> Plan:
@@ -16,6 +19,13 @@ def _one_restart(plan: Plan) -> Plan:
     kill = FaultPlan(at_ms=5000, kind="kill", on=plan.nodes[-1].name, options=options)
     net = plan.net | {"delay_us_max": 1000}
     return attrs.evolve(plan, clients=(), faults=(kill,), safety_ms=9000, dead=(), net=net)
+
+
+def _only(kind: str, safety_ms: int, plan: Plan) -> Plan:
+    """Return the plan without faults, and with only the clients of one kind."""
+    clients = tuple(attrs.evolve(client, gap_ms=50) for client in plan.clients if client.kind == kind)
+    net = plan.net | {"delay_us_max": 1000}
+    return attrs.evolve(plan, clients=clients, faults=(), safety_ms=safety_ms, dead=(), net=net)
 
 
 def _bugs(shape: Callable[[Plan], Plan], nodes: int, *workloads: str) -> Callable[..., Canary]:
@@ -28,6 +38,10 @@ def _bugs(shape: Callable[[Plan], Plan], nodes: int, *workloads: str) -> Callabl
 
 
 _readiness = _bugs(_one_restart, 3)
+_protection = _bugs(partial(_only, topic_rules.KIND, 3000), 1, "topic-rules")
+_minimums = _bugs(partial(_only, "", 3000), 3, "topic-rules")
+_changes = _bugs(partial(_only, audit.KIND, 6000), 3, "audit")
+_denials = _bugs(partial(_only, access.GUEST, 25_000), 1, "access", "audit")
 
 # fmt: off
 GUARD_RAIL_CANARIES: Final = (
@@ -35,5 +49,16 @@ GUARD_RAIL_CANARIES: Final = (
                "cluster.catch_up", "and self._node_id not in partition.isr", "and False"),
     _readiness("RD2", "a node does not notice that it has joined the last ISR", "SafeMeansReady",
                "cluster.catch_up", "while self._lagging and not", "while False and not"),
+    _protection("TR1", "AlterConfigs removes the protection of a topic", "TopicRulesHold",
+                "quorum.topic_policy", "(*RULES, DELETION_PROTECTION.name)", "RULES"),
+    _minimums("TR2", "a reassignment escapes the minimum of replicas", "TopicRulesHold",
+              "quorum.topic_policy", "and factor < len(partition.replicas)", "and factor > len(partition.replicas)"),
+    _changes("AU1", "a forwarded request is taken for that of a node", "ChangeAuditedOnce",
+             "features.audit.handlers", "not isinstance(call.session, DecidedSession | EnvelopeSession)",
+             "isinstance(call.session, EnvelopeSession) or False"),
+    _changes("AU2", "the value of a password is logged", "AuditHasNoSecrets",
+             "features.audit.setting_changes", "return setting.dynamic and not setting.sensitive", "return True"),
+    _denials("AU3", "a summary forgets how many denials it stands for", "RefusalsAudited",
+             "features.audit.lines", "common, out, count)", "common, out)"),
 )
 # fmt: on
