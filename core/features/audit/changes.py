@@ -4,7 +4,6 @@ A description copies the values that it logs one by one, and never a whole reque
 the log by accident.
 """
 
-from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
@@ -68,12 +67,13 @@ def with_results(description: Description, changes: Sequence[Change], response: 
     if getattr(response, "error_code", 0):
         yield from ((change, response) for change in changes)
         return
-    by_key: dict[Hashable, deque[Any]] = {}
-    for key, result in description.results(response):
-        by_key.setdefault(key, deque()).append(result)
+    by_key: dict[Hashable, list[Any]] = {change.key: [] for change in changes}
+    for key, result in reversed(list(description.results(response))):
+        if key in by_key:
+            by_key[key].append(result)
     for change in changes:
-        if results := by_key.get(change.key):
-            yield change, results.popleft() if len(results) > 1 else results[0]
+        if results := by_key[change.key]:
+            yield change, results.pop() if len(results) > 1 else results[0]
 
 
 def newest_image(node: AuditServices) -> Image:

@@ -3,8 +3,8 @@
 The changes of a request, with their old values, are read before its handler runs.  Their lines are written when the
 handler responds, because only then is the outcome known.
 
-Invariant: the line of a change is emitted before its response.  A request that gets no response, because its connection
-has closed or the node stops, gets lines with the outcome `unknown`.
+Invariant: unless it goes into a summary, the line of a change is emitted before its response.  A request that gets no
+response, because its connection has closed or the node stops, gets lines with the outcome `unknown`.
 """
 
 from __future__ import annotations

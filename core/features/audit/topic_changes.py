@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.features.audit.changes import Change, Description, Results, by_partition, newest_image, partition_name
-from odradek.core.features.audit.lines import Value
+from odradek.core.features.audit.lines import LINES_PER_SOURCE, Value
 from odradek.core.features.audit.ports import AuditServices
 from odradek.core.features.audit.setting_changes import Settings, without_secrets
 from odradek.core.quorum.identity import id_text
@@ -111,6 +111,16 @@ def _partition(image: Image, name: str, number: int) -> PartitionImage | None:
     return topic.partitions[number] if topic is not None and 0 <= number < len(topic.partitions) else None
 
 
+def _worth_logging(image: Image, partitions: Iterable[tuple[str, int]]) -> Iterator[tuple[str, int]]:
+    """Yield each partition once, but only a few that do not exist.  A small request can list very many numbers."""
+    missing = 0
+    for name, number in dict.fromkeys(partitions):
+        exists = _partition(image, name, number) is not None
+        missing += not exists
+        if exists or missing <= LINES_PER_SOURCE:
+            yield name, number
+
+
 def _replicas(image: Image, name: str, number: int) -> Value:
     """Return the replicas of a partition; during a reassignment, those that it will have."""
     partition = _partition(image, name, number)
@@ -145,7 +155,7 @@ def _elect_leaders(node: AuditServices, request: Any) -> Iterator[Change]:
     else:
         partitions = [(entry.topic, number) for entry in request.topic_partitions for number in entry.partitions]
     election = "unclean" if unclean else "preferred"
-    for name, number in dict.fromkeys(partitions):
+    for name, number in _worth_logging(image, partitions):
         change = _of_partition(name, number, _leader(image, name, number), {"election": election})
         yield change._replace(read_new=partial(_leader, image, name, number, election=election))
 
@@ -173,7 +183,7 @@ def _write_markers(node: AuditServices, request: Any) -> Iterator[Change]:
     for marker in request.markers:
         new = {"producer_id": marker.producer_id, "transaction": "commit" if marker.transaction_result else "abort"}
         partitions = [(topic.name, number) for topic in marker.topics for number in topic.partition_indexes]
-        for name, number in dict.fromkeys(partitions):
+        for name, number in _worth_logging(node.metadata.image, partitions):
             yield _of_partition(name, number, None, new)
 
 

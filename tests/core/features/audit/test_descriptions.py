@@ -178,3 +178,10 @@ def test_a_reassignment_and_an_election_are_logged_for_their_partition():
         ("t-0", {"replicas": [1, 2]}, {"replicas": [2, 1]}),
         ("t-0", {"leader": 1}, {"leader": 2, "election": "preferred"}),
     ]
+
+
+def test_an_election_logs_only_a_few_of_many_partitions_that_do_not_exist():
+    lab, client = audited_node()
+    client.request(request_of(ApiKey.ELECT_LEADERS, partitions=tuple(range(1000))))
+    lab.stop()
+    assert new_lines(lab, "error count") == [("UNKNOWN_TOPIC_OR_PARTITION", 1)] * 20
