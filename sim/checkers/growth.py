@@ -17,7 +17,7 @@ FLAT: Final = (bytearray, array)
 NESTED: Final = (list, tuple, set, frozenset, deque)
 ATOMS: Final = frozenset({int, str, bytes, bool, float, type(None)})
 
-BOUNDED: Final = frozenset({"Checked.stretches", "Timers._heap"})
+BOUNDED: Final = frozenset({"Checked.ranges", "Timers._heap"})
 """The names of containers that are bounded, but only at a length that a few rounds of a test do not reach."""
 
 
