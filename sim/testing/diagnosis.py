@@ -30,6 +30,10 @@ COMMITTED_EARLY: Final = (
     "Unless the service leaves this record out on purpose, its offset was committed before its work was done. Look "
     "for an automatic commit, or for work that is still in a buffer."
 )
+LOST_JOIN: Final = (
+    "The coordinator lost power while the members waited for JoinGroup, so their connections were never closed. A "
+    "client waits for that response as long as a rebalance may take. Lower max.poll.interval.ms."
+)
 CHECK_SENDS: Final = "Check the result of every send, and do not go on past a record that was not written."
 
 
@@ -102,6 +106,8 @@ class Diagnosis:
             if event.kind == COMMIT and start > offsets.start:
                 cause = "", (position,)
                 break
+        else:
+            cause = self._lost_join()
         return Finding(UNCOMMITTED, record, "", "was never received", *cause)
 
     def _why_stuck(self, record: Followed) -> Cause:
@@ -115,7 +121,24 @@ class Diagnosis:
         if len(crashes) >= max(CRASHES_FOR_POISON, len({self._events[at].who for at in record.deliveries}) - 1):
             text = f"{len(crashes)} lives in a row received it, and crashed before they had committed it."
             return f"{text} Handle that error, or send the record that causes it to a topic of dead letters.", ()
-        return UNKNOWN
+        return self._lost_join()
+
+    def _lost_join(self) -> Cause:
+        """Explain a stall in which all running members still wait for JoinGroup at a node that has lost power since."""
+        last_steps: dict[str, int] = {}
+        for position, event in enumerate(self._events):
+            if event.kind in (observed.JOIN_SENT, observed.JOIN_ENDED, observed.ASSIGNED, observed.LEFT):
+                last_steps[event.who] = position
+            elif event.kind == CRASH or (event.kind == FAULT and event.detail in DEADLY):
+                last_steps.pop(event.who, None)
+        last_power_cuts = {event.who: at for at, event in enumerate(self._events) if event.detail == "node-power"}
+        evidence: list[int] = []
+        for position in last_steps.values():
+            join = self._events[position]
+            if join.kind != observed.JOIN_SENT or last_power_cuts.get(join.tag, -1) < position:
+                return UNKNOWN
+            evidence += [position, last_power_cuts[join.tag]]
+        return (LOST_JOIN, tuple(evidence)) if evidence else UNKNOWN
 
     # Counting ----------------------------------------------------------------------------------------------------
 

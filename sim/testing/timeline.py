@@ -21,6 +21,8 @@ COLOURS: Final = {
     observed.CRASH: "#6a1b9a",
     observed.REFUSED: "#ef6c00",
     observed.DEFECT: "#000000",
+    observed.JOIN_SENT: "#90a4c8",
+    observed.JOIN_ENDED: "#5c7cb8",
     observed.ASSIGNED: "#1565c0",
     observed.START: "#00838f",
     observed.COMMIT_SENT: "#81c784",

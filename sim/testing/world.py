@@ -36,6 +36,7 @@ from odradek.sim.testing.observed import (
     NO_STALL,
     NOTHING_SKIPPED,
     SOURCE,
+    START,
     Message,
     Partition,
     named,
@@ -53,6 +54,7 @@ BATCH_BYTES_MAX: Final = 128 << 10
 RECORD_BYTES: Final = 20
 """What a record takes in a batch besides its key and value, at most."""
 TRIGGER_S: Final = 2.0
+RECOVERED_MS: Final = 5000
 QUIET_S: Final = 2.0
 STALL_S: Final = 120.0
 MARKER_DELAY_S: Final = 6.0
@@ -422,8 +424,13 @@ class World:
 
     def _warn_of_crash_loops(self) -> None:
         """Add a warning for each service that crashed at nearly every start. A service is exempt if its latest process
-        runs and has committed or written something: it has recovered, as after a crash of its database."""
+        runs, and has either committed or written something, or run for RECOVERED_MS. It has then recovered, as after
+        a crash of its database."""
         working = {event.who for event in self._stage.observed.events if event.kind in (COMMIT, ACK, DATABASE_COMMIT)}
+        long_ago = self._stage.observed.clock() - RECOVERED_MS
+        working.update(
+            event.who for event in self._stage.observed.events if event.kind == START and event.ms <= long_ago
+        )
         for service in self.services:
             if service.crashes >= max(2, service.lives - 1) and not (service.running and service.life in working):
                 self.warnings.append(f"{service.name} crashed whenever it was started: {service.last_error}")

@@ -214,4 +214,4 @@ class VirtualStage:
             if peer not in self.network.undigested:
                 self._hash.update(f"{self.world.now} {process.name} {peer}".encode() + data)
 
-        return ConnectionTap(self._conversations.get(process.name) if peer in self._hosts else None, digest)
+        return ConnectionTap(self._conversations.get(process.name) if peer in self._hosts else None, peer, digest)

@@ -117,7 +117,11 @@ class Watcher:
                 self._observed.add(process, OUTPUT, f"(the output after {OUTPUT_LINES_MAX:,} lines is left out)")
 
     def _changes(self) -> Iterator[tuple[Change, str]]:
-        """Yield each new change with the tag of its event."""
+        """Yield each value that was stored in a watched ledger, list, set or dict since the last call, with a tag.
+
+        The tag is `OVERWRITES` where a value may vanish before it is seen: in a dict, or in a list or set that has ever
+        shrunk. Otherwise it is empty.
+        """
         for name, tail in self._ledgers.items():
             for line in tail.new_text().splitlines():
                 yield Change(name, line[:LINE_CHARS_MAX], f"added {line[:LINE_CHARS_MAX]} to {name}"), ""

@@ -25,6 +25,8 @@ from odradek.sim.testing.observed import (
     COMMIT_SENT,
     DEFECT,
     DELIVERY,
+    JOIN_ENDED,
+    JOIN_SENT,
     LEFT,
     READ_UNCOMMITTED,
     REFUSED,
@@ -42,7 +44,7 @@ from odradek.sim.testing.observed import (
 
 PRODUCE, FETCH, LIST_OFFSETS, METADATA, OFFSET_COMMIT, OFFSET_FETCH = 0, 1, 2, 3, 8, 9
 HEARTBEAT, SYNC_GROUP, END_TXN, TXN_OFFSET_COMMIT = 12, 14, 26, 28
-LEAVE_GROUP, CONSUMER_GROUP_HEARTBEAT = 13, 68
+JOIN_GROUP, LEAVE_GROUP, CONSUMER_GROUP_HEARTBEAT = 11, 13, 68
 LATEST: Final = -1
 """The timestamp with which ListOffsets asks for the end of a partition."""
 FENCED: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.ILLEGAL_GENERATION, ErrorCode.FENCED_INSTANCE_ID)
@@ -68,20 +70,22 @@ class Conversation:
         self._latest: dict[Partition, int] = {}
         """The ends of partitions that it has looked up."""
 
-    def asked(self, request: Request) -> None:
-        """The service has sent this request."""
+    def request_sent(self, request: Request, node: str) -> None:
+        """The service has sent this request to `node`."""
         if request.api_key == OFFSET_COMMIT and (offsets := self._offsets_of(request)):
             self._add(COMMIT_SENT, f"sent a commit of {spans(offsets)}", offsets)
         elif request.api_key == PRODUCE:
             self._sent_records(request)
         elif request.api_key == FETCH and self._without_commit:
             self._began_to_fetch(request)
+        elif request.api_key == JOIN_GROUP:
+            self._add(JOIN_SENT, f"sent JoinGroup for {request.body.group_id} to {node}", tag=node)
         elif request.api_key == LEAVE_GROUP or (
             request.api_key == CONSUMER_GROUP_HEARTBEAT and request.body.member_epoch < 0
         ):
             self._add(LEFT, f"left the group {request.body.group_id}")
 
-    def answered(self, request: Request, response: Any) -> None:
+    def response_read(self, request: Request, response: Any) -> None:
         """The service has read this response."""
         handler = HANDLERS.get(request.api_key)
         if handler is not None:
@@ -221,6 +225,10 @@ class Conversation:
         else:
             self._add(TRANSACTION, f"committed a transaction {WITHOUT_OFFSETS}", tag=WITHOUT_OFFSETS)
 
+    def _join_group(self, request: Request, response: Any) -> None:
+        result = _error(response.error_code) if response.error_code else f"generation {response.generation_id}"
+        self._add(JOIN_ENDED, f"got the response to JoinGroup: {result}")
+
     def _sync_group(self, request: Request, response: Any) -> None:
         self._group = request.body.group_id
         if not response.error_code:
@@ -254,6 +262,7 @@ HANDLERS: Final = {
     OFFSET_COMMIT: Conversation._commit,
     OFFSET_FETCH: Conversation._offset_fetch,
     HEARTBEAT: Conversation._heartbeat,
+    JOIN_GROUP: Conversation._join_group,
     SYNC_GROUP: Conversation._sync_group,
     CONSUMER_GROUP_HEARTBEAT: Conversation._consumer_group_heartbeat,
     END_TXN: Conversation._end_transaction,
@@ -264,7 +273,8 @@ HANDLERS: Final = {
 class ConnectionTap:
     """Pairs the frames of one connection.  `digest` gets all bytes that are sent."""
 
-    def __init__(self, conversation: Conversation | None, digest: Any) -> None:
+    def __init__(self, conversation: Conversation | None, peer: str, digest: Any) -> None:
+        self._peer = peer
         self._conversation = conversation
         self._digest = digest
         self._out = bytearray()
@@ -278,7 +288,7 @@ class ConnectionTap:
             for frame in _frames(self._out):
                 with suppress(WireError, Refused):  # The broker answers or closes; neither is an event.
                     request = decode_request(frame)
-                    self._conversation.asked(request)
+                    self._conversation.request_sent(request, self._peer)
                     if request.api_key in HANDLERS and (request.api_key != PRODUCE or request.body.acks):
                         self._waiting.append(request)
 
@@ -289,7 +299,7 @@ class ConnectionTap:
                 if self._waiting and self._waiting[0].correlation_id == int.from_bytes(frame[:4], signed=True):
                     request = self._waiting.popleft()
                     _, response = decode_response(request.api_key, request.api_version, frame)
-                    self._conversation.answered(request, response)
+                    self._conversation.response_read(request, response)
 
 
 def _frames(buffer: bytearray) -> Iterator[memoryview]:

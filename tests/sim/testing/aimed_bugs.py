@@ -228,3 +228,17 @@ async def correct_service_killed_after_its_commit(world):
     await kill_after(world, world.spawn(skip_some, world.bootstrap_servers, ledger), "commit", times=1)
     await world.settled("billing")
     assert set(ledger) == set(IDS), sorted(set(IDS) - set(ledger))
+
+
+async def wait_long_for_responses(servers):
+    async with consumer_of(servers, request_timeout_ms=300_000) as consumer:
+        async for _, offsets in batches(consumer):
+            await consumer.commit(offsets)
+
+
+async def power_cut_during_a_join(world):
+    """After the kill, the new member's JoinGroup waits until the session of the former member has expired."""
+    await start(world)
+    await kill_after(world, world.spawn(wait_long_for_responses, world.bootstrap_servers), "commit")
+    await world.stop_coordinator("billing", seconds=1, at=3, fault="node-power")
+    await world.settled("billing", stall_s=20)

@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from odradek.sim.testing import Run, simulate
+from odradek.sim.testing import Run, ScenarioFailed, simulate
 from odradek.sim.testing.report import explanation
 from odradek.sim.testing.runs import failed
 from odradek.sim.testing.timeline import timeline
@@ -59,3 +59,9 @@ def test_the_timeline_has_output_with_its_service_and_time(run_of):
     page = timeline("title", "report", run_of("swallowed_send_error").events)
 
     assert re.search(r"<td>\d+\.\d+ s<td>forward_and_log-1#1<td [^>]+>output<td>giving up on order-7", page)
+
+
+@pytest.mark.extended
+def test_a_stall_behind_a_join_that_a_power_cut_has_lost_is_explained():
+    with pytest.raises(ScenarioFailed, match=r"(?s)sent JoinGroup for billing.*lost power.*Cause: .*max\.poll"):
+        simulate(aimed_bugs.power_cut_during_a_join, [0], faults="none")
