@@ -578,7 +578,7 @@ def _stopped_while_fetching_a_snapshot(plan: Plan) -> Plan:
 
 def _killed_while_voters_change(plan: Plan) -> Plan:
     """Return a plan in which the power fails when the removal of a voter has reached only the leader's disk. The
-    initial voter is rarely the one that remains in the end."""
+    quorum starts with n1 as its only voter, and a client adds and removes voters at random."""
     scene = _voters(plan.seed, 30_000)
     scene.change(clients=(), voters=("n1",))
     scene.configure(metadata_snapshot_bytes=1 << 26)

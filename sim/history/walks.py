@@ -1,8 +1,11 @@
-"""These rules check how clients advance through a key, within one operation and from one operation to the next.
+"""This module checks that each client reads and writes the records of a partition in order.
 
-They are rules 4 and 5, and the rule about offset gaps. They find skips and steps backward in polls and sends.
+The history calls a partition a *key*. The *position* of a record is its index among the partition's observed records.
+Within one operation (a poll, a send or a transaction), reads and sends must not skip records or go back. The same holds
+from one operation to the next, except that sends may skip. In a partition that must have no gaps, a reader must not
+pass an offset at which no client saw a record.
 
-Invariant: a step counts as correct unless both of its positions are known. An error is never guessed.
+Invariant: a step from one record to the next is reported only if both positions are known.
 """
 
 from bisect import bisect_left

@@ -98,7 +98,7 @@ def _quorum(evidence: Evidence) -> Iterator[Finding]:
 
 def _add_controller(evidence: Evidence) -> str:
     """Return the advice to run `odradek cluster add-controller`, with `-b` and the address of a node that responds. The
-    address is always included, because the user runs the command on another host, whose shell may not know the
+    address is included because the user runs the command on another host, whose shell may not know the
     cluster."""
     responsive = [node for node in evidence.nodes.values() if node.address and not node.failure and not node.fenced]
     brokers = "".join(f" -b {shlex.quote(str(node.address))}" for node in responsive[:1])

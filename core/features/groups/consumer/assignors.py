@@ -47,7 +47,7 @@ class Pool(NamedTuple):
 
 def uniform(members: Sequence[Subscriber], topics: Mapping[str, TopicShape]) -> Targets:
     """Assign all partitions evenly. In the result, no partition could be moved to a subscriber that has at least two
-    partitions fewer than its owner."""
+    partitions fewer than its owner, unless balancing has stopped at PASSES_MAX or BALANCING_WORK_MAX."""
     previous, loads = _last_owners(members), [0] * len(members)
     pools = sorted(_pools(members, topics), key=lambda pool: len(pool.members))
     dealt = []
