@@ -37,7 +37,7 @@ baseline run did, plus `LINES_SPARE`."""
 LINES_SPARE: Final = 1_000_000
 SECONDS_GROWN, SECONDS_SPARE = 6, 20
 """The same limit for the processor time of a run, which ends a loop outside the mutated module."""
-WALKTHROUGHS_PER_TRY: Final = 6
+WALKTHROUGHS_PER_TRY: Final = 10
 
 FOUND, CHANGED, SAME, NO_CASE, UNREACHED = FATES = ("found", "lives", "same steps", "no case", "not reached")
 ROW: Final = "{:<24} {:>8} {:>6} {:>6} {:>11} {:>8} {:>12}  {}"

@@ -7,7 +7,8 @@ from odradek.core.features.mirroring.client.state import NameChoice
 from odradek.core.records.build import Record
 from odradek.core.wire.groups import DeleteGroupsRequest
 from odradek.core.wire.mirrors import DescribeMirrorsRequest
-from odradek.sim.walkthroughs.client import OpenTransaction, share_reset, topic_growth
+from odradek.sim.walkthroughs.client import OpenTransaction, SandboxClient, share_reset, topic_growth
+from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR
 from odradek.sim.walkthroughs.members import ConsumerMember, ShareMember
 from odradek.sim.walkthroughs.migration import ORDERS, REPORT_MS, ROUND_MS, SETTINGS_MS, TOPIC, Migration, has_warned
@@ -95,6 +96,8 @@ def mirror_follows_topics(sandbox: Sandbox) -> None:
     migration.await_copy((TOPIC, 2))
     actual = len(target.cluster.image.topics[TOPIC].partitions[0].replicas)
     sandbox.expect("the replicas of a copy", actual, replicas or min(source.cluster.size, target.cluster.size))
+    minimum = {"min.insync.replicas": str(min(2, source.cluster.size, actual))}
+    sandbox.eventually("the minimum ISR of a copy", partial(target.settings, TOPIC, *minimum), minimum, SETTINGS_MS)
     own_records += target.produce(("taken", 0))
     sandbox.expect("the records of the target's own topic", target.read(("taken", 0)), own_records)
     sandbox.expect("an offset in the target's own topic", target.committed("billing", ("taken", 0)), -1)
@@ -239,6 +242,21 @@ def mirror_stops_at_divergence(sandbox: Sandbox) -> None:
     else:
         migration.promote(force=True)
         sandbox.expect("the records after a forced promotion", target.read(ORDERS), copied)
+
+
+def copy_keeps_to_its_source(sandbox: Sandbox) -> None:
+    """A mirror of another cluster adds nothing to a copy, and cannot promote it."""
+    migration = Migration(sandbox, target={"nodes": 1})
+    migration.copy_orders()
+    migration.kill_mirrors()
+    other = migration.source = SandboxClient(SandboxCluster(sandbox, name="other", nodes=1))
+    other.create_topic(TOPIC)
+    for _ in range(2):
+        other.produce(ORDERS, 10)
+    mirror = migration.start_mirror()
+    migration.promotion_is_refused("it is a copy from cluster")
+    sandbox.require(has_warned(mirror, "from another source"), "the log does not name the copy of another source")
+    sandbox.expect("the offsets of the copy", migration.target.span(ORDERS), (0, 10))
 
 
 def mirror_copies_anew(sandbox: Sandbox) -> None:

@@ -14,6 +14,7 @@ from odradek.sim.clients.contents import filled
 from odradek.sim.clients.operators import alteration
 from odradek.sim.walkthroughs.client import OpenTransaction, SandboxClient, records_deletion, topic_growth
 from odradek.sim.walkthroughs.cluster import SandboxCluster
+from odradek.sim.walkthroughs.connections import errors_in
 from odradek.sim.walkthroughs.members import ConsumerMember
 from odradek.sim.walkthroughs.migration import ORDERS, TOPIC, Migration
 from odradek.sim.walkthroughs.sandbox import Sandbox
@@ -178,7 +179,7 @@ def forced_promotion_aborts(sandbox: Sandbox) -> None:
     migration = Migration(sandbox)
     source, target = migration.source, migration.target
     first_batch = {"producer_epoch": 0, "base_sequence": 0}
-    early_ids = [target.new_producer_id()] if sandbox.happens() else []
+    early_ids = [target.new_producer_id()] if sandbox.happens(0.7) else []
     mirror = migration.copy_orders(replicas=target.cluster.size)
     source.append(ORDERS, source.new_records(1), None, producer_id=source.new_producer_id(), **first_batch)
     committed = source.read(ORDERS)
@@ -238,6 +239,83 @@ def late_mirror_is_fenced(sandbox: Sandbox) -> None:
     client.refused(ErrorCode.TOPIC_ALREADY_EXISTS, _change(wire.ATTACH, wire.ANY))
     client.produce(ORDERS)
     sandbox.expect("the offsets that have records", [record.offset for record in client.read(ORDERS)], [5, 6])
+
+
+def copy_waits_for_its_replicas(sandbox: Sandbox) -> None:
+    """Neither an append of the mirror nor a promotion completes while too few replicas have the records."""
+    cluster = SandboxCluster(sandbox, {"min.insync.replicas": 3}, nodes=3)
+    client = SandboxClient(cluster, "odradek-mirror")
+    generation = client.succeed(_change(wire.ATTACH, 0)).topics[0].generation
+    cluster.settle()
+    client.succeed(_append(generation, expected_end=0, records=_batch(client, 0)), ORDERS)
+    cluster.hosts[sandbox.rng.choice([name for name in cluster.hosts if name != cluster.leader(ORDERS)])].kill()
+    for offset in (1, 2):
+        request = _append(generation, expected_end=offset, records=_batch(client, offset))
+        request.timeout_ms = 1000
+        client.send(request, ORDERS)
+        sandbox.require(errors_in(client.receive()), "an append is acknowledged although a required replica is down")
+        sandbox.sleep(3000)
+    cluster.settle()
+
+    def state() -> int:
+        return int(client.succeed(wire.DescribeMirrorsRequest(), ORDERS).topics[0].state)
+
+    client.change(_change(wire.PROMOTE, generation))
+    sandbox.sleep(1000)
+    sandbox.expect("the state while a required replica is down", state(), wire.PROMOTING)
+    client.send(messages.produce(ORDERS, _batch(client, 0), 1), ORDERS, messages.BY_NAME)
+    sandbox.expect("the error for a producer during a promotion", errors_in(client.receive()), "LEADER_NOT_AVAILABLE")
+    cluster.start()
+    sandbox.eventually("the state when the replica is back", state, wire.PROMOTED)
+
+
+def mirror_keeps_gaps(sandbox: Sandbox) -> None:
+    """Records keep their offsets across gaps, also one that is wider than a segment, and one at the end of the log."""
+    migration = Migration(sandbox)
+    source = migration.source
+    generation = source.succeed(_change(wire.ATTACH, 0)).topics[0].generation  # Only a copy can have any gap.
+    offsets = [sandbox.rng.randint(0, 3), 9, 2**31 + sandbox.rng.randint(-2, 20)]
+    batches = b"".join(_batch(source, offset) for offset in offsets)
+    end = offsets[-1] + sandbox.rng.randint(1, 3)
+    for _ in range(2):  # One append covers at most 2^31 offsets.
+        source.succeed(_append(generation, expected_end=source.offset(ORDERS), records=batches, fill_to=end), ORDERS)
+    migration.start_mirror()
+    migration.await_copy()
+    migration.promote(quiet_ms=300)
+    migration.target.cluster.maybe_crash()
+    migration.target.produce(ORDERS)
+    sandbox.expect(
+        "the offsets of the copy", [record.offset for record in migration.target.read(ORDERS)], [*offsets, end]
+    )
+
+
+def promotion_warns(sandbox: Sandbox) -> None:
+    """`promote` names a copy that the target has compacted, members at the source, and records that came too late."""
+    migration = Migration(sandbox, target={"nodes": 1})
+    source, target = migration.source, migration.target
+    migration.copy_orders({"segment.bytes": 1024, "min.cleanable.dirty.ratio": 0})
+    first = source.read(ORDERS)[0]
+    source.append(ORDERS, [first])
+    for _ in range(2):
+        source.produce(ORDERS, 1, 800)
+    migration.await_copy()
+    migration.kill_mirrors()
+    SandboxClient(target.cluster, "odradek-cli").configure(TOPIC, {"cleanup.policy": "compact"})
+    sandbox.eventually("the copy is compacted", lambda: first not in target.read(ORDERS), ms=60_000)
+    source.commit("billing", ORDERS, 3)
+    member = ConsumerMember(source.cluster, "billing", "member", [TOPIC])
+    member.heartbeat()
+
+    promotion = Promotion(PromotionPlan())
+    migration.start(promotion)
+    sandbox.run_until(lambda: promotion.may_have_begun)
+    target.cluster.hosts["new1"].pause(100)
+    source.produce(ORDERS)
+    migration.await_exit(promotion)
+    member.leave()
+    sandbox.expect("the partitions that have grown during the promotion", promotion.grown, [ORDERS])
+    for words in ("the target has compacted", "still has members at the source"):
+        sandbox.require(words in " ".join(promotion.warnings), f"{promotion.warnings} lack {words!r}")
 
 
 def _change(operation: int, generation: int, **fields: Any) -> wire.AlterMirrorsRequest:

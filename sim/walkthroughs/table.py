@@ -30,6 +30,7 @@ _BY_WORKLOAD: Final = {
         mirror_copying.mirror_copies_share_groups,
         mirror_copying.newer_mirror_takes_over,
         mirror_copying.mirror_stops_at_divergence,
+        mirror_copying.copy_keeps_to_its_source,
         mirror_copying.mirror_copies_anew,
         mirror_copying.mirror_misses_no_tombstone,
         mirror_promotion.copy_refuses_changes,
@@ -39,6 +40,9 @@ _BY_WORKLOAD: Final = {
         mirror_promotion.promotion_renews_offsets,
         mirror_promotion.forced_promotion_aborts,
         mirror_promotion.late_mirror_is_fenced,
+        mirror_promotion.copy_waits_for_its_replicas,
+        mirror_promotion.mirror_keeps_gaps,
+        mirror_promotion.promotion_warns,
     ),
     "shares": (
         queues.records_follow_their_life,
