@@ -12,6 +12,7 @@ is, and the internal topics are exempt.
 from collections.abc import Mapping
 from typing import Final
 
+from odradek.core.config.schemas import REGISTRY_TOPIC
 from odradek.core.config.setting import ConfigError, shown
 from odradek.core.config.topic_policy import (
     DELETION_PROTECTION,
@@ -29,9 +30,6 @@ from odradek.core.quorum.names import INTERNAL_TOPICS
 from odradek.core.quorum.view import View
 
 MIN_ISR: Final = "min.insync.replicas"
-
-SCHEMAS_TOPIC: Final = "_schemas"
-"""The topic of the schema registry.  No user has chosen its name, so it is exempt from the rule for names."""
 
 
 def check_new_topic(view: View, name: str, factor: int, overrides: Mapping[str, str]) -> None:
@@ -114,7 +112,7 @@ def _min_isr(config: BrokerConfig, overrides: Mapping[str, str]) -> int:
 
 def _check_name(config: BrokerConfig, name: str) -> None:
     text = config.topic_policy_name_pattern
-    if not text or name == SCHEMAS_TOPIC:
+    if not text or name == REGISTRY_TOPIC:  # No user has chosen the name of the schema registry's topic.
         return
     try:
         pattern = name_pattern(text)

@@ -18,10 +18,11 @@ import numpy as np
 import re2  # type: ignore[import-untyped]
 from arro3.core import Array, DataType, Field, RecordBatch, Schema, Table
 
+from odradek.core.records.fields import Headers
 from odradek.io.client import TopicPartition
 from odradek.io.client.columns import RecordColumns
 from odradek.io.tools.sql import inference
-from odradek.io.tools.sql.arrays import Headers, RecordArrays
+from odradek.io.tools.sql.arrays import RecordArrays
 from odradek.io.tools.sql.blobs import BYTES, Blobs, nulls
 from odradek.io.tools.sql.documents import (
     TYPED_DECODERS,
