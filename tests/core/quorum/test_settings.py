@@ -480,6 +480,12 @@ def test_a_program_for_kafka_can_replace_the_settings_of_the_cluster(cluster: An
     assert cluster.image.settings(BROKER_TYPE, "") == {"durability": "sync", "min.insync.replicas": "2"}
 
 
+@pytest.mark.parametrize(("reached", "code"), [(3, ErrorCode.UNSUPPORTED_VERSION), (4, ErrorCode.NONE)])
+def test_the_check_of_records_can_be_turned_off_from_level_4(cluster: Any, reached: int, code: ErrorCode) -> None:
+    cluster.image.features[level.FEATURE] = reached
+    assert codes(cluster, change(TOPIC_TYPE, "t", op("record.validation.enable", "false"))) == [code]
+
+
 def test_values_that_the_last_release_cannot_read_wait_for_the_upgrade(cluster: Any) -> None:
     cluster.image.features[level.FEATURE] = 2
     new = change(TOPIC_TYPE, "t", op("preallocate", "true")), change(BROKER_TYPE, "", op("log.retention.ms", "-2"))

@@ -7,6 +7,7 @@ import sys
 
 import pytest
 
+from odradek.io.broker import compiled
 from odradek.io.broker.compiled import MANIFEST, MODULES, ROOT, fingerprint, sources
 
 
@@ -58,3 +59,20 @@ def test_a_source_that_is_not_compiled_changes_the_fingerprint_too(tmp_path):
     (tmp_path / "core/types.py").write_text("MS = 2")
 
     assert fingerprint(tmp_path) != before
+
+
+@pytest.mark.parametrize("case", ["current", "stale", "turned off"])
+def test_the_build_of_a_wheel_is_used_unless_it_is_stale_or_turned_off(tmp_path, monkeypatch, case):
+    (tmp_path / "module.so").touch()
+    (tmp_path / MANIFEST).write_text(f"{0 if case == 'stale' else fingerprint(ROOT)}\nmodule module.so\n")
+    monkeypatch.delenv("ODRADEK_COMPILED", raising=False)
+    monkeypatch.setattr(compiled, "PREBUILT", tmp_path)
+    monkeypatch.setattr(compiled, "INTERPRETED", case == "turned off")
+
+    assert (compiled.chosen_build() is not None) == (case == "current")
+
+
+def test_version_shows_that_compiled_code_is_turned_off():
+    done = odradek("version", ODRADEK_INTERPRETED="1")
+
+    assert done.stderr == "record kernel: interpreted\nrequest path: interpreted\n"
