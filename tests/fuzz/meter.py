@@ -10,9 +10,13 @@ from pkgutil import walk_packages
 
 from odradek import core
 from odradek.core.limits import MIB
+from odradek.core.records import walk
 
 CALLS_MAX = 800_000
 """Calls of functions, in Python or in C, in one step: about 100 ms.  The probes of the fuzzer do not count."""
+
+CALLS_PER_WORK = 8
+"""The calls that take as long as one unit of work, which is about a microsecond."""
 
 TURNS_MAX = 3
 """The work that a step may spend on records, in turns."""
@@ -28,6 +32,20 @@ class TooCostly(AssertionError):
     """One step would have made other clients wait, or taken too much memory."""
 
 
+WALK = walk.new_walk
+
+
+class CountedWalk(WALK):
+    """The record kernel makes no call for a record or a header, so its units of work are counted instead."""
+
+    work = 0
+
+    def advance(self, work_max):
+        work = super().advance(work_max)
+        CountedWalk.work += work
+        return work
+
+
 def is_probe(code):
     """Whether a function of the profile is one of the fuzzer's.  For a function in C, the profile has a name."""
     return isinstance(code, str) and "_trace_" in code
@@ -40,14 +58,19 @@ def metered_step(node, event, now):
     tracemalloc.start()
     tracemalloc.reset_peak()
     before = tracemalloc.get_traced_memory()[0]
+    CountedWalk.work = 0
+    walk.new_walk = CountedWalk
     try:
         effects = profiler.runcall(node.step, event, now)
     finally:
+        walk.new_walk = WALK
         taken = tracemalloc.get_traced_memory()[1] - before
         if not traced:
             tracemalloc.stop()
 
-    calls = sum(entry.callcount for entry in profiler.getstats() if not is_probe(entry.code))
+    calls = CALLS_PER_WORK * CountedWalk.work + sum(
+        entry.callcount for entry in profiler.getstats() if not is_probe(entry.code)
+    )
     what = f"one step for {type(event).__name__}"
     if calls > CALLS_MAX:
         raise TooCostly(f"{what} made {calls} calls, at most {CALLS_MAX} are allowed")

@@ -9,7 +9,7 @@ import pytest
 from odradek.sim import main as command
 from odradek.sim.history.judge import judge
 from odradek.sim.plans.draw import draw_plan
-from odradek.sim.plans.plan import to_json
+from odradek.sim.plans.plan import configured, to_json
 from odradek.sim.report.terminal import PIPE_CLOSED
 from odradek.sim.run import CRASH, OK, STUCK, WRONG
 from odradek.sim.world import Violation
@@ -70,8 +70,11 @@ def test_the_history_is_one_that_the_checker_reads(tmp_path):
     assert judge(map(json.loads, file.read_text().splitlines())).valid
 
 
-def test_explain_has_a_line_for_each_step_in_fixed_columns(capsys):
-    assert command.main(["explain", "--seed", "3", *FEW]) == OK
+def test_explain_has_a_line_for_each_step_in_fixed_columns(tmp_path, capsys):
+    file = tmp_path / "plan.json"  # With a tiny budget of work, a batch would be appended in a later step.
+    file.write_text(to_json(configured(draw_plan("3", 5000), {}, {"work_per_turn": 10_000})))
+
+    assert command.main(["explain", "--plan", str(file)]) == OK
 
     head, *lines = capsys.readouterr().out.splitlines()
     assert [int(line[:7]) for line in lines] == list(range(1, len(lines) + 1))
