@@ -125,7 +125,8 @@ class Tied(Tie):
             shard = self.shards.get(index)
             if shard is None:
                 shard = self.shards[index] = ShardWalk(f"{host.name} shard {index}", self.world.count)
-            if not shard.same(shard_host):
+            # Requests do not reach the shard of a quarantined log.
+            if not shard.same(shard_host) and not shard_host.leader.log.quarantined:
                 shard.stepped(shard_host)
         self.spent_ns += perf_counter_ns() - began
 
