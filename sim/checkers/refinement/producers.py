@@ -61,6 +61,10 @@ class ProducerWalk:
         self.unpacked: dict[int, Producer] = {}
         self.rereading = False
         self.deaths: list[bool] = []
+        self.lost: set[Value] = set()
+        """The messages whose batches a fault has taken from the log. Their acknowledgements may still arrive."""
+        self.erased: frozenset[int] = frozenset()
+        """The producers that have lost all their batches in that way."""
 
     # What clients did ------------------------------------------------------------------------------------------------
 
@@ -88,7 +92,7 @@ class ProducerWalk:
     def acknowledged(self, producer_id: int, epoch: int, sequence: int, base: int) -> None:
         """A client has received the base offset of its batch in a produce response."""
         message = self.messages.get((producer_id, epoch, sequence))
-        if self.walk is not None and message is not None:
+        if self.walk is not None and message is not None and message not in self.lost:
             self.walk.take([("Answer", (message, base + message["n"] - 1))], {})
 
     # What the leader did ---------------------------------------------------------------------------------------------
@@ -209,10 +213,12 @@ class ProducerWalk:
         if walk is None:
             return
         may_have_lost = damaged or (any(self.deaths) and log.config.durability is not Durability.SYNC)
-        if may_have_lost and (end < walk["hw"] or log.start):
-            self.count("spec producers left alone: acknowledged batches were lost")
+        if may_have_lost and (log.start or walk["files"]):
+            self.count("spec producers left alone: the snapshot of deleted batches may be lost")
             self.walk = None
             return
+        if may_have_lost and end < walk["hw"]:
+            self._give_up_after(walk, end)
         self.deaths = []
         self.rereading = log.rebuild is not None
         first = log.bases[0] if log.bases else log.end
@@ -229,10 +235,23 @@ class ProducerWalk:
         self.count("spec producers rebuilt")
         self._forgot(walk)
 
+    def _give_up_after(self, walk: Walk, end: int) -> None:
+        """Treat the batches from the offset `end` on as never committed, because the faults allow their loss."""
+        lost = [batch for batch in walk["log"] if batch["next"] > end]
+        self.lost.update([self.messages[batch["pid"], batch["epoch"], batch["first"]] for batch in lost])
+        still_known = {batch["pid"] for batch in walk["log"] if batch["next"] <= end}
+        self.erased |= {batch["pid"] for batch in lost} - still_known
+        clients = {}
+        for producer_id in _domain(walk["client"]):
+            client = apply(walk["client"], producer_id)
+            clients[producer_id] = Fn({**client, "pending": client["pending"] - self.lost})
+        acked = frozenset([(*batch, offset) for *batch, offset in walk["acked"] if offset < end])
+        walk.stand({"hw": end, "acked": acked, "client": function(clients), "forgotten": self.erased})
+
     def _forgot(self, walk: Walk) -> None:
         """Stop checking this partition if it has lost the state of some producers together with their segment files.
         The specification assumes that such producers send nothing more, which is not true of the simulated clients."""
-        if walk["forgotten"]:
+        if walk["forgotten"] - self.erased or len(walk["sent"]) < len(self.messages):
             self.count("spec producers left alone: some were forgotten with their files")
             self.walk = None
 

@@ -86,11 +86,12 @@ class Tied(Tie):
         """Stop comparing the producers and groups that a repaired log may have lost. Its own walk begins again."""
         for walk in self.logs[host.name].values():
             walk.died(False, frozenset())  # The tool is one more process. It may mark the directory as clean.
-        self._lost_records(host, log)
-
-    def _lost_records(self, host: Host, log: str) -> None:
         if log in self.producers[host.name]:
             self.producers[host.name][log].walk = None
+        self._leave_groups(log)
+
+    def _leave_groups(self, log: str) -> None:
+        """Stop comparing the groups whose records are in this log."""
         for shard in self.shards.values():
             if shard.host is not None and shard.host.leader.log.name == log:
                 shard.leave_all()
@@ -163,7 +164,7 @@ class Tied(Tie):
             if damaged and walk.has_lost(log):
                 if name == METADATA_LOG:
                     raise Unspecified("damage has shortened the only metadata log")
-                self._lost_records(host, name)
+                self._leave_groups(name)
             if walk.deaths and walk.followed:
                 walk.recovered(log, host.disk, node.life.clean, new, damaged)
             if walk.followed:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.quorum import partitions
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.replica.follower import Follower
@@ -9,6 +10,8 @@ from odradek.core.types import MS
 from odradek.sim.canaries.scenes import DATA, Scene
 from odradek.sim.checkers.refinement import compared_time
 from odradek.sim.run import Run
+from odradek.sim.workloads import operator
+from odradek.sim.workloads.table import extended
 from odradek.sim.world import Violation
 
 CLUSTER = ("Controller", "Elr", "KRaft", "PartitionReplication", compared_time.LOSS_RULES)
@@ -128,3 +131,37 @@ def test_the_time_after_the_end_of_a_comparison_counts_as_not_compared():
 
     assert 15 < compared_time.percent(run.world.tallies, "LogStorage") < 30
     assert compared_time.report(run.world.tallies)[-1].endswith("%  LogStorage")
+
+
+def incident(name):
+    """Return a scene in which a careful operator handles one incident."""
+    scene = writing(ms=12_000)
+    scene.client(operator.KIND, 100, ops=1, start_ms=3000, incidents=[[name, True]])
+    scene.change(beyond=True, short_ending=True, workloads=("operator",))
+    scene.fault(2000, "write_back")
+    scene.plan = extended(scene.plan, operator.needs(scene.plan))
+    return scene
+
+
+def test_a_cluster_is_compared_through_the_recovery_of_its_quorum():
+    tallies = tallies_of(incident("quorum"))
+
+    for module in ("Controller", "KRaftReconfig", "KRaftSnapshot"):
+        assert tallies[f"spec {module}.RecoverQuorum"]
+    assert tallies["spec KRaftReconfig.Add"]
+    assert compared_time.percent(tallies, "Controller", "KRaftReconfig", "PartitionReplication") == 100
+
+
+def test_a_recovery_that_keeps_the_leaders_of_the_lost_quorum_is_found(monkeypatch):
+    monkeypatch.setattr(QuorumRecovery, "_without_leader", lambda self, partition: partition)
+
+    with pytest.raises(Violation, match="after RecoverQuorum"):
+        tallies_of(incident("quorum"))
+
+
+def test_a_cluster_is_compared_through_an_unclean_election():
+    tallies = tallies_of(incident("replicas"))
+
+    assert tallies["spec Controller.ElectUnclean"]
+    assert tallies["spec partitions judged anew after a loss"]
+    assert compared_time.percent(tallies, "Controller", "Elr", "PartitionReplication") == 100
