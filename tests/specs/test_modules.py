@@ -29,7 +29,7 @@ COUNTS = {
     "LogStorage_kill": (125_465, 14_698, 20),
     "LogStorage_rot": (10_200, 1_841, 26),
 }
-"""States generated, distinct states, depth.  TLC finds as many distinct ones, and the same depth."""
+"""States generated, distinct states, depth.  specs/README.md says which of them TLC has confirmed."""
 
 UNCOUNTED = {"GroupClassic_offsets"}
 """Checked as far as STATES_MAX here: all of it (600,000 states) takes too long for each commit."""
@@ -59,6 +59,7 @@ def test_a_configuration_holds_in_every_state(visited):
     assert result.found is None
     if config in UNCOUNTED:
         assert result.distinct > STATES_MAX
+        assert not checker.witnesses
     else:
         assert result.complete
         assert (result.generated, result.distinct, result.depth) == COUNTS[config]
