@@ -1,8 +1,12 @@
 """These protocols are the base of the interfaces through which a machine reaches the rest of its node.
 
-A machine gets the node's `Broker`, but declares it as a protocol that lists only what its package may use.  Each
+A *machine* is an object that has its own state and does no I/O, such as the leader of a partition. It emits *effects*,
+such as `Read`, which the *driver* (the real or simulated I/O layer) carries out. A disk effect has a *token*, which
+comes back with the result and tells the node who gets it.
+
+A machine gets the node's `Broker`, but annotates it as a protocol that lists only what its package may use.  Each
 package keeps its protocols in `ports.py`.  So no machine imports `Broker`, which imports all of them, and the type
-checker rejects a call that goes upwards.  The protocols cost nothing at run time.
+checker rejects a call into a higher layer of `core/`.  The protocols cost nothing at run time.
 """
 
 from typing import Protocol
@@ -35,7 +39,7 @@ class DiskServices(NodeServices, Protocol):
 
     store: Store
     space: SpaceMeasured
-    """The space on the disk; -1 until the driver reports it."""
+    """The total and the usable bytes of the disk; both are -1 until the driver reports them."""
 
     def expect_read(self, reader: FileReader) -> FileToken:
         """Return the token for a `Read` effect whose bytes are to go to `reader`."""

@@ -1,7 +1,8 @@
 """This module defines `Feature`: all that a package of `features/` declares to the node.
 
-The hooks that the kernel calls are in `kernel/features.py`.  This class adds what the layers above the kernel need, and
-the one way in which any code reaches the state of a feature: `TIERING.of(broker)`.
+A feature is a part of the broker that a node may never use, such as tiered storage. The kernel is the part that every
+node runs. The hooks that the kernel calls are in `kernel/features.py`.  This class adds what the layers above the
+kernel need, and the one way in which any code reaches the state of a feature: `TIERING.of(broker)`.
 """
 
 from typing import TYPE_CHECKING, Protocol
@@ -25,7 +26,8 @@ class FeatureServices(Protocol):
 
 
 class Feature(FeatureHooks[State]):
-    """A feature of the broker.  Each package has one instance, in its `feature.py`, and all nodes share it."""
+    """A feature of the broker.  Each package has one instance, in its `feature.py`, and all nodes in a process share
+    it. What the feature keeps for one node is in a separate object, of the type `State`."""
 
     apis: tuple[Api, ...]
     """The declarations of the feature's APIs."""
@@ -35,8 +37,9 @@ class Feature(FeatureHooks[State]):
     Produce with a transactional id (see `Broker.delegates`).  `Lazy` imports a handler at its first request."""
 
     def as_served(self, broker: Broker, api: Api) -> Api:
-        """Return the declaration by which a new node serves an API of the kernel or of any feature on its listeners.  A
-        feature may wrap the handler here, and then costs nothing on the nodes where it does not."""
+        """Return `api`, or a changed copy that the node is to serve instead. A starting node calls this for every API
+        that it serves, not only for this feature's. For example, the audit log wraps the handlers here if it is
+        enabled, and so adds no work to a request if it is not."""
         return api
 
     def metric_tables(self) -> "tuple[Table, ...]":

@@ -1,7 +1,8 @@
 """This module defines the list that a node keeps of the records that were lost in leader elections, and its file
 format.
 
-Earlier releases leave the file and its folder alone, as they do with every file that they do not know.
+After a downgrade, earlier releases of Odradek leave `LOSSES_FILE` and `SET_ASIDE_FOLDER` alone, as they do with every
+file that they do not know.
 """
 
 import json
@@ -24,8 +25,10 @@ class Loss(NamedTuple):
     partition: int
     first: Offset
     end: Offset
-    """The offset after the last lost record.  `UNKNOWN_END` if this node was elected and lacks the records."""
+    """The offset after the last lost record.  `UNKNOWN_END` if this node was elected: it cannot know whether other
+    replicas had records from `first` on, or how many."""
     at: WallMs
+    """When this node noticed the loss. The age of `file` counts from this time."""
     file: FileName = ""
     """The segment file that has the records from `first` to before `kept_end`; empty if there is none, or no longer."""
     kept_end: Offset = 0
@@ -45,7 +48,8 @@ class LossList:
         """The number of losses of records that are missing from this list, because it was full or its file was damaged.
         Only the node's log lines name them."""
         self.reported_epochs: dict[str, int] = {}
-        """For each log, the newest unclean election that was reported, so that a restart does not report it again."""
+        """For the name of each log, the leader epoch of the newest unclean election that was reported, so that a
+        restart does not report it again."""
 
     @property
     def undismissed(self) -> list[Loss]:

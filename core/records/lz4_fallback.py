@@ -1,7 +1,8 @@
 """This module reads and writes LZ4 frames with the package cramjam, where the package lz4 is not installed.
 
 lz4 has no wheel for Python 3.15, and Odradek must install without a compiler. So from that version on, lz4 is not a
-dependency. It is still used if it is there, because cramjam can only decompress a whole frame in one call.
+dependency. It is still used if it is there, because cramjam can only decompress a whole frame in one call, and the
+node's single thread serves no other client during that call.
 
 A frame is a header, then blocks that each begin with their size, then an end mark, which is a size of zero. Kafka's
 clients write blocks that do not refer to one another. `decompressed_pieces` wraps each such block into a frame of

@@ -1,12 +1,13 @@
 """Keeps the records that an unclean election gives up, and remembers each loss until an operator dismisses it.
 
-A follower that must cut records which may have been committed waits here first.  Its records are copied to a segment
-file in `SET_ASIDE_FOLDER`, the file is synced, and the loss is written to `LOSSES_FILE`.  Only then the log is cut.  A
-crash before that leaves the log whole, and a file that the next start removes.  Followers take turns, and one step
-copies at most `READ_BYTES`, or one batch.
+A follower that must cut (truncate) records which may have been committed waits here first.  Its records are copied to a
+segment file in `SET_ASIDE_FOLDER`, the file is synced, and the loss is written to `LOSSES_FILE`.  Only then the log is
+cut.  A crash before that leaves the log whole, and a file that the next start removes.  The records of one follower are
+copied at a time, in reads of at most `READ_BYTES`, or of one batch if that is larger.
 
-The files never hold up replication.  What exceeds `log.set.aside.bytes`, or cannot be read or written, is cut without a
-copy.  Files are deleted after `log.set.aside.ms`, and at once when the disk is full.  The loss is reported in any case.
+A follower waits for its copy, but never for free space.  What exceeds `log.set.aside.bytes`, or cannot be read or
+written, is cut without a copy.  Files are deleted after `log.set.aside.ms`, and at once when the disk is full.  The
+loss is reported in any case.
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
 
 READ_BYTES: Final = MIB
 LOSSES_MAX: Final = 1000
+"""The most losses in the list. Further ones are only logged and counted, and their records are not saved."""
 RETRY_MS: Final = 5_000
 EXPIRY_CHECK_MS: Final = 60_000
 
@@ -50,7 +52,8 @@ class EffectFailed:
 
 class _Completion:
     """Passes the result of one read or write of the disk to its continuation. A write that fails for another reason
-    than a full disk fails the whole data directory, as it does for a log."""
+    than a full disk fails the whole data directory, as it does for a log. The continuation is not run if the directory
+    has failed or the node is stopping (`committer.refusal`)."""
 
     def __init__(self, broker: ReplicaServices, then: Continuation) -> None:
         self._store = broker.store
@@ -77,8 +80,8 @@ class _Completion:
 
 class SetAside:
     """This class keeps the list of losses on one node, and the files with their records. A loss is a range of possibly
-    committed records that a replica had to truncate after an unclean election. The object is created at the first loss,
-    or when the node starts and finds earlier ones."""
+    committed records that a replica had to truncate after an unclean election, or that the elected replica may lack.
+    The object is created at the first loss, or when the node starts and finds earlier ones."""
 
     def __init__(self, broker: ReplicaServices) -> None:
         self.losses = LossList()
@@ -161,7 +164,8 @@ class SetAside:
         return self.losses.last_number
 
     def elected(self, leader: Leader, unclean_epoch: int, now: Now, out: Out) -> None:
-        """Report, once, that this node leads a partition since the unclean election of `unclean_epoch`."""
+        """Log and list a possible loss, because this node leads a partition after an unclean election. `unclean_epoch`
+        is the leader epoch that began with that election. Each election is reported only once."""
         log, reported = leader.log, self.losses.reported_epochs
         if self._loading:
             self._after_load.append(partial(self.elected, leader, unclean_epoch))

@@ -5,6 +5,9 @@ here: a new API cannot be declared without a decision on each, and an exemption 
 `requests/serving.py` builds what a node serves from the declarations and from nothing else.  The reference pages are
 made from them too.
 
+An *entry* is one item in the list that a request carries, such as a topic of CreateTopics. *Pieces* are the shorter
+requests into which a long list is split (`InPieces`).
+
 The declarations stand in `requests/apis.py` and in the `apis.py` of each feature.  A client's request meets the rules
 in this order:
 
@@ -65,11 +68,13 @@ class PartitionQuota(NamedTuple):
     """A function that returns how many partitions an entry would change, given how many its topic has now (None if
     there is no such topic)."""
     rejects_since: int
-    """The first version whose clients know THROTTLING_QUOTA_EXCEEDED.  Older ones are served, and then delayed."""
+    """The first version of the API in which a request over the quota gets THROTTLING_QUOTA_EXCEEDED. In older versions
+    it is served, and the client is then throttled."""
 
 
 class Level(NamedTuple):
-    """The level of `odradek.version` below which the requests of an API are rejected (see `quorum/level.py`)."""
+    """Declares that an API's requests are rejected while the cluster's feature level `odradek.version` is below `level`
+    (see `quorum/level.py`)."""
 
     level: int
     subject: str
@@ -105,8 +110,8 @@ class BoundedBy(NamedTuple):
 
 CONSTANT_WORK: Final = BoundedBy("it concerns one thing")
 OWN_TURNS: Final = BoundedBy("the handler works in turns")
-"""The handler itself spreads its work over turns (a turn is all steps with the same time, which share a budget of
-work)."""
+"""The handler itself spreads its work over turns (a turn is what the node does between two polls of its sockets, and
+has a budget of work)."""
 REQUEST_SIZE: Final = BoundedBy("the size of the request")
 CLUSTER_SIZE: Final = BoundedBy("the number of nodes")
 
@@ -158,8 +163,8 @@ class Api(NamedTuple):
     listeners: Listeners
     answered_by: AnsweredBy
     rights: tuple[Need, ...] | NoRights
-    """All ACL rights that a request of this API needs, in the order in which they are checked. If the API has several
-    operations, each operation has its own rights."""
+    """All ACL rights that a request of this API needs, in the order in which they are checked. A right that only some
+    requests need has its condition in `Need.when`."""
     quota: Quota | PartitionQuota | Exempt
     level: Level | AnyLevel
     work: InPieces | BoundedBy

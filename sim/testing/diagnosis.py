@@ -1,5 +1,11 @@
 """This module finds the records of a run that were lost, doubled, reordered or skipped, and the cause of each.
 
+A *run* is one simulation of the user's services under faults, and a *position* is an index into its list of events. A
+*life* is one process of a service, from its start to its end, such as `billing-2#1`. A *target* is what a service
+writes to: a topic, a table, an HTTP route, or a *ledger* (a list that stands in for a database). An *action* is one
+attempt at such a write. A target's *link* names the topic whose records cause the writes; it is *direct* if the writer
+has consumed those records itself (`following.py`).
+
 Invariant: a finding has a cause only if the events show every step of it. A record that merely lacks an effect may have
 been filtered out on purpose, so such a finding has no cause, and no advice.
 """
@@ -24,7 +30,9 @@ record, or stalls at it."""
 DEADLY: Final = ("kill", "stop")
 INTERRUPTING: Final = (*DEADLY, "pause", "cut")
 CRASHES_FOR_POISON: Final = 3
+"""The fewest crashes after deliveries of one record for which that record is reported as their cause."""
 ASCENDING_SHARE: Final = 0.7
+"""The numbers in records count as their intended order if they ascend in at least this fraction of adjacent pairs."""
 IDEMPOTENT: Final = "Make the effect idempotent, for example with a unique key from the record."
 COMMITTED_EARLY: Final = (
     "Unless the service leaves this record out on purpose, its offset was committed before its work was done. Look "

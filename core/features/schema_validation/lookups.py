@@ -1,7 +1,8 @@
 """This module caches the schema ids that are registered, and schedules the lookups of all others.
 
 Only registered ids are cached. A rejection always comes from a lookup that was sent after the batch had arrived, so a
-schema can be used as soon as it is registered. Lookups that do not confirm an id are therefore limited in their rate.
+schema can be used as soon as it is registered. But every batch with an unregistered id then needs a lookup. To protect
+the registry, all lookups are delayed when too many have failed or found no schema (`MISS_COST_MS`).
 
 Invariant: a waiter that joins a lookup gets no rejection from an earlier one. A failed lookup never changes the cache.
 """
@@ -41,7 +42,8 @@ class Lookup:
 
     def __init__(self) -> None:
         self.urgent = False
-        """Whether it is sent before the lookups that are not urgent."""
+        """Whether it is sent before the lookups that are not urgent. It becomes urgent when a request joins it whose
+        connection is not known to have sent an invalid batch."""
         self.waiters: dict[LookupWaiter, None] = {}
 
 
@@ -53,11 +55,13 @@ class Lookups:
     def __init__(self, timers: Timers) -> None:
         self._timers = timers
         self.registered: OrderedDict[SchemaQuery, Instant] = OrderedDict()
-        """The cache: each registered id with the time of its last lookup, the least recently used first."""
+        """The cache: each registered id with the time at which a lookup of it was last queued or succeeded, the least
+        recently used first."""
         self._queued: dict[SchemaQuery, Lookup] = {}
         self._in_flight: dict[SchemaQuery, Lookup] = {}
         self._misses_paid_at: Instant = 0
-        """The time at which the misses so far would have ended, if each took MISS_COST_MS."""
+        """The state of the rate limit, a leaky bucket. Each miss moves this time MISS_COST_MS further into the future.
+        No lookup is sent while it is more than MISS_BURST such steps ahead."""
         self.is_failing = False
         """Whether the last lookup failed."""
         self.sent = 0

@@ -4,7 +4,8 @@ If a batch has ids that are not cached, the scheduler's queue (lane) of its conn
 batch overtakes it. The ids are looked up one after the other, until one is not registered. The lane is then resumed,
 and the batch is checked again from its beginning.
 
-Invariant: a suspended lane is resumed within WAIT_MS. A batch of any number of random ids causes one lookup.
+Invariant: a suspended lane is resumed within WAIT_MS. However many unregistered ids a batch has, only the first of them
+is looked up.
 """
 
 from __future__ import annotations
@@ -36,18 +37,21 @@ WAIT_MS: Final = 5_000
 """How long after its arrival a request may wait for lookups, unless its own timeout is shorter."""
 
 SHORT_WAIT_MS: Final = 500
-"""Replaces WAIT_MS while the registry is failing, and if all ids of the batch are cached."""
+"""Replaces WAIT_MS in two cases: the last lookup has failed, or the batch waits only for cached ids that have reached
+STALE_MS."""
 
 REFRESH_MS: Final = 30_000
 """A cached id that is used this long after its last lookup is looked up again, because it may have been deleted."""
 
 STALE_MS: Final = 60_000
-"""From this age of a cached id on, the batch waits for that lookup. It passes if the lookup fails or takes long."""
+"""If a cached id is used this long after its last lookup, the batch waits for a new lookup. The batch is accepted if
+the registry fails, or does not respond within SHORT_WAIT_MS."""
 
 PENDING_MAX: Final = 64
 """The most ids that are collected for lookups in one pass over a batch."""
 
 RECORDS_PER_WORK: Final = 8
+"""Checking this many records costs one unit of the scheduler's budget, which is about a microsecond."""
 
 NO_SCHEMA_ID: Final = "it has no schema id; write it with a serializer that uses the schema registry"
 OVERLOADED: Final = "too many schema ids wait for the schema registry"
@@ -92,8 +96,8 @@ class RequestCheck:
         return True
 
     def _unconfirmed(self, topic: Topic, prefixes: Sequence[Prefixes], now: Now, out: Out) -> list[SchemaQuery]:
-        """Return ids of a batch that are unknown or stale. The result has an unknown id if the batch has one. Raises
-        `InvalidRecords`."""
+        """Return ids of a batch that are unknown or stale. `prefixes` has, for each record, the bytes that name the
+        schemas of its key and its value. Stale ids are returned only if all ids are cached. Raises `InvalidRecords`."""
         lookups = self._shared.lookups
         unknown: list[SchemaQuery] = []
         stale: list[SchemaQuery] = []

@@ -4,7 +4,8 @@ The age of a record is judged by the largest timestamp in the header of its batc
 become due in the order of their offsets. A producer whose clock is ahead could therefore hold up all later records. To
 prevent that, a batch is also due when the leader has known of it for the whole delay.
 
-Invariant: of the batches that `learn` has seen, none below `limit` is too young.
+Invariant: of the batches that `learn` has seen, none between `start` and the batch that `limit(start, now)` returns is
+too young.
 """
 
 from collections import deque

@@ -5,6 +5,10 @@ prove that this broker has the same bucket, that its credentials allow reading, 
 a replica gives up local records only after it has read them from its own bucket, with the right checksums, shortly
 before.  Until then it keeps them.
 
+The *manifest* is an object in the bucket that lists the uploaded segments of a partition, directly or through further
+objects, its *pages*. The *periodic check* visits the broker's tiered replicas every
+`remote.log.manager.task.interval.ms`. A *loss* is a range of offsets whose object is missing or damaged.
+
 Four kinds of inspection (`inspections.py`) gather the evidence:
 
 * A `Confirmation` reads the records that local retention wants to delete.  It also reads those of a log that is about
@@ -161,8 +165,9 @@ class ReplicaEvidence:
         self._failure = ""
 
     def expire(self, now: Now, out: Out) -> None:
-        """Retry all that has waited for uploaded records to be read back from the bucket: becoming the leader, copying
-        a damaged follower again, and local retention. A follower that waits to restart its log retries by itself."""
+        """Handle the timer: retry all that has waited for uploaded records to be read back from the bucket: becoming
+        the leader, copying a damaged follower again, and local retention. A follower that waits to restart its log
+        retries by itself."""
         broker = self.checks.broker
         if broker.ready and self.partition in broker.replicas.by_partition and not self.log.closed:
             TIERING.of(broker).lead_if_waiting(self.partition, now, out)
@@ -340,7 +345,7 @@ class BucketChecks:
         self.broker.timers.set(self, 0)
 
     def expire(self, now: Now, out: Out) -> None:
-        """Begin queued inspections, as far as their kinds have free slots."""
+        """Handle the timer: begin queued inspections, as far as their kinds have free slots."""
         for kind, queue in self._queues.items():
             while queue and self._running[kind] < RUNNING_MAX[kind] and (kind is not Audit or self._audits_left):
                 partition = next(iter(queue))

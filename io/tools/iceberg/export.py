@@ -1,5 +1,7 @@
 """This module appends the committed records of a topic to an Iceberg table.
 
+It reads with `read_committed`. Elsewhere in this module, a *commit* is a commit to the Iceberg table.
+
 The export works in rounds. A round notes the end offsets of the topic, and commits until the table has reached them.
 Each commit has one data file, with records of all partitions that fit into a bounded amount of memory. The table is the
 only record of progress: each commit begins at the offsets that the table has (`destination.py`).
@@ -49,9 +51,10 @@ class Committed(NamedTuple):
 
 
 class IcebergExport:
-    """The export of one topic into the table `table_name` of a catalog. A commit ends when its records take
-    `file_bytes` of memory. With `strict`, a record that would not be exported exactly raises `Failed` before its
-    commit. `warn` gets the warnings that concern no particular commit."""
+    """The export of one topic into the table `table_name` of a catalog. `decoder` reads data that has a schema in the
+    registry, and `decoders` names the formats chosen for keys and values. Records are collected for one commit until
+    they take `file_bytes` of memory. With `strict`, a record that would not be exported exactly raises `Failed` before
+    its commit. `warn` gets the warnings that concern no particular commit."""
 
     def __init__(
         self,

@@ -138,7 +138,8 @@ def history(metadata: TableMetadata) -> list[Snapshot]:
 
 
 def expiring(metadata: TableMetadata, now_ms: int) -> list[Snapshot]:
-    """The snapshots that the next commit removes. Those with a tag or a branch stay."""
+    """The snapshots that the next commit removes. The snapshot that it adds counts as one of those to keep. Those with
+    a tag or a branch stay."""
     properties = metadata.properties
     if not property_as_bool(properties, "gc.enabled", True):
         return []
@@ -157,7 +158,8 @@ def delete_expired(table: Table, before: TableMetadata, after: TableMetadata, ex
     expired = [snapshot for snapshot in expired if after.snapshot_by_id(snapshot.snapshot_id) is None]
     if not expired:
         return
-    # A snapshot has only its own manifests and those of its parent, so it need not be read if its parent stays.
+    # A manifest must stay if a remaining snapshot names it. A snapshot inherits older manifests only from its parent,
+    # so it is enough to read the remaining snapshots whose parent is gone.
     remaining = {snapshot.snapshot_id for snapshot in after.snapshots}
     oldest = [snapshot for snapshot in after.snapshots if snapshot.parent_snapshot_id not in remaining]
     delete(table, sorted(_manifest_paths(table, expired) - _manifest_paths(table, oldest)))

@@ -49,15 +49,17 @@ class Decoded(NamedTuple):
     """A decoded key or value."""
 
     id: int | str | None
-    """The id of its schema, or the guid as a string. It is None for a decoder that needs no schema."""
+    """The id of its schema in the registry: a number, or a string if the record names the schema by its GUID. It is
+    None for a decoder that needs no schema."""
     kind: str
     """AVRO, PROTOBUF or JSON for data with a schema, and otherwise the name of the decoder."""
     value: Any
     losses: tuple[Loss, ...] = ()
     subject: str = ""
-    """The subject with which `id` was looked up. An id alone is ambiguous: each context of a registry counts from 1."""
+    """The subject with which `id` was looked up. An id alone is ambiguous: each context (a namespace of subjects in the
+    registry) numbers its schemas from 1."""
     message: tuple[int, ...] = (0,)
-    """For Protobuf, the position of the message type in its schema."""
+    """For Protobuf, Confluent's message indexes: (1, 0) is the first type nested in the schema's second message."""
 
     def text(self, compact: bool = False) -> str:
         """The value as JSON. A string that no schema describes, such as a UUID, has no quotes."""

@@ -1,8 +1,9 @@
 """This module runs the processes of a real server one at a time, on simulated time.
 
-`lockstep.c` is preloaded into the server. It ends a process's turn wherever the process would wait, and reports the
-deadline of that wait, the processes that it has signalled, and those that it has forked. So this module always knows
-which processes can go on, and gives them their turns in an order that repeats.
+`lockstep.c` is preloaded into the server. A process's *turn* begins when this module resumes it. `lockstep.c` ends the
+turn wherever the process would wait, and reports the deadline of that wait, the processes that this process has
+signalled, and those that it has forked. So this module always knows which processes can go on, and gives them their
+turns in an order that repeats.
 
 Invariant: the server and the simulation never run at the same time.
 """
@@ -22,7 +23,10 @@ from typing import Final
 from odradek.sim.testing.databases.installation import ServerDirectory, ServerError
 
 REPORT: Final = struct.Struct("5q")
+"""A message from a process: the `ReportKind`, the simulated id of the process that it has signalled or forked, the real
+id of a forked one, the deadline of its wait, and the server's clock."""
 TURN: Final = struct.Struct("2q")
+"""The message that resumes a process: the server's clock, and the real id of a child that has ended, or 0."""
 DESCRIPTOR: Final = struct.Struct("i")
 NEVER: Final = 2**63 - 1
 FIRST_PID: Final = 100
@@ -47,6 +51,7 @@ class ServerProcess:
         """The simulated process id, by which the server knows it."""
         self.real_pid = real_pid
         self.control = control
+        """The socket on which the process gets each `TURN` and sends each `REPORT`."""
         self.parent = parent
         self.deadline_ns = NEVER
         """The time at which this process's current wait times out, so that it must be resumed even if nothing wakes
@@ -65,7 +70,8 @@ class Lockstep:
         self._clock = clock
         """Returns the simulated wall time in nanoseconds."""
         self._now_ns = 0
-        """The server's own clock. It may be a little ahead, because each reading takes a microsecond."""
+        """The server's own clock. It may be a little ahead of the simulation's, because each call of `gettimeofday`
+        advances it by a microsecond."""
         ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)  # So `kill` can wait for the server's children.
         control, servers_end = _socket.socketpair(_socket.AF_UNIX, _socket.SOCK_SEQPACKET)
         environment = {

@@ -1,8 +1,9 @@
 """This module replaces the threads and condition variables of librdkafka.
 
 Each of the library's threads becomes a simulated thread of the process that starts it. So it runs only while it holds
-the baton, stands still while its process is paused, and never runs again after a kill. Current wheels use the threads
-of C11, and older ones use POSIX threads.
+the baton (the right to run, which one thread has at a time, until it blocks), stands still while its process is paused,
+and never runs again after a kill. Current wheels of confluent-kafka use the threads of C11, and older ones use POSIX
+threads. `@replaces` takes the names of the C functions, their return type, and the types of their arguments.
 """
 
 import ctypes
