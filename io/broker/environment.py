@@ -110,9 +110,9 @@ def _stores(environment: Mapping[str, str]) -> dict[str, str]:
         if name := environment.get(f"{prefix}_FILENAME"):
             settings[f"ssl.{store}.location"] = os.path.join(SECRETS, name)
         if name := environment.get(f"{prefix}_CREDENTIALS"):
-            settings[f"ssl.{store}.password"] = _read(f"{prefix}_CREDENTIALS", os.path.join(SECRETS, name)).rstrip(
-                "\r\n"
-            )
+            settings[f"ssl.{store}.password"] = read_named_file(
+                f"{prefix}_CREDENTIALS", os.path.join(SECRETS, name)
+            ).rstrip("\r\n")
     return settings
 
 
@@ -121,7 +121,7 @@ def _jaas_sections(environment: Mapping[str, str]) -> dict[str, str]:
     paths = re.findall(r"-Djava\.security\.auth\.login\.config==?[\"']?([^\s\"']+)", environment.get("KAFKA_OPTS", ""))
     if not paths:
         return {}
-    jaas = _read("KAFKA_OPTS", paths[-1].removeprefix("file:"))  # As in Java, the last one counts.
+    jaas = read_named_file("KAFKA_OPTS", paths[-1].removeprefix("file:"))  # As in Java, the last one counts.
     jaas = re.sub(rf"(?s)({_QUOTED})|//[^\n]*|/\*.*?(?:\*/|\Z)", lambda match: match[1] or " ", jaas)
     return dict(re.findall(rf'(?<![\w.])([\w.]++)\s*+\{{((?:{_QUOTED}|[^"{{}}])*+)\}}', jaas))
 
@@ -135,7 +135,8 @@ def _modules(section: str) -> list[tuple[str, tuple[str, ...]]]:
     return modules
 
 
-def _read(variable: str, path: str) -> str:
+def read_named_file(variable: str, path: str) -> str:
+    """Return the text of the file that a variable names. Raises `ConfigError`."""
     try:
         with open(path, "rb") as file:
             return text_of(file.read(BYTES_MAX))

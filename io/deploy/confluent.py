@@ -11,31 +11,29 @@ directory there.
 import os
 import sys
 from pathlib import Path
+from typing import NoReturn
 
 from odradek.core.configs import ConfigError, parse_broker
 from odradek.io.base.properties import BadProperties, read_properties
 from odradek.io.broker.datadir import MARKER
-from odradek.io.broker.process import escaped
 from odradek.io.broker.serve import CannotStart, options, properties_of
 from odradek.io.deploy import image
-from odradek.io.main import main
+from odradek.io.deploy.settings_file import write_settings
 
 SETTINGS = "etc/kafka/kafka.properties"
 
 
 def configure(root: Path) -> int:
     """Implement the script `configure` of Confluent's image: write the settings from the environment into a properties
-    file. Only its owner can read the file, because it may contain passwords."""
+    file."""
     properties = properties_of(options(image.arguments(root, os.environ)))
     if properties.get("zookeeper.connect", "").startswith("localhost:"):
         del properties["zookeeper.connect"]  # A ZooKeeper in this very container serves a cluster of one node.
-    text = "".join(f"{escaped(name)}={escaped(value)}\n" for name, value in properties.items())
-    (root / SETTINGS).touch(0o600)
-    (root / SETTINGS).write_text(text, "utf-8")
+    write_settings(root / SETTINGS, properties)
     return 0
 
 
-def launch(root: Path) -> int:
+def launch(root: Path) -> NoReturn:
     """Run a node with the settings that `configure` wrote.
 
     A data directory that is already formatted keeps its cluster id, because the Testcontainers module for Go formats it
@@ -47,8 +45,7 @@ def launch(root: Path) -> int:
         del os.environ[name]  # The file has these settings, and a script may have changed it.
     if not Path(config.log_dirs[0], MARKER).exists():
         os.environ["CLUSTER_ID"] = cluster_id
-    sys.argv[1:] = ["serve", "--env", "--kafka-lines", f"--config={root / SETTINGS}"]
-    return main()
+    image.serve(["--env", "--kafka-lines", f"--config={root / SETTINGS}"])
 
 
 if __name__ == "__main__":
@@ -57,7 +54,7 @@ if __name__ == "__main__":
             case ["configure", top]:
                 sys.exit(configure(Path(top)))
             case ["launch", top]:
-                sys.exit(launch(Path(top)))
+                launch(Path(top))
     except ConfigError as error:
         sys.exit(f"odradek: {error.name}: {error.message}")
     except (BadProperties, CannotStart, OSError) as error:

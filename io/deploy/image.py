@@ -1,5 +1,5 @@
-"""This module builds and runs the container image. `install ROOT` creates the paths that Apache's and Confluent's
-images have, and `run ROOT` is the image's command, with the defaults of `apache/kafka`.
+"""This module builds and runs the container image. `install ROOT` creates the paths that Apache's, Confluent's and
+Bitnami's images have, and `run ROOT` is the image's command, with the defaults of `apache/kafka`.
 
 Invariant: every path is below ROOT, so both commands can be tried without a container.
 """
@@ -7,12 +7,18 @@ Invariant: every path is below ROOT, so both commands can be tried without a con
 import os
 import shlex
 import sys
+import tempfile
 from collections.abc import Mapping
 from pathlib import Path
+from typing import NoReturn
 
 from odradek.core.config.setting import ConfigError
 from odradek.io.base.properties import BadProperties, read_properties
+from odradek.io.broker.datadir import MARKER
 from odradek.io.broker.environment import cluster_id, variables
+from odradek.io.broker.process import SERVE
+from odradek.io.deploy import bitnami
+from odradek.io.deploy.settings_file import write_settings
 from odradek.io.main import main
 
 DATA = "var/lib/kafka/data"
@@ -48,6 +54,7 @@ def install(root: Path) -> int:
     (root / BUILT_IN).write_text(SINGLE_NODE, "ascii")
     write_script(root / COMMAND, "odradek.io.deploy.image", "run", str(root))
     _install_confluent(root)
+    bitnami.install(root, root / COMMAND)
     return main(["shims", str(root / "opt/kafka/bin")])
 
 
@@ -76,18 +83,36 @@ def cluster_id_in(environment: Mapping[str, str]) -> str:
     return cluster_id(environment) or CLUSTER_ID
 
 
-def arguments(root: Path, environment: Mapping[str, str]) -> list[str]:
+def mounted_file(root: Path, environment: Mapping[str, str]) -> Path | None:
+    """Return the settings file that the user has mounted, at Apache's path or at one of Bitnami's, or None."""
+    return root / MOUNTED if (root / MOUNTED).exists() else bitnami.config_file(root, environment, "server.properties")
+
+
+def data_directory(root: Path, for_bitnami: bool) -> Path:
+    """Choose the data directory of a node without `log.dirs`: the one that has data, or else the one on a volume."""
+    usual = root / next((name for name in KAFKAS_DATA if (root / name).is_dir()), DATA)
+    bitnamis = root / bitnami.DATA
+    for directory in (usual, bitnamis):
+        if (directory / MARKER).exists():
+            return directory
+    for directory in (bitnamis, usual):  # Docker always puts DATA on a volume, so Bitnami's path comes first.
+        if any(path.is_mount() for path in (directory, *directory.parents) if root in path.parents):
+            return directory
+    return bitnamis if for_bitnami else usual
+
+
+def arguments(root: Path, environment: Mapping[str, str], original: Mapping[str, str] | None = None) -> list[str]:
     """Return the options with which the image runs `odradek serve`. The built-in settings file is used only if there is
-    no other source of settings."""
+    no other source of settings.  `original` is the environment before Bitnami's variables were translated."""
+    original = original or environment
     settings = variables(environment)
-    path = root / MOUNTED if (root / MOUNTED).exists() or settings else root / BUILT_IN
+    path = mounted_file(root, original) or (None if settings else root / BUILT_IN)
     options = ["--env", "--kafka-lines"]
-    if path.exists():
+    if path and path.exists():
         settings |= read_properties(str(path))
         options.append(f"--config={path}")
     if settings.keys().isdisjoint(("log.dirs", "log.dir", "metadata.log.dir")):
-        data = next((name for name in KAFKAS_DATA if (root / name).is_dir()), DATA)
-        options.append(f"--override=log.dirs={root / data}")
+        options.append(f"--override=log.dirs={data_directory(root, bitnami.is_used(root, original))}")
     if settings.keys().isdisjoint(("listeners", "advertised.listeners")):
         options += [
             "--override=listeners=PLAINTEXT://:9092",
@@ -96,20 +121,57 @@ def arguments(root: Path, environment: Mapping[str, str]) -> list[str]:
     return options
 
 
-def run(root: Path, assignments: list[str]) -> int:
+def run(root: Path, assignments: list[str]) -> NoReturn:
     """Run a node.  `assignments` are further variables, as NAME=VALUE."""
     try:
         for name, equals, value in (text.partition("=") for text in assignments):
             if not name or not equals:
                 raise ConfigError(COMMAND, "each argument must be VARIABLE=VALUE")
             os.environ[name] = value
+        original = dict(os.environ)
+        if bitnami.is_used(root, original):
+            _prepare_as_bitnami(root, original)
         os.environ["CLUSTER_ID"] = cluster_id_in(os.environ)
-        sys.argv[1:] = ["serve", *arguments(root, os.environ)]
+        serve(arguments(root, os.environ, original))
     except ConfigError as error:
         sys.exit(f"odradek: {error.name}: {error.message}")
     except (BadProperties, OSError) as error:
         sys.exit(f"odradek: {error}")
-    return main()
+
+
+def serve(options: list[str]) -> NoReturn:
+    """Replace this process by `odradek serve`.  Only a new interpreter can use the compiled modules of the image,
+    because this one may have imported some of them from their sources."""
+    sys.stdout.flush()
+    os.execv(SERVE[0], [*SERVE, *options])
+
+
+def _prepare_as_bitnami(root: Path, original: Mapping[str, str]) -> None:
+    """Do what Bitnami's image does before it starts Kafka, and replace its variables by those of Apache's image."""
+    translation = bitnami.Translation(root, original, mounted_file(root, original))
+    translation.write_client_files()
+    bitnami.run_init_scripts(root)
+    os.environ.clear()
+    os.environ.update(translation.environment)
+    if controllers := translation.own["KAFKA_INITIAL_CONTROLLERS"]:
+        _format_controller(arguments(root, os.environ, original), controllers)
+
+
+def _format_controller(serve_arguments: list[str], initial_controllers: str) -> None:
+    """Format the new data directory of a controller for a quorum that can change.  Exits if that fails."""
+    from odradek.io.broker.serve import CannotStart, options, properties_of  # noqa: PLC0415 - start-up time
+
+    try:
+        settings = properties_of(options(serve_arguments))
+    except CannotStart as error:
+        sys.exit(f"odradek: {error}")
+    if "controller" not in settings.get("process.roles", "controller"):
+        return
+    with tempfile.NamedTemporaryFile() as file:
+        write_settings(Path(file.name), settings)
+        identity = [f"--cluster-id={cluster_id_in(os.environ)}", f"--initial-controllers={initial_controllers}"]
+        if exit_code := main(["format", f"--config={file.name}", "--ignore-formatted", *identity]):
+            sys.exit(exit_code)
 
 
 if __name__ == "__main__":
@@ -117,5 +179,5 @@ if __name__ == "__main__":
         case ["install", home]:
             sys.exit(install(Path(home).absolute()))
         case ["run", home, *rest]:
-            sys.exit(run(Path(home), rest))
+            run(Path(home), rest)
     sys.exit("usage: python -m odradek.io.deploy.image install|run ROOT")

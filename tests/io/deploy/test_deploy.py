@@ -1,10 +1,8 @@
 """The variables of Kafka's image, and the image's command below a temporary root."""
 
-import os
 import re
 import select
 import subprocess
-from contextlib import ExitStack
 from pathlib import Path
 from random import Random
 
@@ -17,36 +15,9 @@ from odradek.io.base.properties import read_properties
 from odradek.io.broker import environment
 from odradek.io.broker.environment import variables, with_environment
 from odradek.io.deploy import image
-from odradek.io.testing import held_port
 from tests.support.scraping import wait_until
 
 DEPLOY = Path(__file__).parents[3] / "io" / "deploy"
-
-
-@pytest.fixture
-def stack():
-    with ExitStack() as opened:
-        yield opened
-
-
-@pytest.fixture
-def address(stack):
-    return lambda: f"127.0.0.1:{stack.enter_context(held_port()).getsockname()[1]}"
-
-
-@pytest.fixture
-def container(stack, capfdbinary):
-    def start(root, given, command=image.COMMAND, *arguments):
-        assert image.install(root) == 0
-        capfdbinary.readouterr()
-        outer = {name: value for name, value in os.environ.items() if not name.startswith(("KAFKA_", "ODRADEK_"))}
-        outer["ODRADEK_ERROR_LOG"] = os.environ["ODRADEK_ERROR_LOG"]
-        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
-        process = stack.enter_context(subprocess.Popen([root / command, *arguments], env=outer | given, **pipes))
-        stack.callback(process.kill)
-        return process
-
-    return start
 
 
 def ready(process):
