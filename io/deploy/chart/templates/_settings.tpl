@@ -1,0 +1,88 @@
+{{/* The text of a setting's value.  Helm reads numbers as floats, and would print 86400000 as 8.64e+07. */}}
+{{- define "odradek.settingValue" -}}
+{{- if and (kindIs "float64" .) (ge (float64 .) 9007199254740992.0) }}
+{{- fail (printf "Helm rounds a number as large as %v: put it in quotes" .) }}
+{{- end }}
+{{- if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
+{{- end }}
+
+{{/* The settings that `config` may replace, as YAML. */}}
+{{- define "odradek.defaultSettings" -}}
+default.replication.factor: {{ .Values.replicas }}
+offsets.topic.replication.factor: {{ .Values.replicas }}
+min.insync.replicas: {{ min 2 .Values.replicas }}
+logger.level: info
+config.providers: env
+{{- if .Values.sasl.acls }}
+authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
+{{- end }}
+{{- with .Values.bucket }}
+{{- range $name, $value := pick . "url" "region" "endpoint" }}
+{{- if $value }}
+remote.storage.{{ $name }}: {{ quote $value }}
+{{- end }}
+{{- end }}
+{{- if .existingSecret }}
+remote.storage.key.secret: ${env:BUCKET_SECRET}
+{{- if not (hasPrefix "gs:" .url) }}
+remote.storage.key.id: ${env:BUCKET_ID}
+{{- end }}
+{{- else if and .url (not (hasPrefix "file:" .url)) }}
+remote.storage.credentials: instance
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/*
+The settings on which the chart's other objects depend, as YAML.  files/node.bash sets the variables.
+The listener LOCAL is for `kubectl port-forward`.
+*/}}
+{{- define "odradek.fixedSettings" -}}
+{{- $protocol := include "odradek.securityProtocol" . }}
+{{- $domain := include "odradek.nodeDomain" . }}
+{{- $voters := list }}
+{{- range until (int .Values.replicas) }}
+{{- $voters = append $voters (printf "%d@%s-%d.%s:9093" . (include "odradek.fullname" $) . $domain) }}
+{{- end -}}
+node.id: ${env:NODE_ID}
+process.roles: broker,controller
+log.dirs: /var/lib/kafka/data
+http.listener: 0.0.0.0:9404
+controller.quorum.voters: {{ join "," $voters }}
+controller.listener.names: CONTROLLER
+inter.broker.listener.name: BROKER
+listeners: CLIENT://:9092,CONTROLLER://:9093,BROKER://:9095,LOCAL://127.0.0.1:${env:LOCAL_PORT}
+  {{- if .Values.external.enabled }},EXTERNAL://:9094{{ end }}
+advertised.listeners: CLIENT://${env:POD_NAME}.{{ $domain }}:9092
+  {{- "" }},CONTROLLER://${env:POD_NAME}.{{ $domain }}:9093
+  {{- "" }},BROKER://${env:POD_NAME}.{{ $domain }}:9095,LOCAL://localhost:${env:LOCAL_PORT}
+  {{- if .Values.external.enabled }},EXTERNAL://${env:EXTERNAL_ADDRESS}{{ end }}
+listener.security.protocol.map: {{ replace "*" $protocol "CLIENT:*,CONTROLLER:*,BROKER:*,LOCAL:*,EXTERNAL:*" }}
+config.providers.env.class: org.apache.kafka.common.config.provider.EnvVarConfigProvider
+{{- if .Values.tls.existingSecret }}
+ssl.certificate.location: /etc/odradek/tls/tls.crt
+ssl.key.location: /etc/odradek/tls/tls.key
+ssl.truststore.location: /etc/odradek/tls/ca.crt
+{{- end }}
+{{- if .Values.sasl.existingSecret }}
+sasl.username: {{ quote .Values.sasl.admin }}
+sasl.password: ${env:ODRADEK_SASL_PASSWORD}
+{{- end }}
+{{- end }}
+
+{{/* All settings of a node, as a YAML list of NAME=VALUE for the `args` of its container. */}}
+{{- define "odradek.settings" -}}
+{{- $fixed := include "odradek.fixedSettings" . | fromYaml }}
+{{- $settings := merge (include "odradek.defaultSettings" . | fromYaml) $fixed }}
+{{- range $name, $value := .Values.config }}
+{{- if hasKey $fixed $name }}{{ fail (printf "config: the chart sets %s itself: remove it" $name) }}{{ end }}
+{{- $_ := set $settings $name $value }}
+{{- end }}
+{{- if .Values.sasl.acls }}
+{{- $superUsers := list (print "User:" .Values.sasl.admin) (get $settings "super.users") }}
+{{- $_ := set $settings "super.users" (compact $superUsers | join ";") }}
+{{- end }}
+{{- range $name, $value := $settings }}
+- {{ printf "%s=%s" $name (include "odradek.settingValue" $value) | replace "$" "$$" | quote }}
+{{- end }}
+{{- end }}

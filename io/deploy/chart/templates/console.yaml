@@ -1,0 +1,17 @@
+{{- define "odradek.consoleScript" -}}
+retry odradek topic list >/dev/null
+{{ include "odradek.webOptions" (list . .Values.console) }}
+{{- if .Values.registry.enabled }}
+{{- $login := ternary "" "$(login_in_url)@" (empty .Values.sasl.existingSecret) }}
+export ODRADEK_REGISTRY={{ include "odradek.registryUrl" . | replace "://" (print "://" $login) }}
+{{- if .Values.tls.existingSecret }}
+set -- "$@" --registry-ca=/etc/odradek/tls/ca.crt
+{{- end }}
+{{- end }}
+exec odradek console --listen=:8080 "$@"
+{{- end }}
+
+{{- if .Values.console.enabled }}
+{{- $server := dict "root" . "component" "console" "port" 8080 "script" (include "odradek.consoleScript" .) }}
+{{ include "odradek.server" (merge $server (pick .Values.console "resources" "users")) }}
+{{- end }}

@@ -1,0 +1,110 @@
+# The manual's page "Kubernetes" (docs/operating/kubernetes.md) explains these values with examples.
+
+# 1 or 3.  Each node is a broker and a controller.  The number cannot change after the installation.
+replicas: 1
+
+image:
+  repository: odradek
+  tag: "" # The default is the chart's appVersion.
+  pullPolicy: IfNotPresent
+  pullSecrets: [] # Names of secrets.
+
+# The name of the service, with which all other names begin.  The default is RELEASE-odradek.
+fullnameOverride: ""
+# The default is derived from the namespace, the name and the number of nodes.
+clusterId: ""
+clusterDomain: cluster.local
+
+# Settings of the nodes, with Kafka's names: {num.partitions: 6}.  ${env:NAME} refers to a variable of extraEnv.
+config: {}
+
+# A job creates these topics: [{name: orders, partitions: 6, replicas: 3, config: {retention.ms: 86400000}}]
+topics: []
+
+# The job that creates topics and users.
+setup:
+  resources: {requests: {cpu: 50m, memory: 64Mi}}
+
+persistence:
+  enabled: true # With false, a single node loses its data with its pod.
+  size: 8Gi
+  storageClass: "" # The default is the cluster's default class.
+
+tls:
+  # A secret with tls.crt, tls.key and ca.crt.  It turns on TLS for every listener, the registry and the console.
+  existingSecret: ""
+
+sasl:
+  # A secret whose keys are user names, and whose values are passwords.  It turns on SCRAM for every listener.
+  existingSecret: ""
+  # The user as which the nodes and the chart's other pods log in.
+  admin: admin
+  # A job creates these users: [{name: shop, produce: [orders], consume: [payments], groups: [shop]}]
+  users: []
+  # With true, each user but the admin may do only what its lists, or other ACLs, allow.
+  acls: false
+
+# A service for each node, for clients outside of Kubernetes.
+external:
+  enabled: false
+  type: LoadBalancer # or NodePort
+  # The host name or address at which clients reach each node.  For NodePort, the default is the address of its machine.
+  hosts: []
+  firstNodePort: 30094 # For NodePort: the port of node 0.  The other nodes have the next ports.
+  annotations: {}
+  loadBalancerSourceRanges: []
+
+# The bucket for tiered storage.
+bucket:
+  url: "" # s3://BUCKET/PREFIX, gs://… or az://…
+  region: ""
+  endpoint: ""
+  # A secret with the keys "id" and "secret".  Without it, the nodes use the role of their service account.
+  existingSecret: ""
+
+# With SASL, the registry and the console require a login: the admin, or one of `users`, which are keys of its secret.
+registry:
+  enabled: false
+  users: []
+  extraArgs: [] # Options of `odradek registry`.
+  resources: {requests: {cpu: 50m, memory: 128Mi}}
+console:
+  enabled: false
+  users: []
+  extraArgs: [] # Options of `odradek console`, such as --writable.
+  resources: {requests: {cpu: 50m, memory: 128Mi}}
+
+# Alert rules and scrape targets for the Prometheus Operator, and a pod that monitors health and consumer lag.
+alerts:
+  enabled: false
+  labels: {} # The labels by which your Prometheus selects rules and monitors.
+  resources: {requests: {cpu: 50m, memory: 64Mi}}
+
+# With three nodes, Kubernetes evicts only one at a time.
+disruptionBudget:
+  enabled: true
+
+serviceAccount:
+  annotations: {}
+
+# These values apply to the nodes.
+resources: {requests: {cpu: 100m, memory: 256Mi}}
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+affinity: {} # The default prefers different machines and zones.
+terminationGracePeriodSeconds: 60
+
+# These values apply to all pods.
+podAnnotations: {}
+podLabels: {}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podSecurityContext: # On OpenShift, set the three ids to null.
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  fsGroupChangePolicy: OnRootMismatch
+  runAsNonRoot: true
+  seccompProfile: {type: RuntimeDefault}
