@@ -34,11 +34,29 @@ jobs:
       - name: Real brokers on this system
         run: pytest tests/io/test_testing.py tests/io/cli/test_produce_consume.py tests/io/broker/test_disk.py
 
+  action:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-latest, macos-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v5
+      - id: odradek
+        uses: ./.github/actions/start
+        with:
+          topics: orders:3:1
+      - run: echo tea | odradek produce orders
+      - run: test "$(odradek consume orders -e -b "$SERVERS")" = tea
+        env:
+          SERVERS: ${{ steps.odradek.outputs.bootstrap-servers }}
+
   everything:
     runs-on: ubuntu-latest
     container:
       image: debian:12
-      options: --init
+      options: --init --privileged --volume /tmp # The tests of the image create namespaces, and overlays in /tmp.
     timeout-minutes: 90
     steps:
       - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates git python3
