@@ -21,10 +21,10 @@ class Authority:
         self.certificate = self._signed(self.name, self.key, 30, x509.BasicConstraints(True, None), usage)
         self.file = self.written(name, self.certificate.public_bytes(Encoding.PEM))
 
-    def pair(self, subject, days=30, host="127.0.0.1"):
+    def pair(self, subject, days=30, host="127.0.0.1", dns_names=()):
         """A key and its certificate."""
         key = ec.generate_private_key(ec.SECP256R1())
-        names = x509.SubjectAlternativeName([x509.IPAddress(ip_address(host))])
+        names = x509.SubjectAlternativeName([x509.IPAddress(ip_address(host)), *map(x509.DNSName, dns_names)])
         return key, self._signed(x509.Name.from_rfc4514_string(subject), key, days, names)
 
     def issue(self, name, subject="", **more):

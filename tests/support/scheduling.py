@@ -35,6 +35,7 @@ COMPUTING = (
 NOT_COMPUTING = ("tests/sim/testing/",)
 
 LONG_FILES = (
+    "tests/shipping/",
     *("tests/docs/test_examples.py", "tests/jvm/", "tests/sim/testing/", "tests/soak/", "tests/released/"),
     *("tests/compat/", "tests/bench/", "tests/frameworks/", "tests/io/tools/health/", "tests/io/web/", "tests/io/"),
     *("tests/sim/test_seeds.py", "tests/specs/test_cluster_modules.py", "tests/specs/test_modules.py"),

@@ -17,7 +17,7 @@ TESTS = Path(__file__).parents[1]
 MARKER = "extended"
 
 EXTENDED_PATHS = (
-    *("jvm", "frameworks", "soak", "bench", "compat/test_tiering.py"),
+    *("jvm", "frameworks", "soak", "bench", "shipping", "compat/test_tiering.py"),
     *("io/web/console/test_browser.py", "io/web/console/test_commands.py"),
     *("sim/testing/test_bugs.py", "sim/testing/test_defects.py", "sim/testing/test_escapes.py"),
     *("sim/testing/test_libraries.py", "sim/testing/test_real_time.py"),

@@ -1,0 +1,40 @@
+"""This module installs Kubernetes' control plane, Helm and the linters from conda-forge, and runs programs."""
+
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+from tests.support.peers import cached, need
+
+ROOT = Path(__file__).parents[2]
+CHART = ROOT / "io/deploy/chart"
+PACKAGES = Path(__file__).with_name("programs.txt")
+PROGRAMS = ("actionlint", "etcd", "helm", "kube-apiserver", "kube-controller-manager", "kubectl", "shellcheck")
+TIMEOUT_S = 480
+
+
+class CommandFailed(Exception):
+    """A command has ended with an exit code other than 0.  The message has the end of its output."""
+
+
+def output_of(*command, timeout=TIMEOUT_S, **options) -> str:
+    """Run a command, and return its standard output.  `options` are those of `subprocess.run`."""
+    result = subprocess.run(command, capture_output=True, text=True, timeout=timeout, check=False, **options)
+    if result.returncode:
+        raise CommandFailed(f"{command[0]} failed:\n{result.stdout[-4000:]}{result.stderr[-4000:]}")
+    return result.stdout
+
+
+def program(name: str) -> Path:
+    """Return the path of one of the `PROGRAMS`.  Skips the test if there is no micromamba to install them."""
+    return cached("shipping", [PACKAGES], _install) / name
+
+
+def _install(into: Path) -> None:
+    need("micromamba")
+    with tempfile.TemporaryDirectory() as home:
+        prefixes = ("--root-prefix", f"{home}/root", "--prefix", f"{home}/programs")
+        output_of("micromamba", "create", "-qy", *prefixes, "-c", "conda-forge", *PACKAGES.read_text().split())
+        for name in PROGRAMS:
+            shutil.move(f"{home}/programs/bin/{name}", into)

@@ -1,0 +1,135 @@
+"""What Helm makes of the chart, without a cluster."""
+
+import json
+import re
+import shutil
+
+import pytest
+import yaml
+
+from odradek.core.types import VERSION
+from tests.docs.markdown import blocks
+from tests.shipping.kubelet import expand
+from tests.shipping.programs import CHART, ROOT, CommandFailed, output_of, program
+
+MANUAL = blocks((ROOT / "docs/operating/kubernetes.md").read_text("utf-8"))
+EXAMPLES = {block.file: yaml.safe_load(block.text) for block in MANUAL if block.file}
+
+
+def render(values, release="odradek", chart=CHART):
+    """Return the objects by "KIND/NAME"."""
+    text = output_of(program("helm"), "template", release, chart, "--values=-", input=json.dumps(values))
+    return {f"{item['kind']}/{item['metadata']['name']}": item for item in yaml.safe_load_all(text) if item}
+
+
+def pod_of(workload):
+    return workload["spec"]["template"]["spec"]
+
+
+def settings_of(values):
+    arguments = pod_of(render(values)["StatefulSet/odradek"])["containers"][0]["args"]
+    return dict(expand(argument, {"POD_NAME": "expanded"}).split("=", 1) for argument in arguments)
+
+
+def test_the_chart_has_the_version_of_the_package():
+    chart = yaml.safe_load((CHART / "Chart.yaml").read_text("utf-8"))
+
+    assert chart["appVersion"] == VERSION
+    assert chart["version"] == re.sub(r"\.?([a-z]+)", r"-\1", VERSION)
+
+
+def test_the_values_of_the_manual_give_the_same_objects_each_time():
+    values = {
+        name: value for file, example in EXAMPLES.items() if file != "Chart.yaml" for name, value in example.items()
+    }
+    objects = render(values)
+
+    assert objects["Service/odradek-2-external"]["spec"]["type"] == "LoadBalancer"
+    assert objects == render(values)
+
+
+def test_another_chart_can_depend_on_it(tmp_path):
+    shutil.copytree(CHART, tmp_path / "odradek/io/deploy/chart")
+    parent = tmp_path / "shop"
+    (parent / "templates").mkdir(parents=True)
+    (parent / "Chart.yaml").write_text(json.dumps(EXAMPLES["Chart.yaml"]))
+    (parent / "templates/shop.yaml").write_text(
+        "kind: ConfigMap\nmetadata: {name: shop}\n"
+        'data:\n  at: {{ include "odradek.bootstrapServers" .Subcharts.kafka }}'
+    )
+    output_of(program("helm"), "dependency", "update", "--skip-refresh", parent, env={"HOME": tmp_path})
+
+    objects = render({"global": {"any": 1}, "kafka": {"enabled": True, "replicas": 3}}, "shop", parent)
+
+    assert objects["ConfigMap/shop"]["data"] == {"at": "shop-kafka.default.svc.cluster.local:9092"}
+    assert objects["StatefulSet/shop-kafka"]["spec"]["replicas"] == 3
+
+
+def test_settings_arrive_unchanged():
+    text = "$(POD_NAME) $$ 'a' \"b\" {{ c }}\nü"
+    settings = settings_of({"config": {"large": 604800000000, "ratio": 0.5, "off": False, "zero": 0, "text": text}})
+
+    assert (
+        settings.items() >= {"large": "604800000000", "ratio": "0.5", "off": "false", "zero": "0", "text": text}.items()
+    )
+
+
+def test_text_stays_text_in_the_script_of_the_job():
+    text = "'; exit 7; $(exit 7) `exit 7` $$ \\\n  ü"
+    objects = render({"topics": [{"name": "-x", "config": {"name": text}}]})
+    (job,) = (item for item in objects.values() if item["kind"] == "Job")
+    script = expand(pod_of(job)["containers"][0]["command"][2], {})
+
+    assert f"<--config=name={text}><--><-x>" in output_of(
+        "bash", "-c", f'odradek() {{ printf "<%s>" "$@"; }}\n{script}'
+    )
+
+
+def test_a_new_topic_or_user_restarts_no_node():
+    before = render({"sasl": {"existingSecret": "users"}})
+    after = render({"sasl": {"existingSecret": "users", "users": [{"name": "shop"}]}, "topics": [{"name": "orders"}]})
+
+    assert before["StatefulSet/odradek"] == after["StatefulSet/odradek"]
+
+
+def test_the_admin_stays_a_super_user():
+    values = {"sasl": {"existingSecret": "users", "acls": True}, "config": {"super.users": "User:next"}}
+
+    assert settings_of(values)["super.users"] == "User:admin;User:next"
+
+
+def test_long_names_fit_and_differ():
+    first, second = (render({"topics": [{"name": "orders"}]}, "a" * 52 + end) for end in "bc")
+
+    assert max(len(item["metadata"]["name"]) for item in first.values()) <= 63
+    assert first.keys().isdisjoint(second)
+
+
+def test_every_alert_is_limited_to_its_cluster():
+    groups = render({"alerts": {"enabled": True}})["PrometheusRule/odradek"]["spec"]["groups"]
+    expressions = [rule["expr"] for group in groups for rule in group["rules"]]
+
+    assert len(expressions) == (ROOT / "io/deploy/alerts.yml").read_text("utf-8").count("- alert:")
+    assert [text for text in expressions if '{cluster="default/odradek", ' not in text] == []
+
+
+@pytest.mark.parametrize(
+    ("values", "message"),
+    [
+        ({"replicas": 2}, "must be one of 1, 3"),
+        ({"replicaCount": 3}, "replicaCount"),
+        ({"tls": {"enabled": True}}, "'enabled' not allowed"),
+        ({"topics": [{"name": "a b"}]}, "does not match"),
+        ({"topics": [{"name": "a", "replicas": 3}]}, "cannot have 3 replicas"),
+        ({"replicas": 3, "persistence": {"enabled": False}}, "need persistence"),
+        ({"external": {"enabled": True}}, "external.hosts has 0 names"),
+        ({"sasl": {"users": [{"name": "shop"}]}}, "need sasl.existingSecret"),
+        ({"sasl": {"existingSecret": "users", "users": [{"name": "shop", "produce": ["a"]}]}}, "without sasl.acls"),
+        ({"bucket": {"region": "eu-west-1"}}, "needs bucket.url"),
+        ({"config": {"log.dirs": "/tmp"}}, "sets log.dirs itself"),
+        ({"config": {"log.retention.ms": 2**63 - 1}}, "put it in quotes"),
+    ],
+)
+def test_wrong_values_are_refused(values, message):
+    with pytest.raises(CommandFailed, match=message):
+        render(values)
