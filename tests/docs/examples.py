@@ -28,12 +28,20 @@ from tests.support.small_disk import on_a_small_disk
 
 INSTALLS = "needs a package index; .ci/run installs the package in the same way"
 BUCKET = "a session runs no URL but those of local servers; tests/io/tools/test_from_bucket.py has these commands"
+CLUSTER = "needs a Kubernetes cluster; tests/shipping installs the chart, and renders the values of this page"
 NOT_RUN = {
     ("README.md", "pip install '.[test]'"): "runs this test suite",
     ("docs/using/getting-started.md", "python3 -m venv"): INSTALLS,
     ("docs/using/iceberg.md", "export PYICEBERG"): "has URLs of files; the scenario configures such a catalog",
     ("docs/operating/compiled.md", "pip install"): "compiles for minutes; .ci/run does it, and tests the build",
     ("docs/operating/containers.md", "docker build"): "needs Docker",
+    ("docs/using/ci.md", "from testcontainers"): "needs Docker",
+    ("docs/operating/kubernetes.md", "docker build"): CLUSTER,
+    ("docs/operating/kubernetes.md", "kubectl create"): CLUSTER,
+    ("docs/operating/kubernetes.md", "for node"): CLUSTER,
+    ("docs/operating/kubernetes.md", "bucket:"): CLUSTER,
+    ("docs/operating/kubernetes.md", "kubectl exec"): CLUSTER,
+    ("docs/operating/kubernetes.md", "apiVersion:"): CLUSTER,
     ("docs/operating/tiered-storage.md", "odradek serve --config"): BUCKET,
     ("docs/operating/tiered-storage.md", "odradek serve --listen"): BUCKET,
     ("docs/operating/tiered-storage.md", "$ odradek restore --from-bucket file://$PWD/bucket --verify"): BUCKET,
