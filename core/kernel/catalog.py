@@ -133,7 +133,7 @@ class Catalog:
         """Read what earlier runs recorded about records that were lost in elections."""
         assert self._broker.store.directory is not None
         files = self._broker.store.directory.files
-        kept = dict.fromkeys(file for file in files.files if file.startswith(SET_ASIDE_FOLDER))
+        kept = {file: files.get(file) for file in files.files if file.startswith(SET_ASIDE_FOLDER)}
         if kept or LOSSES_FILE in files:
             self._set_aside().load(files.get(LOSSES_FILE), kept, out)
 

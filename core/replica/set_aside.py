@@ -13,7 +13,7 @@ loss is reported in any case.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
@@ -104,17 +104,18 @@ class SetAside:
 
     # The file of losses ------------------------------------------------------------------------------------------
 
-    def load(self, size: int, files: Collection[str], out: Out) -> None:
-        """Read `LOSSES_FILE`, which has `size` bytes.  `files` are those in `SET_ASIDE_FOLDER`."""
+    def load(self, size: int, files: Mapping[str, int], out: Out) -> None:
+        """Read `LOSSES_FILE`, which has `size` bytes.  `files` has the size of each file in `SET_ASIDE_FOLDER`."""
         self._loading = True
         out.do(Read(LOSSES_FILE, 0, max(size, 1), self._read_token(partial(self._loaded, size, files))))
 
-    def _loaded(self, size: int, files: Collection[str], data: Any, now: Now, out: Out) -> None:
+    def _loaded(self, size: int, files: Mapping[str, int], data: Any, now: Now, out: Out) -> None:
         losses = None if isinstance(data, EffectFailed) else decode(data)
         if losses is None and size:
             out.note("the list of lost records is damaged", level="warning", file=LOSSES_FILE)
             self.losses.unlisted = 1
             self.losses.last_number = now.wall  # Above the numbers in the names of the files, which stay.
+            self._adopt(files, now, out)
         else:
             self.losses = losses or self.losses
             listed = {loss.file for loss in self.losses.by_number.values()}
@@ -129,6 +130,15 @@ class SetAside:
         for action in waiting:
             action(now, out)
         self.expire(now, out)
+
+    def _adopt(self, files: Mapping[str, int], now: Now, out: Out) -> None:
+        """Enter the files of a damaged list into the new list, so that they are kept, counted and expired like others.
+
+        Their offsets are not known, so the entries are not reported. The count of unlisted losses stands for them.
+        """
+        for file, size in files.items():
+            self._add(Loss(self._next_number(), "", -1, 0, UNKNOWN_END, now.wall, file, size=size, dismissed=True))
+        self._save(out)
 
     def _save(self, out: Out, then: Continuation | None = None) -> None:
         """Write the list of losses to `LOSSES_FILE`, and then call `then`. Only one write is in flight at a time; the
