@@ -129,6 +129,8 @@ class Decisions(Tie):
         self.opens = opens
         self.branches = Branches()
         self.written: dict[DecisionId, WrittenDecision] = {}
+        self.refused: dict[tuple[Log, int], dict[DecisionId, WrittenDecision]] = {}
+        """The decisions that a full disk has undone, by the log and the end offset that it had afterwards."""
         self.log: list[DecisionId] = []
         self.first = Image("")
         """The image before the first decision, from the snapshot with which the first voters were formatted."""
@@ -171,7 +173,9 @@ class Decisions(Tie):
     def dies(self, host: Host, power: bool) -> None:
         """Record how a process ended, and notify the checker of each partition. The metadata that the process had
         applied is committed, and so is not lost."""
-        broker = self.hosts[host.name]
+        broker, log = self.hosts[host.name], self.logs.get(host.name)
+        if log is not None:  # The truncation may not have reached the file, so undone decisions can come back.
+            self.written |= self.refused.pop((log, log.end), {})
         if broker not in self.joined and self.brokers[broker].end is End.STOPPED:
             return  # All that it had is on its disk, which may still say that it has stopped.
         self.joined.discard(broker)
@@ -226,10 +230,9 @@ class Decisions(Tie):
         """
         assert metadata.raft is not None
         end, epoch = metadata.log.end, metadata.raft.epoch
-        for decision_id in [
-            decision_id for decision_id in self.written if decision_id[0] == epoch and decision_id[1] > end
-        ]:
-            del self.written[decision_id]
+        beyond = [decision_id for decision_id in self.written if decision_id[0] == epoch and decision_id[1] > end]
+        if beyond:
+            self.refused[metadata.log, end] = {decision_id: self.written.pop(decision_id) for decision_id in beyond}
 
     # Lost quorums ----------------------------------------------------------------------------------------------------
 
