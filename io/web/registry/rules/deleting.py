@@ -4,6 +4,8 @@ Invariant: a version that another schema refers to is not deleted. When the sche
 deleted, the topic keeps that id, so that it is not assigned again.
 """
 
+from collections import Counter
+
 from odradek.io.web.registry.errors import Code, RegistryError, brief
 from odradek.io.web.registry.rules.call import Call, Change
 from odradek.io.web.registry.rules.library import LATEST
@@ -73,6 +75,10 @@ def erasure(state: State, versions: list[Stored]) -> list[Entry]:
     entries = [highest_id_entry(context, state.highest_ids[context]) for context in contexts]
     for stored in reversed(versions):
         entries += state.removal("SCHEMA", subject=stored.subject, version=stored.version)
+    # Without a tombstone, compaction would keep the record of a subject's soft deletion for ever.
+    for subject, erased in Counter(stored.subject for stored in versions).items():
+        if erased == len(state.subjects[subject]):
+            entries += state.removal("DELETE_SUBJECT", subject=subject)
     return entries
 
 

@@ -248,6 +248,16 @@ def test_records_have_confluents_bytes():
     ]
 
 
+@pytest.mark.parametrize("paths", [[""], ["/versions/1", "/versions/2"]])
+def test_compaction_leaves_no_record_of_a_permanently_deleted_subject(api, paths):
+    api("DELETE /subjects/s")
+    for path in paths:
+        assert api.compacted()("GET /subjects") == []
+        api(f"DELETE /subjects/s{path}?permanent=true")
+
+    assert [key for key, value in dict(api.log).items() if value is not None and b'"subject"' in key] == []
+
+
 def test_the_topic_of_another_registry_is_served_as_it_stands():
     def foreign(subject, schema_id, text, **more):
         key = {"subject": subject, "version": 1, "magic": 0, "keytype": "SCHEMA"}
