@@ -119,6 +119,9 @@ class PartitionWalk:
         that node's state. Entries below what clients have received are dropped."""
         self.unclean = False
         """Whether the faults allow the partition to lose records. The head of this file lists the cases."""
+        self.recovered_end = -1
+        """The metadata offset at which the quorum was last recovered. A process whose registration was lost then
+        registers again."""
         self.lost_end = 0
         """The highest offset that was committed before such a loss. Responses with lost records may still arrive."""
         self.lost: dict[int, Value] = {}
@@ -315,7 +318,7 @@ class PartitionWalk:
         elif role.deaths or before.phase == "damaged":
             moves.is_damaged(goal.reg)
             moves.take("Recopy", here)
-        if moves.part.phase != "up":
+        if moves.part.phase != "up" or moves.part.reg < self.recovered_end <= goal.reg:
             moves.registers(goal.reg)
         if moves.leads:
             moves.produces(goal.log)

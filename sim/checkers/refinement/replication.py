@@ -65,6 +65,8 @@ class Replication(Tie):
         self.states: dict[str, PartitionImage] = {}
         self.applied: dict[str, tuple[int, bool]] = {}
         """By machine: the end of its metadata, and whether its broker acts on it."""
+        self.broker_epochs: dict[str, int] = {}
+        """By machine: the broker epoch with which the replicas of its process were last mapped."""
         self.nodes: dict[str, int] = {}
         self.committed: dict[str, Committed] = {}
         """For each log, the state of its partition in the newest metadata image."""
@@ -101,6 +103,7 @@ class Replication(Tie):
     def began(self, host: Host) -> None:
         """Begin to observe a process that has started."""
         self.applied.pop(host.name, None)
+        self.broker_epochs.pop(host.name, None)
         self.marks[host.name].changes.tied = lambda name: name not in self.walks or self.walks[name] is not None
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
@@ -111,7 +114,7 @@ class Replication(Tie):
         self.written.stepped(host.name, node, self.world.steps)
         self.untaken.stepped(host.name, node, host.sent if type(event) is ev.Received and event.conn < 0 else None)
         metadata, changes = node.broker.metadata, self.marks[host.name].changes
-        if not changes.replicas and not changes.node_changed:
+        if not changes.replicas and not changes.node_changed and not self._has_new_epoch(host, node):
             return
         began = perf_counter_ns()
         self.sent = host.sent
@@ -132,6 +135,10 @@ class Replication(Tie):
             self._go(name)
         self.spent_ns += perf_counter_ns() - began
 
+    def _has_new_epoch(self, host: Host, node: Node) -> bool:
+        """Return whether a process that has replicas has registered again, after a recovery of the quorum."""
+        return self.broker_epochs.get(host.name, self.recovered_end) < self.recovered_end <= node.broker.epoch
+
     def _inspect_logs(self, host: Host, node: Node) -> None:
         """Record which logs of a new process may be damaged, before any of them gets a role and can be emptied."""
         here = node.broker.config.node_id
@@ -146,12 +153,16 @@ class Replication(Tie):
     ) -> None:
         """Map the replicas of a node that changed, and add their names to `changed`."""
         here = self.nodes[host.name] = node.broker.config.node_id
-        for replica in changes.replicas:
+        has_new_epoch = self._has_new_epoch(host, node)
+        self.broker_epochs[host.name] = node.broker.epoch
+        for replica in node.broker.replicas.by_log.values() if has_new_epoch else changes.replicas:
             name = replica.log.name
             if name not in self.walks:
                 self._met(name, replica, node)
             walk = self.walks[name]
-            if walk is not None and (walk.roles[here].has_changed(replica) or name in changes.appended):
+            if walk is not None and (
+                walk.roles[here].has_changed(replica) or name in changes.appended or has_new_epoch
+            ):
                 new = appended_pieces(effects, (name,))[name] if name in changes.appended else ()
                 self._look(walk, here, host, replica, new)
                 changed[name] = None
@@ -257,6 +268,7 @@ class Replication(Tie):
                 continue
             state = topic.partitions[partition.partition]
             if applied == self.recovered_end:
+                walk.recovered_end = applied
                 walk.unclean |= state.partition_epoch - EPOCH_JUMP < self.states[name].partition_epoch
             if state is not self.states[name]:
                 self.states[name] = state
