@@ -77,6 +77,7 @@ class Sandbox:
         return True
 
     def sleep(self, ms: int) -> None:
+        self.world.step(self.rule, f"waits {ms} ms")
         self.run_until(lambda: False, max(ms, 0))
 
     def fail(self, what: str) -> NoReturn:
