@@ -1,4 +1,4 @@
-"""This module keeps the import paths of release 0.2.0 working for the modules that have moved since.
+"""This module keeps the import paths of earlier releases working for the modules that have moved since.
 
 Its finder is the last in `sys.meta_path`, so only an import that would otherwise fail reaches it.
 
@@ -42,11 +42,17 @@ CLIENT = ("errors", "fetcher", "link", "member", "producer", "security")
 """The names for which the module `client_NAME` of release 0.2.0 is now `client.NAME`. Every other `client_NAME` is now
 `client.admin.NAME`."""
 
+OFFLINE_IN_CORE = ("lost_markers", "overlay", "patching", "quorum", "recovering", "repair", "salvage", "survey")
+"""The modules of the package `offline` (in release 0.3.0, `tools.offline`) that are now in `odradek.core.offline`."""
+
 
 def present_name(old: str) -> str | None:
     """Return the current name of a module or package that was released as `old`, or None if it has not moved."""
     if not old.startswith(PREFIX):
         return None
+    package, _, module = old.removeprefix(PREFIX).rpartition(".")
+    if package in ("offline", "tools.offline") and module in OFFLINE_IN_CORE:
+        return f"odradek.core.offline.{module}"
     names = {name: f"{home}.{name}" for home, moved in MOVED_INTO.items() for name in moved.split()} | RENAMED
     head = old = old.removeprefix(PREFIX)
     while head:

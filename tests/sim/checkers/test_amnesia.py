@@ -1,4 +1,4 @@
-"""Only damage that shortens a log, and that its node cannot notice, ends the comparison of nodes."""
+"""Only damage that shortens a log, and that its node cannot notice, lets a shorter leader of that log pass."""
 
 from types import SimpleNamespace as Fake
 
@@ -39,7 +39,8 @@ def test_all_conditions_must_meet(change, happened):
     if host.name in amnesia.recovering:
         amnesia.stepped(host, out.effects)
 
-    assert (amnesia.happened, amnesia.recovering) == (happened, {})
+    assert (amnesia.shortened, amnesia.recovering) == ({"t-0"} if happened else set(), {})
+    assert not amnesia.happened, "only a loss of metadata ends the comparison of nodes"
 
 
 @pytest.mark.parametrize(
