@@ -1,11 +1,12 @@
-"""This module speeds up the interpreted walk over records that all have one layout.  The compiled kernel is faster
-without it.
+"""This module speeds up `RecordWalk`, which validates the records of a batch, for records that all have one layout.
+It helps only where the module `fields` runs interpreted.  Compiled, the plain walk is faster.
 
 Records have the same layout if each of their fields has the same size.  The bytes at one position of each such record,
 a "column", are then a slice with a stride.  So after one record has been checked field by field, a whole run of the
 next ones is checked by comparing the columns that hold lengths, with no Python code for each record.
 
-Invariant: a `StridedWalk` skips only records that `RecordWalk` would accept, and counts the same work for them.
+Invariant: a `StridedWalk` skips only records that `RecordWalk` would accept, and counts the same work for them: one
+unit for each record, and one for each header.
 """
 
 from __future__ import annotations
@@ -82,8 +83,8 @@ class StridedWalk(RecordWalk):
 
 
 def _layout(record: bytes) -> tuple[list[int], range, range]:
-    """Return the positions in a valid record of the bytes that its layout fixes (the attributes, all lengths and the
-    header count), of its timestamp delta, and of its offset delta."""
+    """Return three groups of byte positions in a valid record: those that must be equal throughout a run (attributes,
+    all lengths and the header count), those of the timestamp delta, and those of the offset delta."""
     length, attributes_at = fields._number(record, 0)
     time = range(attributes_at + 1, fields._varlong(record, attributes_at + 1)[1] + 1)
     offset = range(time.stop, fields._number(record, time.stop)[1])

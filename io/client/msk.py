@@ -3,7 +3,8 @@
 MSK offers this login on one port under two mechanisms: AWS_MSK_IAM, and OAUTHBEARER with a signed URL as the token.
 This client takes the properties of either, and always uses OAUTHBEARER.  `msk_signer` makes the tokens.
 
-Invariant: a class name is only compared.  An option that would change the identity is never ignored.
+Invariant: the name of a Java class only selects this login; no class is loaded.  An option of `sasl.jaas.config` that
+would change the AWS identity is either applied or refused, never ignored.
 """
 
 import re
@@ -40,7 +41,7 @@ class IamIdentity(NamedTuple):
     role_arn: str | None = None
     """The role that is assumed with those credentials.  The remaining fields apply only to it."""
     session_name: str = "odradek"
-    """It is constant, because it is part of the principal, which must not change when a connection logs in again."""
+    """The default is not random: the name is part of the principal, which must not change at a re-authentication."""
     external_id: str | None = None
     sts_region: str | None = None
 

@@ -195,7 +195,11 @@ class Translation:
                 self._set_default(f"listener.name.{listener.lower()}.ssl.client.auth", client_auth)
 
     def _derive_sasl(self, may_use_defaults: bool) -> None:
-        """Give each SASL listener its users: in its settings for PLAIN, and as the cluster's first users for SCRAM."""
+        """Give each SASL listener its users: in its settings for PLAIN, and as the cluster's first users for SCRAM.
+
+        Unless KAFKA_CLIENT_PASSWORDS or its `_FILE` is set, users are derived only if Bitnami's default users apply.
+        `may_use_defaults` is false if the user has mounted a settings file, which rules those out.
+        """
         names_users = any(name.startswith("KAFKA_CLIENT_PASSWORDS") for name in self._original)
         if not names_users and not (may_use_defaults and self._needs_default_users()):
             if self._has_jaas_logins() and f"{PREFIX}LISTENERS" in self._original:
@@ -224,8 +228,8 @@ class Translation:
         ).strip()
 
     def _needs_default_users(self) -> bool:
-        """Return whether Bitnami's default users apply.  Their password is public, so they apply only if Bitnami's
-        variable names the listeners, and the container has no other source of users."""
+        """Return whether Bitnami's default users apply.  Their password is public, so they apply only if
+        KAFKA_CFG_LISTENERS is set, and the container has no other source of users."""
         return (
             f"{PREFIX}LISTENERS" in self._original
             and "ODRADEK_ADD_SCRAM" not in self._original

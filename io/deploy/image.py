@@ -158,7 +158,7 @@ def _prepare_as_bitnami(root: Path, original: Mapping[str, str]) -> None:
 
 
 def _format_controller(serve_arguments: list[str], initial_controllers: str) -> None:
-    """Format the new data directory of a controller for a quorum that can change.  Exits if that fails."""
+    """Format the new data directory of a controller for a dynamic quorum (KIP-853).  Exits if that fails."""
     from odradek.io.broker.serve import CannotStart, options, properties_of  # noqa: PLC0415 - start-up time
 
     try:

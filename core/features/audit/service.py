@@ -70,17 +70,20 @@ class AuditLog:
         self._failed_logins = FloodLimiter(node.config.node_id, node.timers)
         self._denials = FloodLimiter(node.config.node_id, node.timers)
         self._other_floods = FloodLimiter(node.config.node_id, node.timers)
+        """Limits the lines of failed changes, and of routine ones such as commits that move an offset forward."""
 
     def begin(self, call: Call, by_controller: bool) -> AuditedRequest:
         """Read the changes of a request that its handler is about to serve, and wait for the response."""
         request = AuditedRequest(self, call, DECISION_AFTER_CLOSE_MS if by_controller else AFTER_CLOSE_MS)
         self.in_progress.setdefault(call.session.conn, {})[request] = None
-        # The later hooks hide parts of the response, and add the entries that the handler has not seen.
+        # This hook goes first, to see the handler's own response.  The later hooks hide what the client may not see,
+        # and add errors for the entries that ACLs or quotas have removed from the request.
         call.response_hooks = (request.responded, *call.response_hooks)
         return request
 
     def observe_own_request(self, body: Any, cause: Call | None, requester: Requester) -> Requester:
-        """Return the receiver of the response to a request that this node sends to the controller."""
+        """Return the receiver of the response to a request that this node sends to the controller: `requester`, which
+        for CreateTopics is wrapped to log the topics.  `cause` is the client's request that led to it, if any."""
         return AutomaticCreation(self, body, cause, requester) if isinstance(body, CreateTopicsRequest) else requester
 
     def changed(self, line: AuditLine, change: Change, now: Instant, out: Out) -> None:
@@ -143,7 +146,8 @@ class AuditedRequest:
         self._description = DESCRIPTIONS[call.api_key]
         self._changes = list(self._description.changes(log.node, call.body))
         self._decided: dict[object, Value] = {}
-        """What the function `read_new` of each change returned right after the handler, by that function."""
+        """The new values that the controller has chosen, where the request alone does not determine them.  The key is
+        the `Change.read_new` function that read the value."""
         self._in_handler = True
         self.after_close_ms = after_close_ms
 

@@ -1,4 +1,7 @@
-"""This module removes what has been deleted from a broker's caches of the bucket.
+"""This module evicts the data of deleted topics and segments from a broker's two caches for tiered storage.
+
+One cache holds *chunks*, the downloaded pieces of segments.  The other, `TierPages`, holds the objects that describe
+them, such as manifests and indexes.  A partition's *tier* is the part of its log that is in the bucket.
 
 The caches evict only when they are full. Without this cleaner, the records of deleted topics and expired segments would
 stay on the disk until then, each chunk with a file descriptor.
@@ -29,7 +32,7 @@ ENTRY_WORK: Final = 10
 
 class CacheCleaner:
     """One pass of this cleaner visits the tiered partitions of the broker, then the cached chunks, and then the cached
-    manifests and indexes. It may take several steps."""
+    manifests and indexes. The scheduler may pause a pass for other work, so each visit returns its cost."""
 
     def __init__(self, broker: TieringServices, chunks: ChunkCache, pages: TierPages) -> None:
         self._broker = broker

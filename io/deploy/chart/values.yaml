@@ -11,7 +11,7 @@ image:
 
 # The name of the service, with which all other names begin.  The default is RELEASE-odradek.
 fullnameOverride: ""
-# The default is derived from the namespace, the name and the number of nodes.
+# Kafka's cluster id.  The default is derived from the namespace, the name of the service and the number of nodes.
 clusterId: ""
 clusterDomain: cluster.local
 
@@ -62,7 +62,8 @@ bucket:
   # A secret with the keys "id" and "secret".  Without it, the nodes use the role of their service account.
   existingSecret: ""
 
-# With SASL, the registry and the console require a login: the admin, or one of `users`, which are keys of its secret.
+# With SASL, the registry and the console require a login: the admin, or one of their own `users`.  Each name in
+# these lists must be a key of sasl.existingSecret, which holds its password.
 registry:
   enabled: false
   users: []

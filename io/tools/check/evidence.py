@@ -1,4 +1,4 @@
-"""This module reads what the checks need from a cluster, with requests that every Kafka serves.
+"""This module reads what `odradek cluster check` needs from a cluster, with requests that every Kafka serves.
 
 Each kind of evidence is read once, when the first check needs it, so a waived check costs no request.
 
@@ -62,8 +62,9 @@ class Evidence:
     def hidden_topics(self) -> list[Unchecked]:
         """This has one entry if there may be topics that this user cannot see.
 
-        A list of all topics silently leaves those out.  But a request that names a topic is denied, whether the topic
-        exists or not.  So this names a topic that does not exist, and the unlisted topics that ACLs mention.
+        A list of all topics silently leaves those out.  But a request that names a topic which the user may not
+        describe is denied, whether the topic exists or not.  So this requests the metadata of a random name, and of the
+        unlisted topics that ACLs mention.  Any denial shows that the list may be incomplete.
         """
         if self._client.any().version(MetadataRequest) < METADATA_WITHOUT_CREATION:
             return []

@@ -1,9 +1,9 @@
 """This module decides whether faults explain the loss of a record, from what they did to each of its copies.
 
 A fault *destroys* a copy if it removes or changes its bytes. It *discredits* a copy whose bytes stay, if the cluster
-can no longer know that the replica is complete, as after a power cut of a topic that is not synced. The *survivors* of
-a fault are the other replicas that had the record then, and that the cluster relied on: those in the ISR or among the
-eligible leader replicas (ELR).
+can no longer know that the replica is complete, as after a power cut if the topic lacks `durability=sync`. The
+*survivors* of a fault are the other replicas that had the record then, and that the cluster relied on: those in the ISR
+or among the eligible leader replicas (ELR).
 
 A record is lost when a replica that lacks it begins to lead. The loss is explained if every survivor of the last fault
 that destroyed a copy has had its own copy destroyed or discredited. A replica that has copied the record again is as
@@ -37,7 +37,8 @@ class Destruction(NamedTuple):
     cause: Cause
     survivors: tuple[str, ...]
     is_silent: bool
-    """Whether the replica still counts as complete, so that it may lead although the survivors have the record."""
+    """Whether the cluster cannot notice the loss, so that the replica may lead although the survivors have the record.
+    Such a fault explains the loss of the record by itself."""
 
 
 class Copies:
@@ -47,7 +48,7 @@ class Copies:
         self.destroyed: defaultdict[str, dict[StoredRecord, Destruction]] = defaultdict(dict)
         """By node, the records that it has lost, and has not copied again."""
         self.discredited: defaultdict[str, dict[StoredRecord, Cause]] = defaultdict(dict)
-        """By node, the records whose copy the cluster need not rely on."""
+        """By node, the records that it still has, although the cluster can no longer know that its log is complete."""
         self.explained: dict[StoredRecord, tuple[Cause, ...]] = {}
         """The records that the leader lacks for a good reason, each with its causes. The decisive one is first."""
 

@@ -27,7 +27,8 @@ class Deletions:
         self.requested = 0
         """The highest offset in a DeleteRecords request, whatever its response."""
         self.untiered = 0
-        """The offset up to which records were uploaded when a client last switched tiering off."""
+        """The offset up to which records were uploaded when a client last switched tiering off. That act allows the
+        deletion of the records below it."""
         self._tier: Tier | None = None
         self._sizes: dict[tuple[int, int], int] = {}
         """The size of each batch that a leader has appended, by its base offset and its CRC."""

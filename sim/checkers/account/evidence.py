@@ -50,8 +50,10 @@ class Partition:
         """The node that has begun to lead in the highest epoch so far."""
         self.leader_epoch = -1
         self.leader_life = 0
-        """The number of that node's process."""
+        """How often that node had been started when it began to lead. On a single node, each restart counts as an
+        election, even in the same epoch."""
         self.led_since = 0
+        """The simulated time at which that node began to lead."""
         self.emptied: set[str] = set()
         """The nodes that have lost their disk or were added, and have not caught up with a leader since."""
         self.unsynced: dict[str, dict[StoredRecord, Cause]] = {}
@@ -70,6 +72,7 @@ class Evidence:
         self.world = world
         self.hosts = hosts
         self.marks = marks
+        """By node, what the checkers track about its process, such as the replicas that its last step changed."""
         self.partitions = {
             (topic.name, index): Partition((topic.name, index), topic.config)
             for topic in plan.topics
@@ -137,7 +140,8 @@ class Evidence:
             self._recovers(host)
 
     def put_at_risk(self, partitions: Iterable[Partition]) -> None:
-        """Let clients meet missing records in these partitions. The account still judges each record."""
+        """Mark these partitions, so that a client that finds records missing need not fail the run at once. The
+        account still judges each record at the end."""
         for partition in partitions:
             partition.is_at_risk = True
 
@@ -164,7 +168,7 @@ class Evidence:
                 partition.copies.discredit(relied_on[other.name], self.cause("earlier damage", other.name))
 
     def _recovers(self, host: Host, misread: FileName = "") -> None:
-        """Record what the recovery of a damaged disk may lose without a sign (`docs/reference/limits.md`). `misread`
+        """Record what the recovery of a damaged disk may lose unnoticed (`docs/reference/limits.md`). `misread`
         is a file of which the recovery has just read wrong bytes."""
         bad_journal = host.name in self._bad_journals or is_damaged(host.disk, JOURNAL)
         for partition in self.by_log.values():
@@ -176,7 +180,8 @@ class Evidence:
                 self._destroy(partition, torn, self.cause("damage like a torn write", host.name), is_silent=True)
 
     def _looks_torn(self, host: Host, log: str, misread: FileName) -> Records:
-        """Return the records of a log from the first damaged batch on that the journal does not show to be durable."""
+        """Return the records that recovery may truncate because it takes damage for an interrupted write. They begin at
+        the first damaged batch that the journal does not show to be durable, and go on to the end of the log."""
         offsets = []
         for name, file in stored.segments(host.disk, log):
             if file.corruptions or name == misread:
