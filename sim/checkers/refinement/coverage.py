@@ -187,12 +187,15 @@ def branches(spec: Spec) -> tuple[str, ...]:
     `expected` returns."""
     for name in expected(spec):
         spec.steps.generator(spec.operator(name))
-    source_ranges = [action.definition.at for action in spec.actions()]
+    unseen = UNSEEN[spec.modules.root.name]
+    # Otherwise the result would depend on whether an earlier run of this process has compiled one of these actions.
+    definitions = [action.definition for action in spec.actions()]
+    source_ranges = [action.at for action in definitions if unseen.get(action.name) not in (AFTER_DAMAGE, BY_OPERATOR)]
     inside = [
         mark for mark, _ in spec.coverage() if any(at.line <= mark.at.line <= at.end_line for at in source_ranges)
     ]
     names = [branch(spec, mark) for mark in inside if not mark.is_action]
-    return tuple([name for name in dict.fromkeys(names) if name not in UNSEEN[spec.modules.root.name]])
+    return tuple([name for name in dict.fromkeys(names) if name not in unseen])
 
 
 def shares(tallies: Mapping[str, int], nodes: int = 1) -> list[ModuleCoverage]:
