@@ -109,8 +109,12 @@ class Catalog:
     # The disk ----------------------------------------------------------------------------------------------------
 
     def expected_logs(self) -> list[tuple[str, LogConfig]]:
-        """The logs on this disk that may belong to a topic of the metadata, with their settings.  Deleted topics are
-        included, because their deletion may not be committed."""
+        """Return the logs of all partitions on this disk, with their settings.
+
+        Deleted topics are included, because their deletion may not be committed. So are unknown topics, with the
+        default settings: a node that has lost the end of its metadata learns of them later, and must not take their
+        logs for empty then.
+        """
         broker = self._broker
         assert broker.store.directory is not None
         self.reconfigure_broker()
@@ -120,9 +124,9 @@ class Catalog:
         logs = []
         for name in broker.store.directory.names:
             partition = partition_of(name)
-            topic = None if partition is None else self._known_topics.get(partition.topic_id)
-            if topic is None:
+            if partition is None or name == METADATA_LOG:
                 continue
+            topic = self._known_topics.get(partition.topic_id, "")
             if topic not in configs:
                 settings = self._config_with_overrides(expected.settings(TOPIC_RESOURCE, topic))
                 configs[topic] = self._log_config(settings, topic)
