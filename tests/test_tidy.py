@@ -57,6 +57,10 @@ COVERED_ELSEWHERE: dict[str, str] = DECLARATIONS | {
         f"core/offline/{name}.py": "tests/io/tools/offline/test_repair.py"
         for name in ("lost_markers", "patching", "ports", "recovering", "repair", "salvage", "survey")
     },
+    **{
+        f"core/offline/restore/{name}.py": "tests/io/tools/test_from_bucket.py"
+        for name in ("copied_log", "damage", "holes", "lost_logs", "remains", "remote_log", "undescribed")
+    },
     "core/offline/overlay.py": "tests/io/tools/offline/test_overlay.py",
     "core/offline/quorum.py": "tests/io/tools/offline/test_recover_quorum.py",
     "core/requests/apis.py": "tests/core/requests/test_dispatch.py",

@@ -4,14 +4,14 @@ import argparse
 import sys
 from pathlib import Path
 
+from odradek.core.offline.restore.damage import DamageReport
 from odradek.io.base.text import shown
 from odradek.io.cli.backup import topic_option
 from odradek.io.cli.listings import output_option, show_result
 from odradek.io.cli.progress import Progress, StatusLine
-from odradek.io.cli.restore_report import WITH_DAMAGE, damage_summary, resumable
+from odradek.io.cli.restore_report import WITH_DAMAGE, damage_lines, damage_summary, resumable
 from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range, pair, run, warn
 from odradek.io.tools.backup.archive import read_manifest
-from odradek.io.tools.backup.damage import DamageReport
 from odradek.io.tools.backup.keeping import keepable
 from odradek.io.tools.backup.restore import Choice, check_cluster, check_files, load, wanted, without_own_settings
 from odradek.io.tools.backup.rules import SavedRules, check_rules, write_rules
@@ -38,7 +38,7 @@ def restore(argv: list[str]) -> int:
     counts = {"topics": len(manifest.topics), "groups": len(manifest.groups)}
     content = f"{len(manifest.topics)} topics and {len(manifest.groups)} groups"
     if args.verify:
-        warn(damage.lines())
+        warn(damage_lines(damage))
         text = f"The backup is {'damaged' if damage else 'intact'}: {content}."
         return _conclude(args.output, text, counts, "intact", damage)
     rules = SavedRules(manifest.rules.acls if args.acls else (), manifest.rules.quotas if args.quotas else {})
@@ -53,7 +53,7 @@ def restore(argv: list[str]) -> int:
                 load(connected, manifest, checked, missing, progress, status, kept)
                 write_rules(connected, rules)
         finally:
-            warn(damage.lines())
+            warn(damage_lines(damage))
     text = f"Restored {content}; {progress.records} records were written."
     for flag, what, rules_of_kind in (
         ("acls", "ACLs", manifest.rules.acls),

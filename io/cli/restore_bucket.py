@@ -11,6 +11,9 @@ from typing import NamedTuple
 
 from odradek.core.config.remote import KEYS, REMOTE, TIMEOUT, URL, bucket_address
 from odradek.core.config.setting import ConfigError, read
+from odradek.core.offline.restore.damage import OffsetRange
+from odradek.core.offline.restore.lost_logs import NOTHING, LostLog
+from odradek.core.offline.restore.undescribed import RECOVERED
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.properties import BadProperties, read_properties
 from odradek.io.base.text import lasting, plural, shown, sized
@@ -19,17 +22,15 @@ from odradek.io.broker.objects.store import ObjectStore
 from odradek.io.broker.providers import PROVIDERS, resolved
 from odradek.io.cli.listings import show_result
 from odradek.io.cli.progress import Progress, StatusLine
-from odradek.io.cli.restore_report import WITH_DAMAGE, damage_summary, resumable
+from odradek.io.cli.restore_report import WITH_DAMAGE, damage_lines, damage_summary, resumable
 from odradek.io.cli.tables import table
 from odradek.io.cli.terminal import client, warn
 from odradek.io.client import Client
 from odradek.io.tools.backup import from_bucket
 from odradek.io.tools.backup.bucket import Bucket
-from odradek.io.tools.backup.damage import OffsetRange
 from odradek.io.tools.backup.from_bucket import Restoration
-from odradek.io.tools.backup.lost_cluster import NOTHING, LostCluster, LostLog
+from odradek.io.tools.backup.lost_cluster import LostCluster
 from odradek.io.tools.backup.restore import Choice
-from odradek.io.tools.backup.undescribed import RECOVERED
 
 
 class Part(NamedTuple):
@@ -68,7 +69,7 @@ def restore(args: argparse.Namespace, choice: Choice) -> int:
         finally:
             progress.end()
             status.show("")
-            warn(lost.remains.damage.lines())
+            warn(damage_lines(lost.remains.damage))
     if any(topic.folder.startswith(RECOVERED) for topic in plan.manifest.topics.values()) and plan.damage:
         warn([f"no intact description names the topics {RECOVERED}ID: check their settings and replicas"])
     result = "intact" if args.verify else "listed" if args.list else "restored"
@@ -123,7 +124,7 @@ def _select_cluster(bucket: Bucket, beginning: str, connected: Client | None) ->
             for cluster in clusters
         ]
         print(table(("INCARNATION", "CLUSTER-ID", "TOPICS", "AS-OF", "AGE"), rows), end="", file=sys.stderr)
-        warn(line for cluster in clusters for line in cluster.remains.damage.lines())
+        warn(line for cluster in clusters for line in damage_lines(cluster.remains.damage))
         raise Failed(f"{len(clusters)} clusters have used this bucket: choose one with --incarnation")
     return clusters[0]
 

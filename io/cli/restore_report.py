@@ -5,9 +5,9 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from odradek.io.base.text import plural
+from odradek.core.offline.restore.damage import DamageReport, OffsetRange, merged_ranges
+from odradek.io.base.text import plural, shown
 from odradek.io.cli.progress import Progress
-from odradek.io.tools.backup.damage import DamageReport
 
 WITH_DAMAGE = {"intact": "damaged", "restored": "restored_with_damage"}
 """For each value of the output field `result`, the value that replaces it if damage was found."""
@@ -30,3 +30,23 @@ def resumable(progress: Progress) -> Iterator[None]:
         print("The restore is incomplete: --resume continues it.", file=sys.stderr)
         raise
     progress.end()
+
+
+def damage_lines(damage: DamageReport) -> Iterator[str]:
+    """Yield the damage report as lines of text: first the missing or damaged objects, then the records that are
+    lost because of them."""
+    for _, bad in sorted(damage.bad_objects.items()):
+        owner = "" if bad.topic is None else f" (topic {shown(bad.topic)}, partition {bad.partition}"
+        owner += "" if bad.first_offset is None else f", offsets {bad.first_offset} to {bad.last_offset}"
+        yield f"{bad.name}{owner}{')' if owner else ''} {bad.problem}"
+    for span in merged_ranges(damage.lost):
+        yield f"lost: {_described(span)}"
+    for span in merged_ranges(damage.skipped_earlier):
+        advice = "an earlier run skipped them, but they can be read now: delete the topic, and restore it again"
+        yield f"lost: {_described(span)}; {advice}"
+    for span in sorted(damage.in_doubt):
+        yield f"aborted: a transaction in {_described(span)}, because its outcome may be among the lost offsets"
+
+
+def _described(span: OffsetRange) -> str:
+    return f"topic {shown(span.topic)}, partition {span.partition}, offsets {span.first_offset} to {span.last_offset}"

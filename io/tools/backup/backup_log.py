@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
+from odradek.core.offline.restore.damage import PartitionDamage
 from odradek.core.offline.salvage import SegmentBytes, intact_batches
 from odradek.core.records.batch import HEADER_BYTES, Damage, Header, check_crc, parse
 from odradek.core.records.read import Record
@@ -18,7 +19,6 @@ from odradek.io.client.errors import ClientError
 from odradek.io.client.producer import encoded_size
 from odradek.io.client.unpack import unpacked
 from odradek.io.tools.backup.archive import MANIFEST, RECORD_BYTES_MAX, SavedLog, SavedPart, files_of, has_checksum
-from odradek.io.tools.backup.damage import PartitionDamage
 
 
 class Contents(NamedTuple):

@@ -9,7 +9,9 @@ from typing import NamedTuple
 
 from odradek.core.config.tiering import ENABLE
 from odradek.core.errors import ErrorCode
-from odradek.core.features.tiering.description import CLUSTER, folder_of
+from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
+from odradek.core.offline.restore.lost_logs import LostLog, newest_description
+from odradek.core.offline.restore.remains import Remains
 from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, Image, Resource
 from odradek.core.security.sasl.records import UserScramCredentialRecord
 from odradek.core.security.sasl.scram import BY_CODE
@@ -21,11 +23,9 @@ from odradek.io.client.admin.groups import commit
 from odradek.io.client.admin.mirrors import describe_mirrors, has_mirrors
 from odradek.io.client.admin.users import import_credential, users
 from odradek.io.client.errors import ClientError
-from odradek.io.tools.backup import undescribed
 from odradek.io.tools.backup.archive import Manifest
-from odradek.io.tools.backup.bucket import Bucket, Remains
-from odradek.io.tools.backup.damage import BadObject, DamageReport, PartitionDamage
-from odradek.io.tools.backup.lost_cluster import LostCluster, LostLog
+from odradek.io.tools.backup.bucket import Bucket
+from odradek.io.tools.backup.lost_cluster import LostCluster
 from odradek.io.tools.backup.placing import LogToPlace, NewTopic, id_of, place_topic
 from odradek.io.tools.backup.restore import Choice, check_cluster, restore_share_group, wanted
 from odradek.io.tools.backup.resumed import report_earlier_losses
@@ -75,26 +75,8 @@ def clusters_in(bucket: Bucket, beginning: str, connected: Client | None) -> Ite
     for incarnation in incarnations:
         if incarnation.hex().startswith(beginning) and incarnation.hex() != own:
             remains = Remains(bucket, incarnation)
-            if (lost := _described(remains)) is not None:
-                yield lost
-
-
-def _described(remains: Remains) -> LostCluster | None:
-    """Build the `LostCluster` from the metadata that a cluster stored in the bucket. If the newest metadata is missing
-    or damaged, it is completed from the names of the objects. Returns None if the cluster has stored nothing to restore
-    yet."""
-    newest = remains.cluster()
-    if newest is not None and not remains.damage:
-        return LostCluster(remains, newest[0].stamp.applied, newest[1])
-    if not remains.sizes:
-        return None
-    described = undescribed.completed(remains, None if newest is None else newest[1])
-    if newest is None and not remains.newest_first(CLUSTER, CLUSTER):
-        if not described.image.topics:
-            return None  # Its brokers have only just begun.
-        folder = f"{folder_of(remains.incarnation)}/{CLUSTER}/"
-        remains.damage.bad_objects[folder] = BadObject(folder, "is missing")
-    return LostCluster(remains, -1 if newest is None else newest[0].stamp.applied, described)
+            if (newest := newest_description(remains)) is not None:
+                yield LostCluster(remains, *newest)
 
 
 def _incarnation_of(connected: Client) -> str:

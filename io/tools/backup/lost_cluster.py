@@ -1,13 +1,8 @@
 """This module reconstructs from a bucket what a lost cluster had: the plan of a restore, and the age of each of its
-parts. It never contacts the new cluster.
+parts. It never contacts the new cluster."""
 
-Invariant: a restored log ends no earlier than the lost one is known to have ended, so no such offset is used again, and
-every group's offset stays valid.
-"""
-
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
-from typing import NamedTuple
 
 from odradek.core.config.setting import as_text
 from odradek.core.config.tiering import ENABLE
@@ -18,7 +13,11 @@ from odradek.core.features.mirroring.client.settings import ALWAYS_COPIED
 from odradek.core.features.share_partitions.states import ShareKey, StoredShare, read_state_key, state_after
 from odradek.core.features.tiering.description import CopiedLog, DescribedCluster, LeaderEnds
 from odradek.core.log.producer_txns import read_marker
-from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, TopicImage, is_true
+from odradek.core.offline.restore.copied_log import CopyReader
+from odradek.core.offline.restore.damage import PartitionDamage
+from odradek.core.offline.restore.lost_logs import LostLog, LostLogs
+from odradek.core.offline.restore.remains import Remains
+from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE, is_true
 from odradek.core.quorum.names import INTERNAL_TOPICS, OFFSETS_TOPIC, SHARE_STATE_TOPIC
 from odradek.core.records.batch import parse
 from odradek.core.records.read import records
@@ -29,61 +28,19 @@ from odradek.io.client import TopicPartition
 from odradek.io.client.admin.groups import Committed
 from odradek.io.client.admin.throttles import SENDERS, TAKERS
 from odradek.io.tools.backup.archive import Manifest, SavedLog, SavedTopic
-from odradek.io.tools.backup.bucket import Remains, in_order
-from odradek.io.tools.backup.copied_log import CopyReader
-from odradek.io.tools.backup.damage import PartitionDamage
-from odradek.io.tools.backup.remote_log import RemoteLog
 from odradek.io.tools.backup.save import Offsets
-
-TIERED, COPIED, NOTHING = "tiered", "compacted", "none"
-"""Where the records of a log come from."""
-
-AHEAD_MAX = 1 << 32
-"""A committed offset that is more than this beyond the known end of a log is not taken as evidence of where the log
-ended, because a client may commit any number."""
 
 POLICY = "cleanup.policy"
 KEPT_BY = (*ALWAYS_COPIED, "local.retention.ms", "local.retention.bytes")
 
-Batches = Callable[[int], Iterable[Buffer]]
 
-
-class LostLog(NamedTuple):
-    """One partition of the lost cluster. The bucket has the records from `start` to `saved`; the log had reached
-    `end`."""
-
-    source: str
-    """Where the partition's records are restored from: the segments of tiered storage (`TIERED`), the bucket's copy of
-    a compacted partition (`COPIED`), or nowhere (`NOTHING`)."""
-    start: int
-    saved: int
-    end: int
-    bytes: int = 0
-    at: WallMs | None = None
-    """A time up to which the bucket has all records of this partition, so that only later records can be lost. None if
-    no such time is known."""
-    batches: Batches = lambda offset: ()
-    check_sizes: Callable[[], None] = lambda: None
-    """A function that adds to the damage report those objects of this partition that a listing of the bucket shows to
-    be missing or of the wrong size."""
-
-    @property
-    def new_start(self) -> int:
-        """The start offset of the restored log. If the log has no records to restore, this is its end offset."""
-        return self.start if self.start < self.saved else self.end
-
-
-class LostCluster:
+class LostCluster(LostLogs):
     """A lost cluster, as its bucket describes it. In the result of `manifest`, the folder of a topic is its old
     name."""
 
     def __init__(self, remains: Remains, applied: int, described: DescribedCluster) -> None:
-        self.remains = remains
-        self.image = described.image
+        super().__init__(remains, applied, described)
         self._described = described
-        self._ends = remains.ends()
-        self.at = max([described.at, *(report.at for report in self._ends if report.applied <= applied)])
-        """The last time at which the metadata is known to have been as in `image`."""
         self.groups_at: WallMs | None = None
         self._committed: dict[TopicPartition, list[int]] = {}
 
@@ -110,43 +67,11 @@ class LostCluster:
         """The partitions of a topic.  Damage is reported under its `new_name`, if it has one.  Call `manifest` first.
         Raises `Failed`."""
         topic = self.image.topics[name]
-        numbers = range(len(topic.partitions))
-        return list(in_order(partial(self._log, topic, number, new_name or name) for number in numbers))
-
-    def _reported_span(self, partition: ById) -> range:
-        """Return a partition's range of offsets according to the reports that its leaders left in the bucket: from the
-        highest reported log start offset to the highest reported high watermark."""
-        spans = [report.spans[partition] for report in self._ends if partition in report.spans]
-        return range(max((start for start, _ in spans), default=0), max((end for _, end in spans), default=0))
-
-    def _log(self, topic: TopicImage, number: int, new_name: str) -> LostLog:
-        partition = ById(topic.topic_id, number)
-        damage = PartitionDamage(self.remains.damage, new_name, number)
-        spans = [(report.at, *report.spans[partition]) for report in self._ends if partition in report.spans]
-        reported = self._reported_span(partition)
-        start = reported.start
-        end = reported.stop
-        committed = self._committed.get(TopicPartition(topic.name, number), ())
-        end = max([end, *(offset for offset in committed if offset <= end + AHEAD_MAX)])
-        tier = self.image.tiers.get(partition)
-        reader = CopyReader(self.remains, partition, reported, damage) if tier is None else None
-        if tier is not None and tier.manifest and max(start, tier.start) < tier.end:
-            start = max(start, tier.start)
-            remote = RemoteLog(self.remains, partition, tier, start, damage)
-            end = max(end, tier.end + len(remote.markers))
-            log = LostLog(TIERED, start, tier.end, end, tier.size, None, remote.batches, remote.check_sizes)
-        elif reader is not None and (copy := reader.copy) is not None and max(start, copy.start) < copy.end:
-            size = sum(piece.size for piece in copy.pieces)
-            start = max(start, copy.start)
-            end = max(end, copy.end)
-            log = LostLog(COPIED, start, copy.end, end, size, copy.at, reader.batches, reader.check_sizes)
-        else:
-            start = max(start, 0 if tier is None else tier.start)
-            log = LostLog(NOTHING if tier is None else TIERED, start, start, max(start, end))
-        complete = [at for at, _, watermark in spans if watermark <= log.saved]
-        if tier is not None and log.start < log.saved and not complete and 0 <= tier.max_time <= self.at:
-            complete = [tier.max_time]
-        return log._replace(at=max([*complete, log.at or 0]) or None)
+        tasks = [
+            partial(self.log, topic, number, new_name or name, self._committed.get(TopicPartition(name, number), ()))
+            for number in range(len(topic.partitions))
+        ]
+        return list(self.remains.bucket.in_order(tasks))
 
     def _groups(self) -> tuple[Offsets, dict[str, dict[str, str]]]:
         """The offsets of all groups, and the settings of the share groups among them."""
@@ -177,7 +102,7 @@ class LostCluster:
             damage = PartitionDamage(self.remains.damage, name, partition.partition)
             return CopyReader(self.remains, partition, self._reported_span(partition), damage)
 
-        readers = in_order(partial(open_copy, partition) for partition in partitions)
+        readers = self.remains.bucket.in_order(partial(open_copy, partition) for partition in partitions)
         for partition, reader in zip(partitions, readers, strict=True):
             times.append(_complete_at(self._ends, partition, reader.copy))
             yield reader.batches(0)

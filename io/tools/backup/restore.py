@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from odradek.core.config.schemas import enabled_validation
 from odradek.core.config.topic import DECOMPRESSED_MAX, OWN
+from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
 from odradek.core.records.read import Record
 from odradek.core.wire.schema import INT32_MAX
 from odradek.io.base.errors import Failed
@@ -27,7 +28,6 @@ from odradek.io.client.fetcher import first_record
 from odradek.io.client.producer import Delivery, Producer
 from odradek.io.tools.backup.archive import RECORD_BYTES_MAX, Manifest, SavedTopic, log_path
 from odradek.io.tools.backup.backup_log import BackupLog, Contents
-from odradek.io.tools.backup.damage import DamageReport, PartitionDamage
 from odradek.io.tools.backup.keeping import foreign, keep
 from odradek.io.tools.backup.save import selected
 from odradek.io.tools.offset_reset import require_empty

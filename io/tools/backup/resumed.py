@@ -6,12 +6,12 @@ the source is read again.  That reports its damage, and the records that have be
 
 from collections.abc import Iterator
 
+from odradek.core.offline.restore.damage import PartitionDamage
 from odradek.core.records.batch import Header, parse
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import EARLIEST, offsets_at
 from odradek.io.client.errors import ClientError, is_denied
 from odradek.io.client.fetcher import Fetcher
-from odradek.io.tools.backup.damage import PartitionDamage
 from odradek.io.tools.backup.placing import LogToPlace, batches_from
 
 

@@ -12,11 +12,10 @@ from odradek.core.features.tiering import description
 from odradek.core.features.tiering.description import COPY, PIECE, CopiedLog, CopiedPiece, DescriptionName
 from odradek.core.features.tiering.formats import DamagedObject
 from odradek.core.log.epochs import AFTER_ALL_OFFSETS
+from odradek.core.offline.restore.damage import PartitionDamage
+from odradek.core.offline.restore.holes import BatchRun, JoinedLog, salvaged, whole_run
+from odradek.core.offline.restore.remains import Gone, Missing, Remains
 from odradek.core.types import Buffer, TopicPartition
-from odradek.io.base.errors import Failed
-from odradek.io.tools.backup.bucket import Gone, Missing, Remains, in_order
-from odradek.io.tools.backup.damage import PartitionDamage
-from odradek.io.tools.backup.holes import BatchRun, JoinedLog, salvaged, whole_run
 
 
 class CopyReader:
@@ -73,7 +72,9 @@ class CopyReader:
         """Rebuild the lost list of a copy's pieces (its objects with batches) by reading all pieces in the folder.
         Among pieces that begin at the same offset, the newest comes first. A piece that does not reach beyond those
         before it is left out."""
-        measured = in_order(partial(self._measured, name) for name in self._remains.newest_first(self._subject, PIECE))
+        measured = self._remains.bucket.in_order(
+            partial(self._measured, name) for name in self._remains.newest_first(self._subject, PIECE)
+        )
         pieces: list[CopiedPiece] = []
         for piece in sorted((piece for piece in measured if piece is not None), key=lambda piece: piece.base):
             if not pieces or piece.next > pieces[-1].next:
@@ -94,7 +95,7 @@ class CopyReader:
     def _runs(self, offset: int) -> Iterator[BatchRun]:
         assert self.copy is not None
         readers = (partial(self._piece, piece) for piece in self.copy.pieces if piece.next > offset)
-        return (run for runs in in_order(readers) for run in runs if run.end > offset)
+        return (run for runs in self._remains.bucket.in_order(readers) for run in runs if run.end > offset)
 
     def _piece(self, piece: CopiedPiece) -> list[BatchRun]:
         """Read one object of the partition's copy, and return its intact batches. If the object is missing or damaged,
@@ -111,7 +112,9 @@ class CopyReader:
             return [self._remains.bucket.read(name, piece.size, decode)]
         except Gone as gone:
             if isinstance(gone, Missing) and self._was_replaced(piece):
-                raise Failed(f"cannot read {name}: its cluster still runs, and has replaced it") from None
+                raise self._remains.bucket.failure(
+                    f"cannot read {name}: its cluster still runs, and has replaced it"
+                ) from None
             self._damage.add_bad_object(name, gone.problem, piece.base, piece.next)
             return list(salvaged(gone.data, piece.base, piece.next))
 

@@ -15,11 +15,11 @@ from odradek.core.features.tiering.names import ObjectName
 from odradek.core.log import producer_table
 from odradek.core.log.producer_txns import TxnMarker, marker_batch
 from odradek.core.log.tier import Tier
+from odradek.core.offline.restore.damage import PartitionDamage
+from odradek.core.offline.restore.holes import BatchRun, JoinedLog, salvaged, whole_run
+from odradek.core.offline.restore.remains import Gone, Remains
 from odradek.core.records.batch import place
 from odradek.core.types import Buffer, TopicPartition
-from odradek.io.tools.backup.bucket import Gone, Remains, in_order
-from odradek.io.tools.backup.damage import PartitionDamage
-from odradek.io.tools.backup.holes import BatchRun, JoinedLog, salvaged, whole_run
 
 T = TypeVar("T")
 
@@ -70,7 +70,7 @@ class RemoteLog:
                 self._damage.add_lost(offset, segment.index_name.offset)
                 offset = max(offset, segment.end)
                 continue
-            for runs in in_order(self._part_readers(segment, offset)):
+            for runs in self._bucket.in_order(self._part_readers(segment, offset)):
                 for run in (run for run in runs if run.data):
                     self._damage.add_lost(offset, min(run.first, self._tier.end))
                     offset = max(offset, run.end)
@@ -156,7 +156,7 @@ class RemoteLog:
 
     def _runs(self, offset: int) -> Iterator[BatchRun]:
         readers = (reader for segment in self._segments(offset) for reader in self._part_readers(segment, offset))
-        return (run for runs in in_order(readers) for run in runs if run.end > offset)
+        return (run for runs in self._bucket.in_order(readers) for run in runs if run.end > offset)
 
     def _part_readers(self, segment: _Segment, offset: int) -> list[PartReader]:
         index = self._index(segment)

@@ -9,10 +9,10 @@ from odradek.core.config.tiering import ENABLE
 from odradek.core.features.tiering import description, names
 from odradek.core.features.tiering.description import DescribedCluster
 from odradek.core.log.tier import Tier
+from odradek.core.offline.restore.remains import Remains
 from odradek.core.quorum import records
 from odradek.core.quorum.image import TOPIC_RESOURCE, Image
 from odradek.core.types import TopicId, TopicPartition
-from odradek.io.tools.backup.bucket import Remains
 
 RECOVERED = "recovered-"
 TIERED_SETTINGS = {ENABLE: "true", "cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}

@@ -7,10 +7,7 @@ A restore may read an object several times, and from several threads.  So every 
 assignment to a dictionary, and may be repeated.
 """
 
-from collections.abc import Iterator
 from typing import NamedTuple
-
-from odradek.io.base.text import shown
 
 
 class BadObject(NamedTuple):
@@ -55,7 +52,7 @@ class DamageReport:
 
     def lost_ranges(self) -> list[OffsetRange]:
         """All offsets whose records the restored topics lack because of damage."""
-        return _merged(self.lost | self.skipped_earlier)
+        return merged_ranges(self.lost | self.skipped_earlier)
 
     def fields(self) -> dict[str, list[dict[str, object]]]:
         """Return the damage report as fields for JSON output; empty if there is no damage."""
@@ -66,21 +63,6 @@ class DamageReport:
             "lost": [span._asdict() for span in self.lost_ranges()],
             "aborted_in_doubt": [span._asdict() for span in sorted(self.in_doubt)],
         }
-
-    def lines(self) -> Iterator[str]:
-        """Yield the damage report as lines of text: first the missing or damaged objects, then the records that are
-        lost because of them."""
-        for _, bad in sorted(self.bad_objects.items()):
-            owner = "" if bad.topic is None else f" (topic {shown(bad.topic)}, partition {bad.partition}"
-            owner += "" if bad.first_offset is None else f", offsets {bad.first_offset} to {bad.last_offset}"
-            yield f"{bad.name}{owner}{')' if owner else ''} {bad.problem}"
-        for span in _merged(self.lost):
-            yield f"lost: {_described(span)}"
-        for span in _merged(self.skipped_earlier):
-            advice = "an earlier run skipped them, but they can be read now: delete the topic, and restore it again"
-            yield f"lost: {_described(span)}; {advice}"
-        for span in sorted(self.in_doubt):
-            yield f"aborted: a transaction in {_described(span)}, because its outcome may be among the lost offsets"
 
 
 class PartitionDamage(NamedTuple):
@@ -111,7 +93,7 @@ class PartitionDamage(NamedTuple):
             ranges[OffsetRange(self.topic, self.partition, first, end - 1)] = None
 
 
-def _merged(ranges: dict[OffsetRange, None]) -> list[OffsetRange]:
+def merged_ranges(ranges: dict[OffsetRange, None]) -> list[OffsetRange]:
     """The ranges in order.  Those that overlap or touch become one."""
     merged: list[OffsetRange] = []
     for span in sorted(ranges):
@@ -125,7 +107,3 @@ def _merged(ranges: dict[OffsetRange, None]) -> list[OffsetRange]:
         else:
             merged.append(span)
     return merged
-
-
-def _described(span: OffsetRange) -> str:
-    return f"topic {shown(span.topic)}, partition {span.partition}, offsets {span.first_offset} to {span.last_offset}"

@@ -19,10 +19,10 @@ from typing import NamedTuple
 
 from odradek.core.log.producer_txns import Aborted, TxnMarker, marker_batch, read_marker
 from odradek.core.offline.lost_markers import may_hold_markers
+from odradek.core.offline.restore.damage import PartitionDamage
 from odradek.core.offline.salvage import DamagedRange, SegmentBytes, intact_batches
 from odradek.core.records.batch import Damage, Header, check_all, place, scan
 from odradek.core.types import Buffer
-from odradek.io.tools.backup.damage import PartitionDamage
 
 
 class BatchRun(NamedTuple):

@@ -1,0 +1,111 @@
+"""This module finds the description that a cluster has left in its bucket.
+
+Invariant: a restore goes past an object only if it is proven to be absent or damaged (`Gone`).
+"""
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import Protocol, TypeVar
+
+from odradek.core.features.tiering import description, formats
+from odradek.core.features.tiering.description import DescribedCluster, DescriptionName, LeaderEnds
+from odradek.core.offline.restore.damage import BadObject, DamageReport
+
+T = TypeVar("T")
+
+
+class Gone(Exception):
+    """Raised when an object in the bucket is proven to be missing or damaged. `problem` completes a sentence that
+    begins with the object's name, such as "is missing". `data` has the bytes that were read, if any."""
+
+    def __init__(self, problem: str, data: bytes = b"") -> None:
+        super().__init__(problem)
+        self.problem = problem
+        self.data = data
+
+
+class Missing(Gone):
+    """Raised when an object is proven to be absent: reading it gave "not found", and the listing of its folder lacks it
+    too."""
+
+
+class ReadableBucket(Protocol):
+    """A read-only view of an object store."""
+
+    def listing(self, folder: str) -> Iterator[tuple[str, int]]:
+        """Yield the name and the size of each object in a folder, in the order of the names."""
+
+    def read(self, name: str, size: int, decode: Callable[[bytes], T], at: int = 0) -> T:
+        """Return what `decode` makes of `size` bytes from position `at`. Raises `Gone` if the object is missing, or if
+        `decode` raises `DamagedObject` or `Damage` for its true bytes."""
+
+    def in_order(self, tasks: Iterable[Callable[[], T]]) -> Iterator[T]:
+        """Run tasks that read the bucket, possibly several at once, and yield their results in order."""
+
+    def failure(self, message: str) -> Exception:
+        """Return the exception that stops the restore with this message."""
+
+
+class Remains:
+    """`Remains` reads the objects in which one cluster, identified by its `incarnation` id, described itself in the
+    bucket: its metadata, its reports of log end offsets, and its copies of compacted partitions. `damage` collects all
+    that a restore finds wrong with that cluster's objects."""
+
+    def __init__(self, bucket: ReadableBucket, incarnation: bytes) -> None:
+        self.bucket = bucket
+        self.incarnation = incarnation
+        self.damage = DamageReport()
+        self.sizes: dict[str, dict[DescriptionName, int]] = {}
+        """The size of each object that describes the cluster, as of the last listing, grouped by subject. A subject is
+        the folder for one described thing, such as the metadata or one compacted partition."""
+        for name, size in self._listed(description.folder_of(incarnation)):
+            self.sizes.setdefault(name.subject, {})[name] = size
+
+    def refresh(self, subject: str) -> None:
+        """List the objects in the folder `subject` again, and update `sizes` with the result."""
+        self.sizes[subject] = dict(self._listed(f"{description.folder_of(self.incarnation)}/{subject}"))
+
+    def _listed(self, folder: str) -> Iterator[tuple[DescriptionName, int]]:
+        for text, size in self.bucket.listing(folder):
+            if (name := description.parse_name(text)) is not None:
+                yield name, size
+
+    def newest_first(self, subject: str, kind: str) -> list[DescriptionName]:
+        """Return the names of the objects of this kind in the folder `subject`, the newest first."""
+        return sorted((name for name in self.sizes.get(subject, ()) if name.kind == kind), reverse=True)
+
+    def read(self, name: DescriptionName, decode: Callable[[bytes], T]) -> T:
+        """Read a listed object, as `ReadableBucket.read` does."""
+        try:
+            return self.bucket.read(name.text, max(1, self.sizes[name.subject][name]), decode)
+        except Gone as gone:
+            if name.kind != description.PIECE and gone.data and gone.data == formats.with_crc(gone.data[:-4]):
+                why = "its checksum is right, but this release cannot read it: use the release of the lost cluster"
+                raise self.bucket.failure(f"cannot read {name.text}: {why}") from None
+            raise
+
+    def cluster(self) -> tuple[DescriptionName, DescribedCluster] | None:
+        """Return the name and the content of the newest intact copy of the cluster's metadata in the bucket, or None if
+        there is none. Newer copies that are missing or damaged are reported in `damage`."""
+        for name in self.newest_first(description.CLUSTER, description.CLUSTER):
+            try:
+                return name, self.read(name, description.decode_cluster)
+            except Gone as gone:
+                problem = f"{gone.problem}; the latest changes of topics, users and settings may be lost"
+                self.damage.bad_objects[name.text] = BadObject(name.text, problem)
+        return None
+
+    def ends(self) -> list[LeaderEnds]:
+        """Return all reports of log end offsets that the brokers left in the bucket, oldest first.
+
+        Older reports are needed too, because a partition that had just moved may appear in no newer one.
+        """
+        reports = []
+        for name in sorted(name for names in self.sizes.values() for name in names if name.kind == description.ENDS):
+            try:
+                reports.append(self.read(name, description.decode_ends))
+            except Missing:
+                continue  # A broker that still runs has replaced it.
+            except Gone as gone:
+                problem = f"{gone.problem}; offsets whose records were never uploaded may be used again"
+                self.damage.bad_objects[name.text] = BadObject(name.text, problem)
+        return sorted(reports, key=lambda report: report.at)
