@@ -34,10 +34,10 @@ def extend(plan: Plan, rng: Random) -> Plan:
     return attrs.evolve(plan, beyond=True, dead=(), short_ending=True, clients=(*plan.clients, client))
 
 
-def needs(plan: Plan) -> tuple[str, ...]:
-    """Return the workloads that the incidents need. A quorum outlives most brokers only on dedicated controllers."""
+def others(plan: Plan, wanted: set[str]) -> set[str]:
+    """Add the workloads that the incidents need. A quorum outlives most brokers only on dedicated controllers."""
     incidents = [name for client in plan.clients if client.kind == KIND for name, _ in client.options["incidents"]]
-    return ("controllers",) if "replicas" in incidents else ()
+    return wanted | {"controllers"} if "replicas" in incidents else wanted
 
 
 def attach(run: "Run") -> None:

@@ -23,12 +23,14 @@ from odradek.sim.workloads import (
     insync,
     logins,
     mirror,
+    misconfigured,
     mixed,
     oauth,
     operator,
     quotas,
     racks,
     rest,
+    restore,
     rot,
     schemas,
     scrub,
@@ -42,6 +44,7 @@ from odradek.sim.workloads import (
     transactions,
     trespass,
     uneven,
+    upgrade,
     waiting,
     walkthroughs,
     zombies,
@@ -71,8 +74,8 @@ class Workload(NamedTuple):
     """Returns whether the workload can be added to a plan."""
     is_first: bool = False
     """Whether it extends a plan before the others do, because it changes which of them fit."""
-    needs: Callable[[Plan], tuple[str, ...]] = lambda plan: ()
-    """Returns the later workloads that the extended plan must have too."""
+    others: Callable[[Plan, set[str]], set[str]] = lambda plan, wanted: wanted
+    """Returns the workloads that the extended plan goes on with, given those that are wanted so far."""
 
 
 WORKLOADS: Final[dict[str, Workload]] = {
@@ -89,7 +92,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "mixed": Workload(mixed.extend, mixed.attach, share=0.25, fits=mixed.fits),
     "oauth": Workload(oauth.extend, oauth.attach, share=0.5, fits=oauth.fits),
     "operator": Workload(
-        operator.extend, operator.attach, share=0.2, fits=operator.fits, is_first=True, needs=operator.needs
+        operator.extend, operator.attach, share=0.2, fits=operator.fits, is_first=True, others=operator.others
     ),
     "quotas": Workload(quotas.extend, quotas.attach, share=0.4, fits=quotas.fits),
     "racks": Workload(racks.extend, racks.attach, share=0.3, fits=racks.fits),
@@ -104,11 +107,16 @@ WORKLOADS: Final[dict[str, Workload]] = {
     "throttles": Workload(throttles.extend, throttles.attach, share=0.25, fits=throttles.fits),
     "tiering": Workload(tiering.extend, tiering.attach, share=0.2),
     "topic-rules": Workload(topic_rules.extend, topic_rules.attach, share=0.2, fits=topic_rules.fits),
+    "tiering-misconfigured": Workload(misconfigured.extend, misconfigured.attach, share=0.4, fits=misconfigured.fits),
+    "tiering-restore": Workload(restore.extend, restore.attach, share=1.0, fits=restore.fits),
     "transactions": Workload(transactions.extend, transactions.attach, share=0.5),
     "trespass": Workload(trespass.extend, trespass.attach, share=0.7, fits=trespass.fits),
     "uneven": Workload(uneven.extend, fits=uneven.fits),
     "waiting": Workload(waiting.extend, waiting.attach, share=0.5, fits=waiting.fits),
     "walkthroughs": Workload(walkthroughs.extend, walkthroughs.attach, share=0.9),
+    "upgrade": Workload(
+        upgrade.extend, upgrade.attach, share=0.12, fits=upgrade.fits, is_first=True, others=upgrade.others
+    ),
     "zombies": Workload(zombies.extend, zombies.attach, share=0.6, fits=zombies.fits),
 }
 
@@ -126,7 +134,7 @@ def extended(plan: Plan, names: Iterable[str]) -> Plan:
             continue
         plan = WORKLOADS[name].extend(plan, stream(plan.seed, "workload", name))
         plan = attrs.evolve(plan, workloads=(*plan.workloads, name))
-        wanted.update(WORKLOADS[name].needs(plan))
+        wanted = WORKLOADS[name].others(plan, wanted)
     return plan
 
 

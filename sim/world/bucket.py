@@ -99,6 +99,11 @@ class SimulatedBucket:
         """The machine, the name and the first byte of each get that has succeeded."""
         self.until: dict[tuple[str, str], Instant] = {}
         """The time at which each fault ends, by its kind and the affected machine."""
+        self.misconfigured = ""
+        """The machine that uses another bucket, if there is one. `objects` holds the objects of both."""
+        self.misplaced: set[str] = set()
+        """The objects that only the other bucket has."""
+        self._in_other_bucket: set[str] = set()
         self._deleted: set[str] = set()
         self._gets: dict[tuple[str, int], GetHistory] = {}
 
@@ -118,6 +123,24 @@ class SimulatedBucket:
         if active:
             self.world.took_effect(kind)
         return active
+
+    def _perform(self, effect: ObjectEffect, disk: TimedDisk) -> ObjectDone | ObjectFailed:
+        """Apply an effect to the objects of the bucket that this machine uses."""
+        is_other, name = disk.name == self.misconfigured, effect[0]
+        objects = self.objects
+        if isinstance(effect, PutObject):
+            if is_other:
+                self._in_other_bucket.add(name)
+                self.misplaced |= {name} - objects.keys()
+            else:
+                self.misplaced.discard(name)
+        elif is_other or self.misplaced:
+            visible = objects.keys() & self._in_other_bucket if is_other else objects.keys() - self.misplaced
+            if name not in visible:
+                objects = Objects({key: objects[key] for key in sorted(visible)})
+                gets = self.gets_of(disk)
+                gets.hindered_until = max(gets.hindered_until, self.world.now + LATENCY_MS_MAX * MS)
+        return objects.perform(effect, bytes)  # type: ignore[arg-type]
 
     def submit(self, effect: ObjectEffect, disk: TimedDisk, timeout_ms: int) -> None:
         """Start an effect of the process that uses this disk: draw its latency and its fault, and schedule its
@@ -161,7 +184,7 @@ class SimulatedBucket:
             if why == DAMAGED and isinstance(sent, PutObject):
                 self.objects.setdefault(sent.name, damaged(b"".join(sent.chunks)))  # type: ignore[arg-type]
                 return
-            event = self.objects.perform(sent, bytes)  # type: ignore[arg-type]
+            event = self._perform(sent, disk)
             if isinstance(sent, GetObject) and isinstance(event, ObjectDone) and not why:
                 self.served.add((machine, sent.name, sent.at))
                 gets.first_served_at.setdefault((sent.name, sent.at), self.world.now)

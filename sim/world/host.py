@@ -78,6 +78,7 @@ class Host:
         "identity",
         "inbox",
         "last_pause_end",
+        "level_max",
         "lives",
         "longest_pause",
         "mono",
@@ -123,6 +124,8 @@ class Host:
         """The running node; None while no process runs."""
         self.edits: dict[str, str | None] = {}
         """The settings that an operator has changed from those of the plan; None removes a setting."""
+        self.level_max = Limits().level_max
+        """The highest feature level of the release that is installed on this machine."""
         self.lives = 0
         """The number of processes that have been started on this machine."""
         self.sockets: dict[ConnId, Socket] = {}
@@ -202,7 +205,7 @@ class Host:
         life = self.plan.lives[self.lives % len(self.plan.lives)]
         config = self.config()
         self.lives += 1
-        limits = attrs.evolve(Limits(), **life.limits)
+        limits = attrs.evolve(Limits(level_max=self.level_max), **life.limits)
         rng = self.world.stream("node", self.name, str(self.lives))
         quorum = {listener.port: False for listener in config.controller_listeners}
         self._listen({listener.port: True for listener in config.listeners} | quorum)

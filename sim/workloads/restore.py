@@ -1,0 +1,128 @@
+"""The workload `tiering-restore` reads a copy of the bucket as `odradek restore --from-bucket` does.
+
+The copy is taken at random times, as if the cluster were lost then, and one of its objects may be missing or damaged.
+The batches are compared with the acknowledged records. They are not written to a second cluster.
+
+Invariant (RestoreComplete): a restore returns each committed record in the range that it claims, at its offset, unless
+the record was in the spoiled object and is reported as lost.
+"""
+
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+from random import Random
+from typing import TYPE_CHECKING, Final, TypeVar
+
+import attrs
+
+from odradek.core.features.tiering.formats import DamagedObject
+from odradek.core.offline.restore.lost_logs import TIERED, LostLogs, newest_description
+from odradek.core.offline.restore.remains import Gone, Missing, Remains
+from odradek.core.records.batch import Damage
+from odradek.sim.checkers.account.evidence import Partition
+from odradek.sim.checkers.account.stored import Records, records_in
+from odradek.sim.clients.client import Client, Program
+from odradek.sim.plans.plan import ClientPlan, Plan
+from odradek.sim.world import Violation
+from odradek.sim.world.bucket import damaged
+from odradek.sim.world.randomness import chosen
+
+if TYPE_CHECKING:
+    from odradek.sim.run import Run
+
+KIND: Final = "restorer"
+RULE: Final = "RestoreComplete"
+RESTORED: Final = "records restored from the bucket"
+RESTORES: Final = 12
+
+T = TypeVar("T")
+
+
+def fits(plan: Plan) -> bool:
+    """Return whether the brokers describe their cluster in a bucket, and no damage can reach that."""
+    return not plan.beyond and plan.nodes[0].lives[0].config.get("remote.storage.description.interval.ms", "0") != "0"
+
+
+def extend(plan: Plan, rng: Random) -> Plan:
+    """Add the operator that restores."""
+    gap_ms = plan.safety_ms // RESTORES
+    client = ClientPlan(name=KIND, kind=KIND, start_ms=gap_ms, ops=RESTORES, gap_ms=gap_ms, options={})
+    return attrs.evolve(plan, clients=(*plan.clients, client))
+
+
+def attach(run: "Run") -> None:
+    """Give the run the operator's program."""
+    run.programs[KIND] = partial(restorer, run)
+
+
+class BucketCopy(dict[str, bytes]):
+    """A copy of the bucket's objects by name, as a `ReadableBucket`."""
+
+    def listing(self, folder: str) -> Iterator[tuple[str, int]]:
+        return ((name, len(self[name])) for name in sorted(self) if name.startswith(folder + "/"))
+
+    def read(self, name: str, size: int, decode: Callable[[bytes], T], at: int = 0) -> T:
+        if name not in self:
+            raise Missing("is missing")
+        data = self[name][at : at + size]
+        try:
+            return decode(data)
+        except (DamagedObject, Damage) as error:
+            raise Gone(f"is damaged: {error}", data) from None
+
+    def in_order(self, tasks: Iterable[Callable[[], T]]) -> Iterator[T]:
+        return (task() for task in tasks)
+
+    def failure(self, message: str) -> Exception:
+        return Violation(RULE, f"the restore stops: {message}")
+
+
+def restorer(run: "Run", client: Client) -> Program:
+    """Restore from a copy of the bucket now and then."""
+    bucket = next(iter(run.hosts.values())).bucket
+    assert bucket is not None
+    while client.more():
+        yield client.gap()
+        copy = BucketCopy(bucket.objects)
+        if not copy:
+            continue
+        incarnation = bytes.fromhex(min(copy).partition("/")[0])
+        spoiled = _spoil(copy, client.rng)
+        remains = Remains(copy, incarnation)
+        try:
+            if (newest := newest_description(remains)) is not None:
+                logs = LostLogs(remains, *newest)
+                for partition in run.ledger.evidence.partitions.values():
+                    _check(run, logs, partition, spoiled)
+                run.operator.did("restores", client.name)
+        except Gone as gone:
+            raise copy.failure(f"an object {gone.problem}") from None
+
+
+def _spoil(copy: BucketCopy, rng: Random) -> Records:
+    """Remove one object, damage one, or do neither. Return the records in that object."""
+    name = chosen(rng, sorted(copy))
+    data = copy[name]
+    match chosen(rng, ("remove", "damage", "keep")):
+        case "remove":
+            del copy[name]
+        case "damage":
+            copy[name] = damaged(data)
+        case _:
+            return frozenset()
+    return records_in(data) if name.endswith("log") else frozenset()
+
+
+def _check(run: "Run", logs: LostLogs, partition: Partition, spoiled: Records) -> None:
+    name, index = partition.name
+    topic = logs.image.topics.get(name)
+    if topic is None or (log := logs.log(topic, index, name, ())).source != TIERED:
+        return
+    restored = frozenset().union(*[records_in(bytes(chunk)) for chunk in log.batches(log.start)])
+    reported = [span for span in logs.remains.damage.lost_ranges() if (span.topic, span.partition) == partition.name]
+    run.world.count(RESTORED, len(restored))
+    missing = run.ledger.entries[partition.name].committed - restored - partition.copies.explained.keys()
+    for record in sorted(missing, key=lambda record: record.offset):
+        is_reported = any(span.first_offset <= record.offset <= span.last_offset for span in reported)
+        is_deleted = record.offset < partition.deletions.start
+        if record.offset < log.saved and not is_deleted and not (is_reported and record in spoiled):
+            raise Violation(RULE, f"a restore of {name}-{index} from {log.start} to {log.saved} lacks {record.offset}")
