@@ -16,6 +16,7 @@ import attrs
 from odradek.sim.canaries.clusters import CLUSTER_CANARIES
 from odradek.sim.canaries.compaction import COMPACTION_CANARIES
 from odradek.sim.canaries.consumer_groups import CONSUMER_GROUP_CANARIES
+from odradek.sim.canaries.data_loss import DATA_LOSS_CANARIES
 from odradek.sim.canaries.guard_rails import GUARD_RAIL_CANARIES
 from odradek.sim.canaries.mirror import MIRROR_CANARIES
 from odradek.sim.canaries.misbehaviour import MISBEHAVIOUR_CANARIES
@@ -45,6 +46,7 @@ CANARIES: Final = (
     *MISBEHAVIOUR_CANARIES,
     *GUARD_RAIL_CANARIES,
     *MIRROR_CANARIES,
+    *DATA_LOSS_CANARIES,
     *SHARE_CANARIES,
     *SHARE_WAIT_CANARIES,
     *SCHEMA_CANARIES,

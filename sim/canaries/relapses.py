@@ -51,6 +51,16 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "eligible-after-a-garbled-tail": _without(
         "core.log.recovery", "self.garbled = True", "pass", "CandidateCompleteness", "LogEqualsModel"
     ),
+    "last-copy-behind-lost-metadata": _without(
+        "core.offline.repair", "if log.name == METADATA_LOG and not", "if False and not", "AckedSurvives"
+    ),
+    "led-beside-its-own-files": _without(
+        "core.kernel.catalog",
+        "if partition is None or name == METADATA_LOG:",
+        "if partition is None or partition.topic_id not in self._known_topics:",
+        "AckedSurvives",
+        "CandidateCompleteness",
+    ),
     "beheaded-journal": _without(
         "core.log.recovery",
         "parsed.headless",

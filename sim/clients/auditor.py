@@ -36,7 +36,7 @@ class Auditor:
         self.unreadable.clear()
         for name, partition in self.ledger.evidence.partitions.items():
             if not partition.forgotten:
-                self._seek(name, partition.deletions.start)
+                self._seek(name, 0)
         client.metadata.track(self.unreadable)
         advanced_at = client.world.now
         while self.unreadable and client.world.now - advanced_at < patience_ms * MS:

@@ -13,7 +13,7 @@ from odradek.core.quorum.image import NO_LEADER, Image
 from odradek.core.quorum.names import METADATA_TOPIC
 from odradek.core.quorum.partitions import is_undecidable
 from odradek.sim.clients.auditor import Auditor
-from odradek.sim.clients.client import Client, Program
+from odradek.sim.clients.client import Client, Program, Sleep
 from odradek.sim.operating.acts import Operator, wait_until
 from odradek.sim.operating.files import survey_of
 from odradek.sim.world.host import Host
@@ -42,7 +42,9 @@ def repair_and_read(client: Client, operator: Operator, auditor: Auditor) -> Pro
             yield from operator.elect_uncleanly(client)
         yield from auditor.read(client, number * PATIENCE_MS)
         if not auditor.unreadable:
-            return
+            if operator.survivor is None or auditor.ledger.is_complete():
+                return
+            yield Sleep(PATIENCE_MS)  # After a recovery of the quorum, leaders have to find their uploads again.
 
 
 def _needs_repair(host: Host) -> bool:

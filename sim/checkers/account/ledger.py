@@ -13,6 +13,7 @@ from odradek.core.records.batch import parse
 from odradek.core.wire.fetch import FetchRequest
 from odradek.core.wire.offsets import DeleteRecordsRequest
 from odradek.core.wire.produce import ProduceRequest
+from odradek.sim.checkers.account.copies import Cause
 from odradek.sim.checkers.account.evidence import Evidence, Partition
 from odradek.sim.checkers.account.stored import StoredRecord, intact, records_in
 from odradek.sim.checkers.model import NamedPartition
@@ -65,7 +66,7 @@ class Ledger:
             for topic, results in zip(request.topic_data, response.responses, strict=False):
                 for part, result in zip(topic.partition_data, results.partition_responses, strict=False):
                     partition = self._partition(results.name, results.topic_id, result.index)
-                    if partition is not None and result.error_code == 0:
+                    if partition is not None and part.records and result.error_code == 0:
                         leads = partition.leader == node and partition.led_since < sent_at
                         self._acknowledged(partition, bytes(part.records), result.base_offset, request.acks, leads)
         elif type(request) is FetchRequest:
@@ -98,6 +99,15 @@ class Ledger:
         entries = self.entries[name]
         return sorted(entries.acknowledged - entries.read_back, key=lambda record: (record.offset, repr(record)))
 
+    def is_complete(self) -> bool:
+        """Return whether every record is accounted for already."""
+        partitions = self.evidence.partitions.values()
+        return all(
+            self._fate(partition, record)[0] != UNACCOUNTED
+            for partition in partitions
+            for record in self.unread(partition.name)
+        )
+
     def close(self, unreadable: dict[NamedPartition, str]) -> None:
         """Count what became of each record, and raise `Violation` if one is unaccounted for. `unreadable` has the
         partitions that could not be read to their end, each with the last error."""
@@ -106,26 +116,28 @@ class Ledger:
             unread = self.unread(name)
             world.count(ACCOUNT + READ_BACK, len(self.entries[name].acknowledged) - len(unread))
             for record in unread:
-                fate = self._fate(partition, record)
+                fate, causes = self._fate(partition, record)
+                if causes:
+                    self.losses[f"{_label(partition)}: {', '.join(map(str, causes))}"] += 1
                 world.count(ACCOUNT + fate)
                 if fate == UNACCOUNTED and not first:
                     first = self._describe(partition, record, unreadable.get(name, ""))
         if first:
             raise Violation("AckedSurvives", f"{world.tallies[ACCOUNT + UNACCOUNTED]} records {UNACCOUNTED}; {first}")
 
-    def _fate(self, partition: Partition, record: StoredRecord) -> str:
+    def _fate(self, partition: Partition, record: StoredRecord) -> tuple[str, tuple[Cause, ...]]:
+        """Return what became of a record that was not read back, and the faults that lost it."""
         if rule := partition.deletions.rule_for(record, self.evidence.wall_ms):
-            return f"deleted by {rule}"
+            return f"deleted by {rule}", ()
         entries = self.entries[partition.name]
         if record not in entries.committed:
             is_deposed = len(self.evidence.hosts) > 1 and entries.epochs.get(record) != partition.leader_epoch
             if is_deposed or any(record in lost for lost in partition.unsynced.values()):
-                return UNCOMMITTED
+                return UNCOMMITTED, ()
         causes = (partition.forgotten,) if partition.forgotten else partition.copies.explained.get(record)
         if not causes:
-            return UNACCOUNTED
-        self.losses[f"{_label(partition)}: {', '.join(map(str, causes))}"] += 1
-        return f"lost by {causes[0].kind}"
+            return UNACCOUNTED, ()
+        return f"lost by {causes[0].kind}", causes
 
     def _describe(self, partition: Partition, record: StoredRecord, error: str) -> str:
         holders = [name for name, host in self.evidence.hosts.items() if record in intact(host.disk, partition.log)]

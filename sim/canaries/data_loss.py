@@ -1,0 +1,63 @@
+"""This module undoes fixes of bugs that lost or skipped data on the paths that an operator takes.
+
+Invariant: a hunt needs nothing that plain seeds lack. Its plans are drawn ones with fewer clients and faults, or one of
+the walkthroughs that seeds draw.
+"""
+
+from typing import Final
+
+import attrs
+
+from odradek.sim.canaries.edits import Edit
+from odradek.sim.canaries.planted import Canary
+from odradek.sim.plans.draw import draw_fixed
+from odradek.sim.plans.plan import Plan, configured
+from odradek.sim.workloads.table import extended
+from odradek.sim.workloads.walkthroughs import NAME, walkthrough_plan
+
+SAFETY_MS: Final = 16_000
+
+
+def small_plan(seed: str, nodes: int, workloads: tuple[str, ...]) -> Plan:
+    """Return a short drawn plan with only the producers and the faults of these workloads."""
+    plan = draw_fixed(seed, SAFETY_MS, within=True, nodes=nodes)
+    producers = tuple(client for client in plan.clients if client.kind == "plain")
+    plan = attrs.evolve(plan, clients=producers, faults=(), dead=(), tied=False, short_ending=True)
+    return extended(configured(plan, {"replica.fetch.wait.max.ms": "500"}, {}), workloads)
+
+
+def _drawn(name: str, what: str, rule: str, nodes: int, workloads: str, edit: Edit) -> Canary:
+    names = tuple(workloads.split())
+    return Canary(name, what, (rule,), list, lambda plan: small_plan(plan.seed, nodes, names), nodes, names, edit)
+
+
+def _scripted(name: str, what: str, script: str, edit: Edit) -> Canary:
+    return Canary(name, what, (script,), list, lambda plan: walkthrough_plan(script, plan.seed), 1, (NAME,), edit)
+
+
+CORE: Final = "odradek.core."
+MIRROR: Final = CORE + "features.mirroring.client."
+
+# fmt: off
+DATA_LOSS_CANARIES: Final = (
+    _drawn("DL1", "an empty disk is elected while a replica has the records", "AckedSurvives", 3, "operator",
+           Edit(CORE + "quorum.partitions", "catching_up=(*old.catching_up, node_id)", "catching_up=()")),
+    _drawn("DL2", "a feature is raised below the level of its release", "WayBackStays", 1, "upgrade",
+           Edit(CORE + "quorum.features", "if not is_raised or", "if True or")),
+    _drawn("DL3", "replicas discard what one node has uploaded to another bucket", "SurvivesOneMachine", 3,
+           "tiering tiering-misconfigured",
+           Edit(CORE + "log.retention", "log.remote.confirmed_until(log, expired, now)", "expired")),
+    _drawn("DL4", "a restore stops at a missing object", "RestoreComplete", 1, "tiering tiering-restore",
+           Edit(CORE + "offline.restore.remote_log", "data = gone.data", "raise")),
+    _drawn("DL5", "a repair drops the intact batches after the damage", "AckedSurvives", 1, "operator",
+           Edit(CORE + "offline.salvage", "= _after_damage(source, at, offset, gaps)", "= ()")),
+    _scripted("DL6", "a named topic with two underscores is not copied", "MirrorFollowsTopics",
+              Edit(MIRROR + "topics", "not (explicit and", "not (False and")),
+    _scripted("DL7", "a share group that was moved back stays ahead", "MirrorCopiesShareGroups",
+              Edit(MIRROR + "groups", "bool(listed.protocol_type) and not share", "bool(listed.protocol_type)")),
+    _scripted("DL8", "a promotion accepts a copy that lacks its first records", "PromotionCompares",
+              Edit(MIRROR + "comparison", "if start > log.start:", "if False:")),
+    _scripted("DL9", "a share group skips the records of an added partition", "GroupBeginsAsConfigured",
+              Edit(CORE + "features.groups.share.targets", "if new and topic.id in", "if False and topic.id in")),
+)
+# fmt: on
