@@ -257,6 +257,7 @@ def open_log(
         return (yield from _open_files(directory, name, config, log_directory, now, out))
     picture = directory.pictures.logs[name] = _picture(directory, name)
     spare = {file: files[file] for file in leftovers(files, name, picture, directory.knows_log_starts)}
+    picture.unscanned = [base_of(file) for file in spare]
     for file in spare:
         files.drop(file)
     log = yield from _open_files(directory, name, config, log_directory, now, out)
@@ -421,7 +422,7 @@ class Scanner:
         log.producers.clear_undo(log.end)
         why = self.directory.lost.get(self.name) or self._shortened() or self._unproven()
         if why:
-            log.quarantine(why, self.out)
+            self._quarantine(why)
             return log
         if log.active is not None and log.active.size == self.directory.files[log.active.file]:
             yield from self._verify_last(log.active)
@@ -464,6 +465,12 @@ class Scanner:
             if proven:
                 return known
         return None
+
+    def _quarantine(self, why: str) -> None:
+        """Quarantine the log from its first file on, even one that was not scanned: a repair drops all before that."""
+        first = min([self.log.start, *self.picture.unscanned])
+        self.log.start = min(self.log.start, max(first, self.picture.start))
+        self.log.quarantine(why, self.out)
 
     def _shortened(self) -> str:
         for base, file in self.picture.files.items():
@@ -515,7 +522,7 @@ class Scanner:
             return
         [data] = yield [Read(segment.file, mark.last_at, mark.position - mark.last_at, None)]
         if isinstance(data, Fault) or not check_crc(data) or parse(data).crc != mark.last_crc:
-            self.log.quarantine(f"the last durable batch of {segment.file} differs from its certificate", self.out)
+            self._quarantine(f"the last durable batch of {segment.file} differs from its certificate")
 
     def _segment(self, base: Offset) -> Generator[list[Effect], Values, bool]:
         """Scan one file from its first unknown byte.  Returns whether the log ends in this file."""
@@ -546,10 +553,10 @@ class Scanner:
         if not why:
             return False
         if self._is_proven(base, segment.size):
-            log.quarantine(f"{file}, byte {segment.size}, below the durable boundary: {why}", self.out)
+            self._quarantine(f"{file}, byte {segment.size}, below the durable boundary: {why}")
             return True
         if self.directory.damaged:
-            log.quarantine(f"{file}, byte {segment.size}, and the commit journal is damaged too: {why}", self.out)
+            self._quarantine(f"{file}, byte {segment.size}, and the commit journal is damaged too: {why}")
             return True
         if self.garbled and self.directory.whole:
             yield from self._record_loss()
@@ -572,7 +579,7 @@ class Scanner:
         while segment.size < size:
             [data] = yield [Read(segment.file, segment.size, min(want, size - segment.size), None)]
             if isinstance(data, Fault):
-                self.log.quarantine(f"{segment.file} cannot be read: {data.why}", self.out)
+                self._quarantine(f"{segment.file} cannot be read: {data.why}")
                 return ""
             taken, need, why = self._take(segment, memoryview(data))
             if why:

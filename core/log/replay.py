@@ -76,7 +76,7 @@ class Picture:
 class LogPicture:
     """This class holds what the journals record about one log: its files, its states and its start offset."""
 
-    __slots__ = ("end", "files", "gone", "quarantined", "revisions", "start", "states")
+    __slots__ = ("end", "files", "gone", "quarantined", "revisions", "start", "states", "unscanned")
 
     def __init__(self) -> None:
         self.end: Offset = 0
@@ -92,6 +92,8 @@ class LogPicture:
         self.start: Offset = 0
         self.states: list[LogState] = []
         """The recorded states of the log that no later truncation has invalidated, the oldest first."""
+        self.unscanned: list[Offset] = []
+        """The base offsets of the files that recovery takes for leftovers of a compaction."""
 
     def file(self, base: Offset) -> Picture:
         self.gone.pop(base, None)

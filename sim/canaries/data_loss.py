@@ -10,6 +10,7 @@ import attrs
 
 from odradek.sim.canaries.edits import Edit
 from odradek.sim.canaries.planted import Canary
+from odradek.sim.canaries.tiering import EAGER
 from odradek.sim.plans.draw import draw_fixed
 from odradek.sim.plans.plan import Plan, configured
 from odradek.sim.workloads.table import extended
@@ -19,11 +20,13 @@ SAFETY_MS: Final = 16_000
 
 
 def small_plan(seed: str, nodes: int, workloads: tuple[str, ...]) -> Plan:
-    """Return a short drawn plan with only the producers and the faults of these workloads."""
+    """Return a short drawn plan with producers and these workloads, a fast network, and no faults."""
     plan = draw_fixed(seed, SAFETY_MS, within=True, nodes=nodes)
     producers = tuple(client for client in plan.clients if client.kind == "plain")
-    plan = attrs.evolve(plan, clients=producers, faults=(), dead=(), tied=False, short_ending=True)
-    return extended(configured(plan, {"replica.fetch.wait.max.ms": "500"}, {}), workloads)
+    plan = attrs.evolve(plan, clients=producers, dead=(), tied=False, short_ending=True)
+    plan = extended(attrs.evolve(plan, net=plan.net | {"delay_us_max": 1000}), workloads)
+    plan = attrs.evolve(plan, faults=())
+    return configured(plan, {"replica.fetch.wait.max.ms": "500"} | (EAGER if "tiering" in workloads else {}), {})
 
 
 def _drawn(name: str, what: str, rule: str, nodes: int, workloads: str, edit: Edit) -> Canary:

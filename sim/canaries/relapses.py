@@ -61,6 +61,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "AckedSurvives",
         "CandidateCompleteness",
     ),
+    "repair-drops-a-compacted-segment": _without(
+        "core.log.recovery", ", *self.picture.unscanned]", "]", "AckedSurvives"
+    ),
     "beheaded-journal": _without(
         "core.log.recovery",
         "parsed.headless",

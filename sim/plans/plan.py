@@ -47,7 +47,7 @@ class NodePlan:
     @property
     def node_id(self) -> int:
         """The node's `node.id`."""
-        return int(self.lives[0].config["node.id"])
+        return int(self.lives[0].config.get("node.id", 1))
 
     @property
     def is_broker(self) -> bool:
