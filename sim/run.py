@@ -272,6 +272,7 @@ class Run:
         for name, program in self.last_programs:
             self._read(name, program)
         self._check_history()
+        self.ledger.check()  # It comes last, because the other checkers name a more specific rule.
 
     def _read_back(self) -> None:
         """Run the final readers, and account for every acknowledged record. After damage, the operator comes first."""
@@ -279,6 +280,7 @@ class Run:
         self.ledger.is_final = True
         if self.faults.beyond:
             self._audit(partial(repair_and_read, operator=self.operator, auditor=auditor), auditor)
+            self.ledger.check()
         for name, program in self.final_programs.items():
             self._read(name, program)
         if not self.faults.beyond:

@@ -45,6 +45,7 @@ class Ledger:
     def __init__(self, evidence: Evidence) -> None:
         self.evidence = evidence
         self.entries = {name: Entries() for name in evidence.partitions}
+        self._first_unaccounted = ""
         self.is_final = False
         """Whether the final reading has begun, so that a fetched record counts as read back."""
         self.losses: Counter[str] = Counter()
@@ -109,9 +110,9 @@ class Ledger:
         )
 
     def close(self, unreadable: dict[NamedPartition, str]) -> None:
-        """Count what became of each record, and raise `Violation` if one is unaccounted for. `unreadable` has the
-        partitions that could not be read to their end, each with the last error."""
-        world, first = self.evidence.world, ""
+        """Count what became of each record. `unreadable` has the partitions that could not be read to their end,
+        each with the last error."""
+        world = self.evidence.world
         for name, partition in self.evidence.partitions.items():
             unread = self.unread(name)
             world.count(ACCOUNT + READ_BACK, len(self.entries[name].acknowledged) - len(unread))
@@ -120,10 +121,14 @@ class Ledger:
                 if causes:
                     self.losses[f"{_label(partition)}: {', '.join(map(str, causes))}"] += 1
                 world.count(ACCOUNT + fate)
-                if fate == UNACCOUNTED and not first:
-                    first = self._describe(partition, record, unreadable.get(name, ""))
-        if first:
-            raise Violation("AckedSurvives", f"{world.tallies[ACCOUNT + UNACCOUNTED]} records {UNACCOUNTED}; {first}")
+                if fate == UNACCOUNTED and not self._first_unaccounted:
+                    self._first_unaccounted = self._describe(partition, record, unreadable.get(name, ""))
+
+    def check(self) -> None:
+        """Raise `Violation` if `close` has found a record that is unaccounted for."""
+        if self._first_unaccounted:
+            count = self.evidence.world.tallies[ACCOUNT + UNACCOUNTED]
+            raise Violation("AckedSurvives", f"{count} records {UNACCOUNTED}; {self._first_unaccounted}")
 
     def _fate(self, partition: Partition, record: StoredRecord) -> tuple[str, tuple[Cause, ...]]:
         """Return what became of a record that was not read back, and the faults that lost it."""
