@@ -67,7 +67,11 @@ class Ledger:
             for topic, results in zip(request.topic_data, response.responses, strict=False):
                 for part, result in zip(topic.partition_data, results.partition_responses, strict=False):
                     partition = self._partition(results.name, results.topic_id, result.index)
-                    if partition is not None and part.records and result.error_code == 0:
+                    if (
+                        partition is not None
+                        and isinstance(part.records, bytes | bytearray | memoryview)
+                        and result.error_code == 0
+                    ):
                         leads = partition.leader == node and partition.led_since < sent_at
                         self._acknowledged(partition, bytes(part.records), result.base_offset, request.acks, leads)
         elif type(request) is FetchRequest:
