@@ -106,7 +106,8 @@ class FloodLimiter:
             write(self._node_id, line, out)
 
     def _summarize(self, source: Hashable, line: AuditLine) -> None:
-        common, count = self._summaries.get(source) or (_bounded_line(line), 0)
+        line = _bounded_line(line)
+        common, count = self._summaries.get(source) or (line, 0)
         if count and common != line:
             common = AuditLine._make([old if old == new else VARIOUS for old, new in zip(common, line, strict=True)])
         self._summaries[source] = (common, count + 1)

@@ -45,6 +45,13 @@ def test_a_flood_is_summarized_and_hides_no_other_action():
     assert new_lines(lab, "principal resource count") == [("User:app", "*", 30), ("User:app", "t", 1)]
 
 
+def test_a_summary_keeps_a_long_text_that_all_its_events_share():
+    lab, _ = audited_node()
+    request_metadata(as_user(lab.connect(), "x" * 2000), *map(str, range(LINES_PER_SOURCE + 2)))
+    lab.sleep(WINDOW_MS)
+    assert new_lines(lab, "principal count")[-1] == ("User:" + "x" * 995 + "...", 2)
+
+
 def test_too_many_sources_share_one_summary_which_a_stop_does_not_lose():
     lab, client = audited_node()
     for number in range(SOURCES_MAX + 5):
