@@ -89,10 +89,10 @@ class Auditor:
             return
         part = response.responses[0].partitions[0]
         data = bytes(part.records or b"")
-        ends = [header.next_offset for at, header in scan(data) if check_crc(data, at)]
+        end = _intact_until(data, position)
         self.unreadable[name] = ErrorCode(part.error_code).name if part.error_code else "no records are served"
-        if ends and position < ends[-1] <= part.high_watermark:
-            self._seek(name, ends[-1])
+        if position < end <= part.high_watermark:
+            self._seek(name, end)
         elif part.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             yield from self._out_of_range(client, name)
         elif part.error_code:
@@ -113,3 +113,12 @@ class Auditor:
             self._seek(name, start)
         elif code == 0:
             self._finish(name)
+
+
+def _intact_until(data: bytes, offset: int) -> int:
+    """Return the offset up to which batches fetched at `offset` are intact. A node may send very recent damage."""
+    for at, header in scan(data):
+        if not check_crc(data, at):
+            break
+        offset = max(offset, header.next_offset)
+    return offset

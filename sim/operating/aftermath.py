@@ -42,9 +42,10 @@ def repair_and_read(client: Client, operator: Operator, auditor: Auditor) -> Pro
             yield from operator.elect_uncleanly(client)
         yield from auditor.read(client, number * PATIENCE_MS)
         if not auditor.unreadable:
-            if operator.survivor is None or auditor.ledger.is_complete():
+            if auditor.ledger.is_complete():
                 return
-            yield Sleep(PATIENCE_MS)  # After a recovery of the quorum, leaders have to find their uploads again.
+            # Leaders may still have to notice recent damage, or find the uploads that a recovered quorum lacks.
+            yield Sleep(PATIENCE_MS)
 
 
 def _needs_repair(host: Host) -> bool:

@@ -22,6 +22,8 @@ class Deletions:
         self.retention_bytes = int(config.get("retention.bytes", -1))
         self.retention_ms = int(config.get("retention.ms", WEEK_MS))
         self.is_compacted = "compact" in config.get("cleanup.policy", "")
+        if "delete" not in config.get("cleanup.policy", "delete"):
+            self.retention_bytes = self.retention_ms = -1
         self.start = 0
         """The highest log start offset that the partition is known to have had."""
         self.requested = 0
@@ -32,8 +34,10 @@ class Deletions:
         self._tier: Tier | None = None
         self._sizes: dict[tuple[int, int], int] = {}
         """The size of each batch that a leader has appended, by its base offset and its CRC."""
-        self._newest: dict[bytes | None, int] = {}
-        """The highest offset of each key."""
+        self._by_key: dict[bytes | None, set[tuple[StoredRecord, int]]] = {}
+        """The appended records of each key, each with its leader epoch."""
+        self._epoch_starts: dict[int, int] = {}
+        """The first offset that was appended in each leader epoch."""
         self._transactional: dict[int, set[StoredRecord]] = {}
         """The records that each producer id has written in transactions."""
         self._commits: dict[int, int] = {}
@@ -60,9 +64,10 @@ class Deletions:
             self._sizes[header.base_offset, header.crc] = header.size
             if not self.is_compacted:
                 continue
+            self._epoch_starts.setdefault(header.leader_epoch, header.base_offset)
             batch = data[at : at + header.size]
             for record in records_of(batch):
-                self._newest[record.key] = max(record.offset, self._newest.get(record.key, 0))
+                self._by_key.setdefault(record.key, set()).add((record, header.leader_epoch))
             if header.is_control and (marker := read_marker(batch)) is not None:
                 self._ended(header.producer_id, header.base_offset, marker.commit)
             elif header.is_transactional:
@@ -77,9 +82,12 @@ class Deletions:
             record for record in self._transactional.get(producer_id, ()) if committed < record.offset < offset
         )
 
-    def rule_for(self, record: StoredRecord, wall_ms: int) -> str:
+    def _is_truncated(self, record: StoredRecord, epoch: int) -> bool:
+        return any(later > epoch and start <= record.offset for later, start in self._epoch_starts.items())
+
+    def rule_for(self, record: StoredRecord, wall_ms: int, is_at_risk: bool = False) -> str:
         """Return the rule that has deleted a missing record, or "" if none allows it. `wall_ms` is the latest time that
-        any node's clock has shown."""
+        any node's clock has shown. With `is_at_risk`, a record may have been lost after it replaced this one."""
         if record.offset < self.start:
             if record.offset < self.requested:
                 return "DeleteRecords"
@@ -88,7 +96,12 @@ class Deletions:
                 return "retention"
             if record.offset < self.untiered:
                 return "the end of tiering"
-        is_replaced = self._newest.get(record.key, 0) > record.offset
+        is_replaced = any(
+            later.offset > record.offset
+            and later not in self._aborted
+            and (is_at_risk or not self._is_truncated(later, epoch))
+            for later, epoch in self._by_key.get(record.key, ())
+        )
         if self.is_compacted and (is_replaced or record.value is None or record in self._aborted):
             return "compaction"
         return ""

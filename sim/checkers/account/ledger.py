@@ -136,7 +136,7 @@ class Ledger:
 
     def _fate(self, partition: Partition, record: StoredRecord) -> tuple[str, tuple[Cause, ...]]:
         """Return what became of a record that was not read back, and the faults that lost it."""
-        if rule := partition.deletions.rule_for(record, self.evidence.wall_ms):
+        if rule := partition.deletions.rule_for(record, self.evidence.wall_ms, partition.is_at_risk):
             return f"deleted by {rule}", ()
         entries = self.entries[partition.name]
         if record not in entries.committed:
