@@ -146,6 +146,7 @@ class Run:
         self.watch.others.append(self.ties)
         if not alone:
             cluster = ClusterChecks(world, self.watch.marks)
+            cluster.agreement.on_loss = self.owners.records_lost
             cluster.agreement.led = self.model.led
             self.watch.others.append(cluster)
             self.faults.on_power_cut.append(cluster.agreement.power_cut)
@@ -386,6 +387,8 @@ class Run:
             allowed: tuple[str, ...] = ALLOWED_BEYOND_BUDGET if self.faults.beyond else ()
             if self.faults.beyond and finding.key not in safe_keys:
                 allowed += ALLOWED_AT_RISK
+            if self.owners.may_repeat_generations:
+                allowed += ABOUT_GENERATIONS
             if not finding.allowed and finding.error not in allowed:
                 raise Violation(finding.error, finding.text)
 
@@ -393,6 +396,8 @@ class Run:
 ALLOWED_BEYOND_BUDGET = ("unseen", "vanished", "committed-offset-regressed")
 """The findings of the history checker that damage anywhere may cause. It may keep a final reader from finishing, whose
 records the auditor then reads, and it may strike the committed offsets."""
+ABOUT_GENERATIONS = ("zombie-commit", "group-exclusivity")
+"""The findings that assume that a group never repeats a generation."""
 ALLOWED_AT_RISK = (
     "lost-write",
     "int-poll-skip",

@@ -104,6 +104,8 @@ class Agreement:
         """By log, the largest high watermark that was seen."""
         self.led: Callable[[NamedPartition, str, int], None] = lambda partition, node, epoch: None
         """Called when a node begins to lead a partition in a new epoch."""
+        self.on_loss: Callable[[str], None] = lambda topic: None
+        """Called when a replica of a log in `at_risk` begins to lead, and lacks committed records."""
         self.roles: dict[str, tuple[int, int]] = {}
         """By node: the offset up to which it had applied the metadata, and its number of replicas, when its leaders
         were last checked. The check is skipped while both stay the same."""
@@ -193,6 +195,8 @@ class Agreement:
         self.newest[log_name] = max(epoch, newest)
         if log_name in self.at_risk:
             self.forget(log_name)
+            if leader.log.end < self.lost_up_to[log_name]:
+                self.on_loss(leader.name)
         committed = self._committed(log_name)
         # A node that is behind in the metadata learns of its election after later ones.
         if leader.log.end < committed and epoch >= newest and not leader.log.quarantined:

@@ -6,6 +6,7 @@ acknowledged before the fetch was sent, unless a commit of another generation we
 
 from typing import Protocol
 
+from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.world import Violation, World
 
@@ -41,6 +42,8 @@ class Owners:
         """The member that joined last under each static instance id (None: unknown), and when that join got its
         response. The key is group, instance id and coordinator, because a coordinator that was replaced responds
         without its successor's knowledge."""
+        self.may_repeat_generations = False
+        """Whether `__consumer_offsets` has lost committed records, and with them members and generations."""
         self.crashed_at = -1
         self.witness: Witness | None = None
 
@@ -67,6 +70,10 @@ class Owners:
         self.holders.clear()
         self.crashed_at = self.world.now
 
+    def records_lost(self, topic: str) -> None:
+        """Record that a topic has lost committed records, through damage or an operator's act."""
+        self.may_repeat_generations |= topic == OFFSETS_TOPIC
+
     def removed(self, group: str) -> None:
         """A coordinator removed a group that had neither members nor offsets."""
         self.incarnations[group] = self.incarnations.get(group, 0) + 1
@@ -78,7 +85,7 @@ class Owners:
         generation."""
         for partition in partitions:
             owner = self.given_to.setdefault((group, incarnation, generation, partition), member)
-            if owner != member:
+            if owner != member and not self.may_repeat_generations:
                 raise Violation(
                     "NoDoubleOwnership",
                     f"{partition} belongs to {owner} and to {member} in generation {generation} of {group}",
@@ -96,7 +103,7 @@ class Owners:
     def commit_acked(self, group: str, generation: int, offsets: dict[NamedPartition, int], newest: int) -> None:
         """Record an acknowledged offset commit, and check that its generation was not already outdated when it was
         sent. `newest` is the group's newest known generation at that time, as `commit_sent` returned it."""
-        if generation < newest:
+        if generation < newest and not self.may_repeat_generations:
             raise Violation(
                 "CommitFencedByGen",
                 f"a commit of generation {generation} of {group} was taken after {newest} had begun",

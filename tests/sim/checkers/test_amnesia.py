@@ -27,7 +27,7 @@ def test_all_conditions_must_meet(change, happened):
     log = Fake(durable=7, end=9, segments=case.segments, quarantined="")
     node = Fake(life=Fake(stage=Stage.SERVING), store=Fake(logs={"t-0": log}))
     host, amnesia, out = (
-        Fake(name="n1", node=node, disk=Fake(files={"f": Fake(corruptions=case.scars)})),
+        Fake(name="n1", node=node, disk=Fake(unreadable={}, files={"f": Fake(corruptions=case.scars)})),
         Amnesia(),
         Out(),
     )
@@ -53,7 +53,7 @@ def test_a_single_node_is_excused_for_a_damaged_log_behind_a_damaged_last_frame(
         "journal/1": Fake(corruptions=dict.fromkeys(in_journal)),
         "t-0/0.log": Fake(corruptions=dict.fromkeys(in_log)),
     }
-    host, told, out = Fake(ready=False, disk=Fake(files=files)), [], Out()
+    host, told, out = Fake(ready=False, disk=Fake(unreadable={}, files=files)), [], Out()
     watcher = LastFrame(lambda: told.append(True))
     watcher.began(host)
     out.note(TORN_FRAME, file="journal/1", at=at)
