@@ -250,7 +250,11 @@ class Translation:
         if listener != self._settings.get("inter.broker.listener.name", by_protocol).upper():
             return None, users
         node_user = self.own["KAFKA_INTER_BROKER_USER"]
-        users.setdefault(node_user, self.own["KAFKA_INTER_BROKER_PASSWORD"])
+        node_password = self.own["KAFKA_INTER_BROKER_PASSWORD"]
+        users.setdefault(node_user, node_password)
+        if node_password not in (users[node_user], DEFAULT_PASSWORD):
+            why = f"{node_user} is a client's user too, and has that password; set another KAFKA_INTER_BROKER_USER"
+            print(f"odradek: warning: KAFKA_INTER_BROKER_PASSWORD is not used, because {why}", file=sys.stderr)
         return (node_user, users[node_user]), users
 
     def _client_logins(self) -> list[Login]:

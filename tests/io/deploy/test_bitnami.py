@@ -49,6 +49,12 @@ def test_any_password_for_plain_survives(tmp_path):
         assert jaas.parse(settings_of(tmp_path, environment)[PLAIN_LOGINS])[1] == {"user_user": password}
 
 
+def test_a_second_password_for_one_user_gets_a_warning(tmp_path, capsys):
+    nodes = {"KAFKA_CFG_INTER_BROKER_LISTENER_NAME": "SASL_PLAINTEXT", "KAFKA_INTER_BROKER_PASSWORD": "other"}
+    settings_of(tmp_path, SASL | nodes)
+    assert "KAFKA_INTER_BROKER_PASSWORD is not used" in capsys.readouterr().err
+
+
 def test_the_default_password_gets_a_warning(tmp_path, capsys):
     assert jaas.parse(settings_of(tmp_path, SASL)[PLAIN_LOGINS])[1] == {"user_user": "bitnami"}
     assert "default password" in capsys.readouterr().err
