@@ -25,7 +25,10 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - id: names
+        env:
+          REGISTRY: ${{ vars.CONTAINER_REGISTRY }}
         run: |
+          : "${REGISTRY:?set the variable CONTAINER_REGISTRY of the repository, see .github/RELEASING.md}"
           version=$(sed -n 's/^version = "\(.*\)"$/\1/p' pyproject.toml)
           if [[ $GITHUB_REF_TYPE == tag && $GITHUB_REF_NAME != "v$version" ]]; then
             echo "::error::the tag is $GITHUB_REF_NAME, but pyproject.toml has the version $version"
@@ -33,8 +36,8 @@ jobs:
           fi
           {
             echo "version=$version"
-            echo "image=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/odradek"
-            echo "charts=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/charts"
+            echo "image=$REGISTRY/${GITHUB_REPOSITORY_OWNER,,}/odradek"
+            echo "charts=$REGISTRY/${GITHUB_REPOSITORY_OWNER,,}/charts"
           } >>"$GITHUB_OUTPUT"
 
   sdist-and-pure-wheel:

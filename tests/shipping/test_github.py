@@ -41,7 +41,7 @@ def test_the_linters_accept_the_workflows_and_scripts():
 
 
 def test_a_release_needs_the_tag_of_its_version_and_its_chart_names_its_image(source):
-    tag = {"GITHUB_REF_TYPE": "tag", "GITHUB_REPOSITORY_OWNER": "Owner"}
+    tag = {"GITHUB_REF_TYPE": "tag", "GITHUB_REPOSITORY_OWNER": "Owner", "REGISTRY": "localhost"}
     with pytest.raises(CommandFailed, match="the tag is v9"):
         run_step(release_step("names", "names"), source, tag | {"GITHUB_REF_NAME": "v9"})
     image = run_step(release_step("names", "names"), source, tag | {"GITHUB_REF_NAME": f"v{VERSION}"})["image"]
