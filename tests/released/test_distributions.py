@@ -48,8 +48,15 @@ def distributions(tmp_path_factory):
     ("ending", "environment", "kernel"),
     [
         ("-py3-none-any.whl", {}, "interpreted"),
-        (".tar.gz", {"ODRADEK_BUILD": "auto", "CC": "no-such-compiler"}, "interpreted"),
-        (".tar.gz", {"ODRADEK_BUILD": "auto"}, "compiled" if CAN_COMPILE else "interpreted"),
+        pytest.param(
+            ".tar.gz", {"ODRADEK_BUILD": "auto", "CC": "no-such-compiler"}, "interpreted", marks=pytest.mark.extended
+        ),
+        pytest.param(
+            ".tar.gz",
+            {"ODRADEK_BUILD": "auto"},
+            "compiled" if CAN_COMPILE else "interpreted",
+            marks=pytest.mark.extended,
+        ),
     ],
     ids=["wheel", "sdist without a compiler", "sdist"],
 )
