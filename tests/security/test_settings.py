@@ -25,7 +25,7 @@ PATHS = (
     "os.system",
 )
 TOPIC_RESOURCE, BROKER_RESOURCE = 2, 4
-ANY_TEXT = ("errors.deadletterqueue.topic.name.prefix",)
+ANY_TEXT = ("errors.deadletterqueue.topic.name.prefix", "topic.policy.name.pattern")
 """Settings that are only compared with the names of topics."""
 
 
