@@ -18,6 +18,7 @@ from pathlib import Path
 from random import Random
 from threading import Thread
 
+from odradek.io.broker.objects.cloud import PART_BYTES
 from odradek.io.broker.objects.opening import open_store
 from odradek.io.broker.objects.store import StoreFailure
 from odradek.io.testing import held_port
@@ -104,6 +105,8 @@ def _serves(server: subprocess.Popen[bytes], port: int, puts: int) -> bool:
         with suppress(StoreFailure):
             for number in range(puts):
                 store.put(str(number), iter([b"x"]), 1)
+            if puts > 1:  # An upload in parts can fail although small ones succeed already.
+                store.put("large", iter([bytes(PART_BYTES), b"x"]), PART_BYTES + 1)
             return True
         time.sleep(0.1)
     return False
