@@ -54,7 +54,7 @@ UNCERTAIN: Final = (*WRONG_NODE, ErrorCode.REQUEST_TIMED_OUT)
 AFTER_CLOSE_MS: Final = 5_000
 """How long a request waits for its handler's response after its connection has closed.  Some handlers send none."""
 DECISION_AFTER_CLOSE_MS: Final = 60_000
-"""The same for a decision of the controller, whose response may wait until a dead broker is fenced."""
+"""Replaces AFTER_CLOSE_MS for a decision of the controller, whose response may wait until a dead broker is fenced."""
 
 
 class AuditLog:
