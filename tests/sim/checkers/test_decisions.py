@@ -14,11 +14,19 @@ from odradek.sim.checkers.refinement.decisions import Decisions, End
 from odradek.sim.world import Violation, World
 
 
+class FakeLog:
+    """This class stands in for the metadata log, which the checker also uses as a key."""
+
+    def __init__(self):
+        self.end = 0
+        self.epochs = Epochs(((1, 0),))
+
+
 class Deciding:
     """A node that leads the quorum in epoch 1, as `Decisions` sees it.  `first` is what its first snapshot says."""
 
     def __init__(self, *first):
-        self.log = SimpleNamespace(end=0, epochs=Epochs(((1, 0),)))
+        self.log = FakeLog()
         self.metadata = SimpleNamespace(
             written=None, applied=0, controller=None, log=self.log, raft=SimpleNamespace(epoch=1), image=Image("c")
         )

@@ -139,7 +139,7 @@ def incident(name):
     scene.client(operator.KIND, 100, ops=1, start_ms=3000, incidents=[[name, True]])
     scene.change(beyond=True, short_ending=True, workloads=("operator",))
     scene.fault(2000, "write_back")
-    scene.plan = extended(scene.plan, operator.needs(scene.plan))
+    scene.plan = extended(scene.plan, tuple(operator.others(scene.plan, set())))
     return scene
 
 
