@@ -15,7 +15,6 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import JOURNAL_DAMAGED, TORN_FRAME, TORN_TAIL
 from odradek.core.metadata.metadata_log import METADATA_LOG
-from odradek.sim.checkers.account.stored import is_damaged
 from odradek.sim.world.host import AMONG_NODES, Host
 
 TORN: Final = frozenset({TORN_FRAME, TORN_TAIL})
@@ -40,18 +39,10 @@ class Amnesia:
         return METADATA_LOG in self.shortened
 
     def dies(self, host: Host) -> None:
-        """Record the durable end of each log of a process that is about to die. For a damaged log it is the
-        written end, because damage also costs the unsynced records that a kill would have kept."""
+        """Record the durable end of each log of a process that is about to die."""
         if host.node is not None and host.node.life.stage in AMONG_NODES:
             logs = host.node.store.logs
-            self.stood[host.name] = [
-                (
-                    name,
-                    log.written if name != METADATA_LOG and is_damaged(host.disk, name) else log.durable,
-                    bool(log.segments),
-                )
-                for name, log in logs.items()
-            ]
+            self.stood[host.name] = [(name, log.durable, bool(log.segments)) for name, log in logs.items()]
 
     def wiped(self, host: Host) -> None:
         """Forget the logs of a node that has lost its disk."""
