@@ -8,6 +8,7 @@ import json
 import os
 import shutil
 import subprocess
+import sys
 import tempfile
 import time
 from collections import Counter
@@ -18,7 +19,6 @@ from pathlib import Path
 from random import Random
 from threading import Thread
 
-from odradek.io.broker.objects.cloud import PART_BYTES
 from odradek.io.broker.objects.opening import open_store
 from odradek.io.broker.objects.store import StoreFailure
 from odradek.io.testing import held_port
@@ -98,15 +98,29 @@ OPTIONS = (
 
 
 def _serves(server: subprocess.Popen[bytes], port: int, puts: int) -> bool:
-    """Wait until the server accepts puts, and return whether it did in time. The first put creates the bucket. One of
-    the next waits until the server has volumes, for about 15 s."""
-    store, until = open_store(settings(port, "probe"), 10_000), time.monotonic() + START_S
-    while server.poll() is None and time.monotonic() < until:
+    """Wait until the server accepts puts, and return whether it did in time.
+
+    The puts come from a process of their own.  The S3 library starts threads at its first use, and keeps them.  If the
+    caller is in a private network, they would stay there, and later tests of this process could not connect.
+    """
+    command = [sys.executable, "-m", "tests.support.seaweed", str(port), str(puts)]
+    until = time.monotonic() + START_S
+    with subprocess.Popen(command, cwd=Path(__file__).parents[2]) as probe:
+        while probe.poll() is None and server.poll() is None and time.monotonic() < until:
+            time.sleep(0.05)
+        probe.kill()
+    return probe.returncode == 0
+
+
+def _put_until_accepted(port: int, puts: int) -> bool:
+    """Return whether the server accepted this many puts in a row in time. The first put creates the bucket. One of the
+    next waits until the server has volumes, for about 15 s."""
+    store = open_store(settings(port, "probe"), 10_000)
+    until = time.monotonic() + START_S
+    while time.monotonic() < until:
         with suppress(StoreFailure):
             for number in range(puts):
                 store.put(str(number), iter([b"x"]), 1)
-            if puts > 1:  # An upload in parts can fail although small ones succeed already.
-                store.put("large", iter([bytes(PART_BYTES), b"x"]), PART_BYTES + 1)
             return True
         time.sleep(0.1)
     return False
@@ -198,3 +212,7 @@ class _ProxyHandler(BaseHTTPRequestHandler):
 
     def log_message(self, format: str, *args: object) -> None:
         """Log nothing."""
+
+
+if __name__ == "__main__":
+    sys.exit(0 if _put_until_accepted(port=int(sys.argv[1]), puts=int(sys.argv[2])) else 1)
