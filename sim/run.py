@@ -145,16 +145,7 @@ class Run:
             self.ties.add_cluster(self.model.partitions, self.watch.marks)
         self.watch.others.append(self.ties)
         if not alone:
-            cluster = ClusterChecks(world, self.watch.marks)
-            cluster.agreement.on_loss = self.owners.records_lost
-            cluster.agreement.led = self.model.led
-            self.watch.others.append(cluster)
-            self.faults.on_power_cut.append(cluster.agreement.power_cut)
-            self.faults.wiped += [self.watch.wiped, cluster.superset.wiped, cluster.quorum.wiped]
-            self.faults.wiped.append(cluster.amnesia.wiped)
-            self.faults.on_risk.append(cluster.records_at_risk)
-            self.faults.repaired.append(cluster.repaired)
-            self.model.in_sync = cluster.in_sync.has
+            self._add_cluster_checks()
         elif plan.beyond:
             self.watch.others.append(LastFrame(self.faults.give_up))
         self.watch.others.append(Early(world, plan, self.watch.marks, self.model.deletions))
@@ -179,8 +170,23 @@ class Run:
         """Programs that run one after the other when the cluster has settled, by the name of their client."""
         self.last_programs: list[tuple[str, Callable[[Client], Program]]] = []
         """Programs that run one after the other after those in `final_programs`, each with the name of its client."""
+        self.on_settled: list[Callable[[], None]] = []
+        """The functions that are called when the cluster has settled, before the final programs."""
         for name in plan.workloads:
             WORKLOADS[name].attach(self)
+
+    def _add_cluster_checks(self) -> None:
+        """Add the checkers that compare the nodes with each other, and subscribe them to the faults."""
+        cluster = ClusterChecks(self.world, self.watch.marks)
+        cluster.agreement.on_loss = self.owners.records_lost
+        cluster.agreement.led = self.model.led
+        self.watch.others.append(cluster)
+        self.faults.on_power_cut.append(cluster.agreement.power_cut)
+        self.faults.wiped += [self.watch.wiped, cluster.superset.wiped, cluster.quorum.wiped]
+        self.faults.wiped.append(cluster.amnesia.wiped)
+        self.faults.on_risk.append(cluster.records_at_risk)
+        self.faults.repaired.append(cluster.repaired)
+        self.model.in_sync = cluster.in_sync.has
 
     def _damaged(self) -> None:
         """Relax the checkers: from now on a disk may lose or change anything."""
@@ -269,6 +275,8 @@ class Run:
             client.finish(SHORT_FINAL_OPS if self.plan.short_ending else FINAL_OPS)
         self._until(lambda: all(map(is_done, self.clients)), self.plan.liveness_ms, "finishing", STUCK)
         self._settle()
+        for callback in self.on_settled:
+            callback()
         self._read_back()
         for name, program in self.last_programs:
             self._read(name, program)

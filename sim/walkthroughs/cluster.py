@@ -30,6 +30,9 @@ CRASH_SHARE: Final = 0.25
 QUIET_MS: Final = 4000
 """The time for which a cluster must do no work at the end. It is longer than the intervals of the periodic tasks."""
 
+BASE_LIMITS: Final = {"disk_reserve_bytes": 65_536}
+"""Writing a reserve file of the default size would take half of a walkthrough's processor time."""
+
 BASE_SETTINGS: Final[Settings] = {
     "process.roles": "broker,controller",
     "controller.listener.names": "CONTROLLER",
@@ -80,7 +83,7 @@ class SandboxCluster:
             config = {**BASE_SETTINGS, **self._membership(number), **(settings or {})}
             if bucket is not None:
                 config["remote.storage.url"] = "file:///bucket"
-            life = Life(config={key: str(value) for key, value in config.items()}, limits=limits or {})
+            life = Life(config={key: str(value) for key, value in config.items()}, limits=BASE_LIMITS | (limits or {}))
             host = Host(sandbox.world, sandbox.net, NodePlan(name=f"{name}{number}", lives=(life,)), DISK, self)
             host.identity = host.identity._replace(cluster_id=f"the-cluster-of-{name}")
             host.worker = SimulatedWorker(host.timed_disk)

@@ -34,11 +34,11 @@ class InnerWorld(World):
         super().__init__(f"{outer.seed}/{name}")
         self.outer = outer
 
-    def stepped(self, who: str, event: Any, effects: Any) -> None:
-        self.outer.stepped(who, event, effects)
+    def stepped(self, subject: str, event: Any, effects: Any) -> None:
+        self.outer.stepped(subject, event, effects)
 
-    def step(self, who: str, said: str, event: Any = None, effects: Any = None) -> None:
-        self.outer.step(who, f"{said} (at {self.clock} of the walkthrough)", event, effects)
+    def step(self, subject: str, text: str, event: Any = None, effects: Any = None) -> None:
+        self.outer.step(subject, f"{text} (at {self.clock} of the walkthrough)", event, effects)
 
 
 class Sandbox:

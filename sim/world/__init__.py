@@ -140,19 +140,19 @@ class World:
         if self._without_effect.pop(fault, False):
             self.count(TOOK_EFFECT + fault)
 
-    def stepped(self, who: str, event: Any, effects: Any) -> None:
+    def stepped(self, subject: str, event: Any, effects: Any) -> None:
         """Record a step of a node, with the event that it handled and the effects that it returned."""
         if self.hashed or self.listener is not None:
-            self.step(who, f"{canonical_text(event)} -> {canonical_text(effects)}", event, effects)
+            self.step(subject, f"{canonical_text(event)} -> {canonical_text(effects)}", event, effects)
         else:
             self.steps += 1
 
-    def step(self, who: str, said: str, event: Any = None, effects: Any = None) -> None:
+    def step(self, subject: str, text: str, event: Any = None, effects: Any = None) -> None:
         """Count a step, add its text to the hash, and pass it to the listener."""
         self.steps += 1
-        self._hash.update(f"{self.steps} {self.now} {who} {said}\n".encode())
+        self._hash.update(f"{self.steps} {self.now} {subject} {text}\n".encode())
         if self.listener is not None:
-            self.listener(Step(self.steps, self.now, who, said, event, effects))
+            self.listener(Step(self.steps, self.now, subject, text, event, effects))
 
     @property
     def digest(self) -> str:
