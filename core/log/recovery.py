@@ -23,13 +23,14 @@ from odradek.core.log.fullness import RESERVE
 from odradek.core.log.inventory import FILE_NAME, Inventory, base_of, revision_of
 from odradek.core.log.log import Log, LogDirectory
 from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER
-from odradek.core.log.marker import MARKER, open_marker, read_marker
+from odradek.core.log.marker import MARKER, OPEN, open_marker, read_marker
 from odradek.core.log.producer_table import decode as decode_producers
 from odradek.core.log.replay import LogPicture, Picture, Pictures
 from odradek.core.log.revisions import leftovers
 from odradek.core.log.segment import Mark, Segment, index_file, log_file
 from odradek.core.log.state import LogState
 from odradek.core.log.state import decode as decode_state
+from odradek.core.log.torn_batch import why_not_torn
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
 from odradek.core.records.thin import is_thinned
 from odradek.core.types import FileName, Now, Offset
@@ -567,9 +568,11 @@ class Scanner:
         """Record that the logs may lack acknowledged records, as after a power cut, so that the broker is not elected
         in place of a replica that has them. A killed process leaves incomplete batches, but no wrong bytes."""
         self.directory.whole = False
-        [done] = yield [Replace(MARKER, open_marker(""), None)]
-        if isinstance(done, Fault):
-            raise Unrecoverable(f"the clean-shutdown marker cannot be replaced: {done.why}")
+        self.out.note("damaged tail dropped: acknowledged records may be missing", level="warning", log=self.name)
+        # This removes the boot id from the marker. Unlike a replacement of the file, it needs no free space.
+        for value in (yield [Truncate(MARKER, len(OPEN), None), Sync(MARKER, None)]):
+            if isinstance(value, Fault):
+                raise Unrecoverable(f"the clean-shutdown marker cannot be changed: {value.why}")
 
     def _batches(self, segment: Segment, size: int) -> Generator[list[Effect], Values, str]:
         """Read the segment's file, and add every complete batch to the log. Returns the reason for stopping before the
@@ -582,6 +585,8 @@ class Scanner:
                 self._quarantine(f"{segment.file} cannot be read: {data.why}")
                 return ""
             taken, need, why = self._take(segment, memoryview(data))
+            if taken == 0 and len(data) >= HEADER_BYTES and need > size - segment.size and self.directory.whole:
+                why = self._why_misplaced(parse(data)) or (yield from why_not_torn(segment, bytes(data), size, chunk))
             if why:
                 self.garbled = True
                 return why

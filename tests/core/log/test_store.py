@@ -5,16 +5,23 @@ import pytest
 from odradek.core.base.machine import Out
 from odradek.core.effects import List, Note, Replace
 from odradek.core.errors import ErrorCode, Refused
+from odradek.core.events import Failed
 from odradek.core.limits import Limits
 from odradek.core.log.facts import DirectoryFailed, DirectoryOpened, DirectoryReady, LogOpened, LogQuarantined
 from odradek.core.log.store import TOKENS, BootStep, Store, log_name
 from odradek.core.log.tokens import ProducersRead
+from odradek.core.records.batch import place
 from odradek.core.types import TopicPartition
 from tests.core.log.log_world import CONFIG, World, batch, filled
 
 
 def texts(world: World) -> list[str]:
     return [note.text for note in world.disk.notes]
+
+
+def placed(world: World, data: bytearray, offset: int) -> bytearray:
+    place(data, offset, world.store.logs["t"].epochs.latest)
+    return data
 
 
 def test_a_log_is_named_by_its_topics_id() -> None:
@@ -97,13 +104,44 @@ def test_logs_are_whole_after_a_kill_and_not_after_a_power_cut() -> None:
 )
 def test_logs_are_whole_after_a_kill_only_if_a_kill_explains_their_torn_tails(tail, whole) -> None:
     world = filled(2)
-    world.disk.files["t/00000000000000000000.log"].cache += tail
+    world.disk.files["t/00000000000000000000.log"].cache += placed(world, tail, 4)
 
     recovered = world.kill()
 
     assert "torn tail dropped" in texts(recovered)
     assert recovered.store.directory.whole == whole
     assert recovered.kill().store.directory.whole == whole
+
+
+@pytest.mark.parametrize("size", [10, 5000], ids=["one read", "several reads"])
+@pytest.mark.parametrize("following", [0, 3, 70, 1000], ids=lambda count: f"{count} bytes follow")
+def test_a_damaged_length_is_not_taken_for_a_write_that_a_kill_has_interrupted(size, following) -> None:
+    world = filled(2)
+    damaged = placed(world, batch(size=size), 4)
+    damaged[9] ^= 1
+    world.disk.files["t/00000000000000000000.log"].cache += damaged + placed(world, batch(), 5)[:following]
+
+    recovered = world.kill()
+
+    assert not recovered.store.directory.whole
+    assert "damaged tail dropped: acknowledged records may be missing" in texts(recovered)
+
+
+def test_a_damaged_tail_is_recorded_on_a_disk_that_has_filled_up_since_the_start(monkeypatch) -> None:
+    world = filled(2)
+    world.disk.files["t/00000000000000000000.log"].cache += bytes(100)
+    world.disk.capacity = 0
+    world.disk.performed.clear()
+    perform = world.disk._perform
+
+    def only_the_first_replacement_fits(effect):
+        is_refused = type(effect) is Replace and Replace in map(type, world.disk.performed[:-1])
+        return Failed(effect.then, "ENOSPC") if is_refused else perform(effect)
+
+    monkeypatch.setattr(world.disk, "_perform", only_the_first_replacement_fits)
+
+    assert not world.kill().store.dead
+    assert world.disk.files["clean"].platter == b"open"
 
 
 @pytest.mark.parametrize("room", [False, True], ids=["the disk stays full", "room returns"])
