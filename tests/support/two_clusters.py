@@ -67,6 +67,13 @@ class TwoClusters:
     def kill(self, machine: ScriptMachine) -> None:
         self.machines.remove(machine)
 
+    def reconnect_silently(self) -> None:
+        """Send the pending requests again on new connections, as if none had been in flight during a restart."""
+        lanes, self._lanes = self._lanes, {}
+        for (machine, *_), (_, waiting) in lanes.items():
+            for request in waiting:
+                self._send(machine, request)
+
     def run(self, ms: int, until: Callable[[], Any] = lambda: False) -> bool:
         for _ in range(ms // TICK_MS):
             while sum(self._exchange(machine) for machine in self.machines if not machine.ended):

@@ -93,6 +93,11 @@ class SeenCluster:
         found = topic.leaders[partition.partition]
         return found if found[0] in self.brokers else (NO_LEADER, NO_EPOCH)
 
+    def has_one_replica(self, name: str) -> bool:
+        """Whether a partition of this topic has only one replica. Its broker may restart without an election, and so
+        may return from a backup with fewer records in the same leader epoch."""
+        return name in self.topics and self.topics[name].replicas == 1
+
     def by_leader(self, partitions: Iterable[NamedPartition]) -> dict[int, list[NamedPartition]]:
         """Group partitions by their leader. Raises `RetriableMirrorError` if a partition has no leader."""
         grouped: dict[int, list[NamedPartition]] = {}

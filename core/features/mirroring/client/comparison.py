@@ -15,7 +15,7 @@ from odradek.core.features.mirroring.client.clusters import NamedPartition, Seen
 from odradek.core.features.mirroring.client.flow import DIFFERS
 from odradek.core.features.mirroring.client.groups import SeenGroup, next_offset, offsets_to_write, read_groups
 from odradek.core.features.mirroring.client.interface import RetriableMirrorError, Script, ScriptMachine, Side
-from odradek.core.features.mirroring.client.last_batches import differing_ends
+from odradek.core.features.mirroring.client.last_batches import compare_ends
 from odradek.core.features.mirroring.client.positions import SourceLog, read_logs
 from odradek.core.features.mirroring.client.state import NameChoice
 from odradek.core.features.mirroring.client.topics import describe_at, is_internal, mismatch
@@ -158,7 +158,10 @@ class ComparingMachine(ScriptMachine):
             for partition, status in self.statuses.items()
             if partition in ends and str(partition) not in diverged and status.log_start_offset < status.high_watermark
         }
-        for partition in (yield from differing_ends(self.source, self.target, LANE, committed)):
+        compared = yield from compare_ends(self.source, self.target, LANE, committed)
+        if compared.unreadable:
+            raise RetriableMirrorError(next(iter(compared.unreadable.values())))
+        for partition in compared.differing:
             text = f"{partition} has another record at offset {committed[partition] - 1} than the source: {DIFFERS}"
             found.append(Difference(DifferenceKind.DIVERGED, str(partition), text))
         found += yield from self._compare_settings(names)

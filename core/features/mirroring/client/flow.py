@@ -87,6 +87,9 @@ def _fetched(
         if isinstance(response, NoResponse) or response.error_code not in SESSION_ERRORS:
             for copy in list(feed.members):
                 state.make_idle(copy, f"the source: {response_error(response)}")
+        elif response.error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND:  # The broker may have restarted.
+            for copy in [copy for copy in feed.members if state.source.has_one_replica(copy.topic.name)]:
+                state.make_idle(copy, "")
         return
     if response.throttle_time_ms and not response.responses:
         feed.reset_session()  # A quota has emptied the response: it does not say that nothing is new.

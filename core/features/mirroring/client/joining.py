@@ -7,9 +7,9 @@ Invariant: the records of a copy are dropped only after a fetch from the very sa
 necessary. A range that the source no longer has is never bridged.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
-from odradek.core.features.mirroring.client.clusters import NO_LEADER, per_topic
+from odradek.core.features.mirroring.client.clusters import NO_LEADER, NamedPartition, per_topic
 from odradek.core.features.mirroring.client.copies import PartitionCopy
 from odradek.core.features.mirroring.client.flow import DIFFERS, append_request, positions, refusal, report
 from odradek.core.features.mirroring.client.interface import (
@@ -19,7 +19,7 @@ from odradek.core.features.mirroring.client.interface import (
     response_error,
     send_requests,
 )
-from odradek.core.features.mirroring.client.last_batches import differing_ends
+from odradek.core.features.mirroring.client.last_batches import ComparedEnds, compare_ends
 from odradek.core.features.mirroring.client.positions import SourceLog, read_logs
 from odradek.core.features.mirroring.client.state import RETRY_MS_FIRST, MirrorNotice, MirrorState
 from odradek.core.features.mirroring.client.topics import TOPICS_AT_ONCE
@@ -83,7 +83,7 @@ def _join(state: MirrorState, source: int, target: int, copies: Sequence[Partiti
     if ends := {copy.partition: (copy.position, copy.epoch) for copy in _unchanged(state, generations)}:
         epochs = {partition: state.source.leader(partition)[1] for partition in ends}
         logs = yield from read_logs(state.source, source, LANE, ends)
-        yield from _check_identity(state, generations)
+        yield from _check_last_batches(state, generations, logs)
         for copy in _unchanged(state, generations):
             copy.source_node, copy.target_node, copy.leader_epoch = source, target, epochs[copy.partition]
             _decide_on_copy(state, copy, logs[copy.partition])
@@ -91,22 +91,37 @@ def _join(state: MirrorState, source: int, target: int, copies: Sequence[Partiti
         yield from _reset(state, {copy: copy.generation for copy in resetting})
 
 
-def _check_identity(state: MirrorState, generations: Generations) -> Script[None]:
-    """Halt the copies whose last batch differs from the source's.
+def _check_last_batches(
+    state: MirrorState, generations: Generations, logs: Mapping[NamedPartition, SourceLog | str]
+) -> Script[None]:
+    """Halt the copies whose last batch differs from the source's, where only the records can show that.
 
-    A source without topic ids may have another topic of the same name by now, and only its records show that.
+    A source without topic ids may have another topic of the same name by now. A source with one replica may have been
+    restored from a backup, and may have grown again in the same leader epoch.
     """
-    copies = [copy for copy in _unchanged(state, generations) if copy.topic.source_id == NO_TOPIC_ID]
-    ends = {copy.partition: copy.copied for copy in copies if copy.start < copy.copied}
+    ends = {}
+    for copy in _unchanged(state, generations):
+        log = logs[copy.partition]
+        if copy.is_empty or isinstance(log, str) or log.diverges_at != NO_OFFSET:
+            continue
+        if copy.topic.source_id != NO_TOPIC_ID and not state.source.has_one_replica(copy.topic.name):
+            continue
+        if copy.copied < copy.position:
+            state.make_idle(copy, "the target: the last batch is not committed yet")
+        else:
+            ends[copy.partition] = copy.position
     try:
-        differing = yield from differing_ends(state.source, state.target, LANE, ends)
-    except RetriableMirrorError as setback:
-        for copy in [copy for copy in _unchanged(state, generations) if copy.partition in ends]:
-            state.make_idle(copy, str(setback))
-        return
-    for copy in [copy for copy in _unchanged(state, generations) if copy.partition in differing]:
-        why = f"the source has another record at offset {copy.copied - 1}, so it has made the topic anew: {DIFFERS}"
-        state.make_idle(copy, why, halt=True)
+        compared = yield from compare_ends(state.source, state.target, LANE, ends)
+    except RetriableMirrorError as error:
+        compared = ComparedEnds([], dict.fromkeys(ends, str(error)))
+    differing = set(compared.differing)
+    for copy in _unchanged(state, generations):
+        if copy.partition in compared.unreadable:
+            state.make_idle(copy, compared.unreadable[copy.partition])
+        elif copy.partition in differing:
+            cause = "has made the topic anew" if copy.topic.source_id == NO_TOPIC_ID else "has lost records"
+            why = f"the source has another record at offset {copy.position - 1}, so it {cause}: {DIFFERS}"
+            state.make_idle(copy, why, halt=True)
 
 
 def _decide_on_copy(state: MirrorState, copy: PartitionCopy, log: SourceLog | str) -> None:
@@ -116,11 +131,11 @@ def _decide_on_copy(state: MirrorState, copy: PartitionCopy, log: SourceLog | st
         state.make_idle(copy, log)
         return
     copy.source_start, copy.source_end = log.start, log.high_watermark
-    cut = (
-        log.high_watermark
-        if copy.out_of_range and log.high_watermark < copy.position and log.diverges_at == NO_OFFSET
-        else log.diverges_at
-    )
+    # With several replicas the high watermark may be behind for a while, so a fetch must confirm that the log is short.
+    is_end_certain = copy.out_of_range or state.source.has_one_replica(copy.topic.name)
+    cut = log.diverges_at
+    if cut == NO_OFFSET and is_end_certain and log.high_watermark < copy.position:
+        cut = log.high_watermark
     if cut != NO_OFFSET:
         why = f"the source has lost its records from offset {cut} on, and the copy has them up to {copy.position}"
         state.make_idle(copy, f"{why}: {DIFFERS}", halt=True)

@@ -6,12 +6,12 @@ are.  Batches are unpacked only if their checksums differ, which compaction alon
 """
 
 from collections.abc import Callable, Mapping
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.features.mirroring.client.clusters import NamedPartition, SeenCluster, per_topic
 from odradek.core.features.mirroring.client.feed import BY_NAME, WAIT_MS
-from odradek.core.features.mirroring.client.interface import RetriableMirrorError, Script, error_text, send_request
+from odradek.core.features.mirroring.client.interface import Script, error_text, send_request
 from odradek.core.records.batch import parse, scan
 from odradek.core.records.read import records
 from odradek.core.types import Offset
@@ -27,21 +27,30 @@ EMPTY_RESPONSES_MAX = 20
 T = TypeVar("T")
 
 
-def differing_ends(
+class ComparedEnds(NamedTuple):
+    """The result of `compare_ends`."""
+
+    differing: list[NamedPartition]
+    unreadable: dict[NamedPartition, str]
+    """The partitions that could not be compared this time, each with the error."""
+
+
+def compare_ends(
     source: SeenCluster, target: SeenCluster, lane: str, ends: Mapping[NamedPartition, Offset]
-) -> Script[list[NamedPartition]]:
-    """Return the partitions whose last batch before the given end differs between source and target. Raises
-    `RetriableMirrorError`."""
-    originals = yield from _read(source, lane, ends, lambda batch: parse(batch).crc)
-    copies = yield from _read(target, lane, ends, lambda batch: parse(batch).crc)
+) -> Script[ComparedEnds]:
+    """Find the partitions whose last batch before the given end differs between source and target. Raises
+    `RetriableMirrorError` if a broker does not respond."""
+    unreadable: dict[NamedPartition, str] = {}
+    originals = yield from _read(source, lane, ends, lambda batch: parse(batch).crc, unreadable)
+    copies = yield from _read(target, lane, ends, lambda batch: parse(batch).crc, unreadable)
     found = []
     for partition, end in ends.items():
         if partition in originals and partition in copies and originals[partition] != copies[partition]:
-            original = yield from _read(source, lane, {partition: end}, bytes)
-            copy = yield from _read(target, lane, {partition: end}, bytes)
+            original = yield from _read(source, lane, {partition: end}, bytes, unreadable)
+            copy = yield from _read(target, lane, {partition: end}, bytes, unreadable)
             if original and copy and _differ(original[partition], copy[partition]):
                 found.append(partition)
-    return found
+    return ComparedEnds(found, unreadable)
 
 
 def _differ(original: bytes, copy: bytes) -> bool:
@@ -50,6 +59,8 @@ def _differ(original: bytes, copy: bytes) -> bool:
     headers = parse(original), parse(copy)
     if not (headers[0].count and headers[1].count):
         return False
+    if headers[0].base_offset >= headers[1].next_offset:
+        return False  # Kafka has compacted the whole batch away, and has returned a later one.
     if headers[0].producer_id != headers[1].producer_id or headers[0].is_control != headers[1].is_control:
         return True
     try:
@@ -60,10 +71,14 @@ def _differ(original: bytes, copy: bytes) -> bool:
 
 
 def _read(
-    cluster: SeenCluster, lane: str, ends: Mapping[NamedPartition, Offset], keep: Callable[[memoryview], T]
+    cluster: SeenCluster,
+    lane: str,
+    ends: Mapping[NamedPartition, Offset],
+    keep: Callable[[memoryview], T],
+    unreadable: dict[NamedPartition, str],
 ) -> Script[dict[NamedPartition, T]]:
     """Fetch the batch before each end offset, and return what `keep` extracts from it. A partition that no longer has
-    this offset is left out."""
+    this offset is left out, and one that cannot be read is added to `unreadable`."""
     found: dict[NamedPartition, T] = {}
     for node, pending in cluster.by_leader(ends).items():
         empty_responses = 0
@@ -75,9 +90,8 @@ def _read(
                 for entry in topic.partitions:
                     partition = NamedPartition(topic.topic, entry.partition_index)
                     if entry.error_code not in (ErrorCode.NONE, ErrorCode.OFFSET_OUT_OF_RANGE):
-                        raise RetriableMirrorError(
-                            f"{partition} at the {cluster.side.value}: {error_text(entry.error_code)}"
-                        )
+                        error = error_text(entry.error_code)
+                        unreadable[partition] = f"{partition} at the {cluster.side.value}: {error}"
                     data = memoryview(entry.records or b"")
                     for at, header in scan(data):
                         if header.next_offset >= ends[partition]:
@@ -88,7 +102,9 @@ def _read(
             pending = [partition for partition in pending if partition not in finished]
             empty_responses = 0 if finished else empty_responses + 1
             if empty_responses > EMPTY_RESPONSES_MAX:
-                raise RetriableMirrorError(f"the {cluster.side.value} does not return the last batch of {pending[0]}")
+                for partition in pending:
+                    unreadable[partition] = f"the {cluster.side.value} does not return the last batch of {partition}"
+                break
     return found
 
 

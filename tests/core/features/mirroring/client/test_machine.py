@@ -1,5 +1,7 @@
 """A mirror between two clusters of sans-IO nodes: what it copies, and when it stops."""
 
+from copy import deepcopy
+
 import pytest
 
 from odradek.core.errors import ErrorCode
@@ -20,7 +22,7 @@ from tests.support.two_clusters import TwoClusters, contents, ready_cluster
 
 @pytest.fixture
 def two():
-    towns = TwoClusters()
+    towns = TwoClusters(ready_cluster(boot_id="one boot"))
     create(towns.old, "t", 2, retention_ms="-1")
     write(towns, b"a", b"b")
     return towns
@@ -266,6 +268,90 @@ def test_a_source_that_lost_records_stops_the_copy_also_after_it_has_grown_past_
     stops(two, "the source has lost its records from offset 1 on")
     assert contents(two.target) == before
     assert "only --force" in two.promote().failure
+
+
+def lose_last_batch(two):
+    """Back up the source's only node, let the mirror copy one more batch, and restore the backup. Return the copy."""
+    backup = deepcopy(two.source.files[1])
+    write(two, b"lost")
+    copied = two.catch_up()
+    two.source.kill(1)
+    two.source.files[1] = backup
+    two.source.up(1)
+    assert two.source.run(20_000, lambda: two.source.ready)
+    two.old = two.source.client(1)
+    return copied
+
+
+@pytest.mark.parametrize("sees", ["a closed connection", "an unknown session", "nothing"])
+def test_a_single_node_that_lost_records_stops_the_copy_although_its_epoch_is_the_same(two, sees):
+    mirror = two.mirror()
+    before = lose_last_batch(two)
+    write(two, b"new")
+    write(two, b"newer")
+    if sees == "nothing":
+        two.kill(mirror)
+        two.mirror()
+    elif sees == "an unknown session":
+        two.reconnect_silently()
+
+    stops(two, "the source has another record at offset 2")
+    assert contents(two.target) == before
+
+
+def test_a_single_node_that_lost_records_stops_the_copy_before_it_can_grow_past_it(two):
+    two.mirror()
+    before = lose_last_batch(two)
+    unwritten = [b"new", b"newer"]
+
+    def grows_after_the_comparison(request, response):
+        while unwritten and type(request.body) is FetchRequest and request.side is Side.TARGET:
+            write(two, unwritten.pop())
+        return response
+
+    two.tamper = grows_after_the_comparison
+
+    stops(two, "the source has lost its records from offset 2 on")
+    assert contents(two.target) == before
+
+
+def test_a_last_batch_that_kafka_has_compacted_away_is_no_difference(two):
+    mirror = two.mirror()
+    two.catch_up()
+    two.kill(mirror)
+    write(two, b"later")
+
+    def compacted(request, response):
+        if type(request.body) is FetchRequest and (request.side, request.lane) == (Side.SOURCE, "join"):
+            response.responses[0].partitions[0].records = source_batch(2, producer_id=7)
+        return response
+
+    two.tamper = compacted
+    two.mirror()
+
+    assert len(two.catch_up()) == 3
+
+
+def test_a_last_batch_that_cannot_be_read_holds_up_only_its_own_partition(two):
+    write(two, b"first", index=1)
+    mirror = two.mirror()
+    two.catch_up(index=0)
+    two.catch_up(index=1)
+    two.kill(mirror)
+    write(two, b"second", index=1)
+
+    def unreadable(request, response):
+        if type(request.body) is FetchRequest and request.lane == "join":
+            for partition in response.responses[0].partitions:
+                if partition.partition_index == 0:
+                    partition.error_code = ErrorCode.KAFKA_STORAGE_ERROR
+        return response
+
+    two.tamper = unreadable
+    two.mirror()
+
+    assert len(two.catch_up(index=1)) == 2
+    stops(two, "KAFKA_STORAGE_ERROR")
 
 
 def test_old_formats_stop_a_partition(two):
