@@ -67,10 +67,13 @@ Results = dict[str, dict[str, list[Trial]]]
 """For each load and each side, the median trial of each run."""
 
 
-def trial(java: JavaClient, broker: Running, side: str, row: Row, seconds: float, replicas: int = 1) -> list[Trial]:
-    """That of the producer and, if the row has one, that of the consumer."""
+def trial(
+    java: JavaClient, broker: Running, side: str, row: Row, seconds: float, replicas: int = 1, measured: bool = True
+) -> list[Trial]:
+    """Run a load once.  Returns the result of the producer and, if the row reads, that of the consumer.  The page cache
+    is warmed first only if the trial is `measured`."""
     with broker.topic(row.partitions, {**row.topic, **SIDES[side].topic_settings}, replicas) as topic:
-        if row.kind not in ("waiting", "transactions", "load"):
+        if measured and row.kind not in ("waiting", "transactions", "load"):
             warm_memory(seconds)
         if row.kind in ("native", "load"):
             return _without_java(broker, topic, row, seconds)
@@ -121,9 +124,9 @@ def warm(java: JavaClient, brokers: dict[str, Running], row: Row, seconds: float
         if name == "kafka":
             trials = math.ceil(seconds / WARM_TRIAL_S)
             for _ in range(trials):
-                trial(java, broker, "kafka", row, seconds / trials, replicas)
+                trial(java, broker, "kafka", row, seconds / trials, replicas, measured=False)
         else:
-            trial(java, broker, "replicated", row, 0.2, replicas)
+            trial(java, broker, "replicated", row, 0.2, replicas, measured=False)
 
 
 def turns(names: list[str], number: int) -> list[str]:
