@@ -50,10 +50,13 @@ cannot run meanwhile."""
 GATHERED_MAX = 64
 """Once this many frames have been read, they are delivered to the node before another connection is read."""
 
-LARGE_APPEND_BYTES = 256 << 10
+LARGE_APPEND_BYTES = 8 << 10
 """After an append of at least this size, the node delays its next commit while more requests can be read
 (`Limits.large_append_bytes`). That needs a driver that wakes the node promptly, and the `Hub` does: it checks timers as
-soon as it has nothing to read."""
+soon as it has nothing to read.
+
+The size is half of the Java client's `batch.size`.  A producer that fills its batches has further requests in flight,
+and a commit costs about as much processor time as one of them."""
 
 SPACE_MEASURED_MS = 1_000
 """Maximum age of the node's information about free disk space when a request arrives."""
