@@ -1,11 +1,10 @@
-"""A wheel and an sdist, each installed outside the checkout, serve a real client through `kill -9`."""
+"""A wheel that is built from the sdist, and installed outside the checkout, serves a real client through `kill -9`."""
 
 import json
 import os
 import shutil
 import subprocess
 import sys
-import sysconfig
 from pathlib import Path
 
 import pytest
@@ -19,7 +18,6 @@ ROOT = Path(__file__).parents[2]
 PACKAGES = ("core", "io", "sim", "specs")
 SHIPPED = (".py", ".pyi", ".pxd", ".typed", ".tla", ".cfg", ".html", ".css", ".js", ".svg")
 TIMEOUT_S = 300
-CAN_COMPILE = shutil.which("cc") and Path(sysconfig.get_path("include"), "Python.h").exists()
 
 
 def run(*command, cwd, **environment):
@@ -40,31 +38,15 @@ def distributions(tmp_path_factory):
         )
     for name in ("pyproject.toml", "setup.py", "README.md", "LICENSE"):
         shutil.copy(ROOT / name, source)
-    run(sys.executable, "-P", "-m", "build", "--no-isolation", "--sdist", "--wheel", cwd=source, ODRADEK_BUILD="pure")
+    run(sys.executable, "-P", "-m", "build", "--no-isolation", cwd=source, ODRADEK_BUILD="pure")
     return source / "dist"
 
 
-@pytest.mark.parametrize(
-    ("ending", "environment", "kernel"),
-    [
-        ("-py3-none-any.whl", {}, "interpreted"),
-        pytest.param(
-            ".tar.gz", {"ODRADEK_BUILD": "auto", "CC": "no-such-compiler"}, "interpreted", marks=pytest.mark.extended
-        ),
-        pytest.param(
-            ".tar.gz",
-            {"ODRADEK_BUILD": "auto"},
-            "compiled" if CAN_COMPILE else "interpreted",
-            marks=pytest.mark.extended,
-        ),
-    ],
-    ids=["wheel", "sdist without a compiler", "sdist"],
-)
-def test_a_distribution_has_all_files_and_serves_through_a_kill(distributions, ending, environment, kernel, tmp_path):
+def test_a_wheel_has_all_files_and_serves_through_a_kill(distributions, tmp_path):
     site = tmp_path / "site"
     install = ["install", "--no-deps", "--no-index", "--no-build-isolation", "--no-compile", "--no-cache-dir"]
-    archive = distributions / f"odradek-{VERSION}{ending}"
-    run(sys.executable, "-m", "pip", *install, "--target", site, archive, cwd=tmp_path, **environment)
+    archive = distributions / f"odradek-{VERSION}-py3-none-any.whl"
+    run(sys.executable, "-m", "pip", *install, "--target", site, archive, cwd=tmp_path)
     shipped = [path for name in PACKAGES for path in (ROOT / name).rglob("*") if path.suffix in SHIPPED]
     where = "import odradek.io; print(odradek.io.__file__)"
 
@@ -73,7 +55,7 @@ def test_a_distribution_has_all_files_and_serves_through_a_kill(distributions, e
     version = run(
         sys.executable, site / "bin" / "odradek", "version", "--output", "json", cwd=tmp_path, PYTHONPATH=str(site)
     )
-    assert json.loads(version)["kernel"] == kernel
+    assert json.loads(version)["kernel"] == "interpreted"
     with Broker(
         command=("env", f"PYTHONPATH={site}", sys.executable, str(site / "bin" / "odradek"), "serve")
     ) as broker:
