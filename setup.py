@@ -1,6 +1,7 @@
 """This script builds the compiled parts of Odradek.  `pyproject.toml` describes everything else.
 
-The environment variable ODRADEK_BUILD selects what is compiled:
+The *record kernel* is `core/records/fields.py`, which has the loops over the records of a batch.  The *request path* is
+the set of modules that serve a produce request.  The environment variable ODRADEK_BUILD selects what is compiled:
 
     auto     the record kernel if a C compiler works, and otherwise nothing (the default)
     pure     nothing; the wheel then runs on every platform
@@ -25,7 +26,7 @@ RECORDS = "core/records"
 
 DIRECTIVES = {
     "language_level": 3,
-    "boundscheck": True,  # The kernel reads bytes from the network, and relies on IndexError.
+    "boundscheck": True,  # The record kernel parses untrusted bytes, and relies on IndexError.
     "annotation_typing": False,  # The annotations are for mypy.  The C types are in fields.pxd.
     "infer_types": False,  # Only a declared integer may become a C integer, which can overflow.
     "auto_pickle": False,
@@ -53,7 +54,8 @@ class BuildCompiledParts(build_ext):
     def build_extension(self, extension: Extension) -> None:
         from Cython.Build import cythonize  # noqa: PLC0415 - without Cython, the kernel runs interpreted
 
-        # Cython derives the name of a module from its folders, and the checkout has no folder `odradek`.
+        # Cython derives the name of a module from its folders, which would give `core.records.fields` in the checkout.
+        # A copy outside of any package is plain `fields`, and can be imported under the installed name.
         work = Path(self.build_temp, "kernel")
         work.mkdir(parents=True, exist_ok=True)
         for name in ("fields.py", "fields.pxd"):
@@ -78,7 +80,7 @@ class BuildCompiledParts(build_ext):
 
 
 def kernel_folder() -> str:
-    """Return the folder in which the package looks for a build of the kernel's present sources."""
+    """Return the folder for the compiled kernel.  Its name has a checksum of the sources, so no stale build is used."""
     return runpy.run_path(f"{RECORDS}/__init__.py", {"__path__": [RECORDS]})["build_folder"](RECORDS)
 
 

@@ -35,18 +35,18 @@ one counts for all."""
 class OpenFile:
     """An `OpenFile` is one descriptor, with the state of its file.
 
-    The bytes before the position `given` were probably handed to the disk already; only speed depends on that.
+    The bytes before the position `written_back` were probably handed to the disk already; only speed depends on that.
     """
 
     __slots__ = (
-        "cut", "fd", "full", "given", "lock", "name", "parents", "pending", "pins", "size", "synced", "written",
+        "cut", "fd", "full", "lock", "name", "parents", "pending", "pins", "size", "synced", "written", "written_back",
     )  # fmt: skip
 
     def __init__(self, name: FileName, fd: int, size: int) -> None:
         self.name = name
         self.parents = parents(name)
         self.fd = fd
-        self.size = self.given = size
+        self.size = self.written_back = size
         self.pins = 1
         """The number of references that keep this file open, including that of the table of open files. The descriptor
         is closed when the last reference is released (`Files.unpin`)."""

@@ -1,6 +1,10 @@
-"""This module has the thread that makes files durable. Jobs that wait together share one sync of each file.
+"""This module has the threads that make files durable. Jobs that wait together share one sync of each file.
 
-Invariant: after a sync has failed, no job of the data directory is reported as done any more.
+A data directory has two such threads. One performs *commits*, the syncs for which responses wait; many of them sync the
+commit journal, the write-ahead log that all partitions share. The other performs background syncs. The hub, which is
+the node's event loop, submits the jobs and collects their results.
+
+Invariant: after a sync has failed, no sync or replacement in the data directory is reported as done any more.
 """
 
 import contextlib
@@ -47,6 +51,7 @@ FREED_BYTES = 4 << 20
 `discard` passes freed blocks on to the disk, and a request for a whole journal can delay commits for a long time."""
 
 Directories = tuple[tuple[str, int], ...]
+"""The paths of directories to sync, each with the count of its changes that the sync makes durable."""
 
 
 class SyncJob(NamedTuple):
@@ -57,7 +62,7 @@ class SyncJob(NamedTuple):
     """The value of `OpenFile.written` that is durable after the sync."""
     directories: Directories
     thens: list[Any]
-    """The tokens of the effects that the sync completes."""
+    """One opaque token for each request that this sync serves. The node gets them back as completions."""
 
 
 class ReplaceJob(NamedTuple):
@@ -81,19 +86,19 @@ Job = SyncJob | ReplaceJob | CloseJob
 class Health:
     """`Health` records whether the data directory can still be trusted. The hub and both sync threads share it."""
 
-    __slots__ = ("dead", "disown")
+    __slots__ = ("dead", "remove_marker")
 
-    def __init__(self, disown: Callable[[], None]) -> None:
+    def __init__(self, remove_marker: Callable[[], None]) -> None:
         self.dead = False
         """Whether a write or a sync has failed. It never returns to False."""
-        self.disown = disown
+        self.remove_marker = remove_marker
         """A callback that removes the marker file by which the next broker process would trust unsynced data. It runs
         at once on a disk failure, without waiting for other disk work."""
 
     def fail(self) -> None:
         """Record that a write or a sync failed."""
         self.dead = True
-        self.disown()
+        self.remove_marker()
 
 
 class Syncer:
@@ -202,7 +207,7 @@ class Syncer:
     def _write_back(self, file: OpenFile) -> None:
         """Write a file back in pieces. A failure counts as a failed sync (see `_sync_fd`), and the sync that follows
         reports it."""
-        for at in range(file.given, file.size - PIECE_BYTES, PIECE_BYTES):
+        for at in range(file.written_back, file.size - PIECE_BYTES, PIECE_BYTES):
             with file.lock:
                 if self.health.dead:
                     return
@@ -210,11 +215,11 @@ class Syncer:
                     system.write_back(file.fd, at, PIECE_BYTES)
                 except OSError:
                     self.health.fail()
-            file.given = at + PIECE_BYTES
+            file.written_back = at + PIECE_BYTES
 
     def _start_write_back(self, file: OpenFile) -> None:
         """Let the disk begin to write a file whose sync follows. A failure counts as in `_write_back`."""
-        if file.size - file.given >= EARLY_START_BYTES:
+        if file.size - file.written_back >= EARLY_START_BYTES:
             with file.lock:
                 try:
                     system.start_write_back(file.fd)
@@ -222,7 +227,7 @@ class Syncer:
                     self.health.fail()
 
     def _sync_file(self, file: OpenFile) -> str:
-        file.given = file.size
+        file.written_back = file.size
         return self._sync_fd(file.fd, file.lock, system.sync_file)
 
     def _sync_fd(self, fd: int, lock: Lock, sync: Callable[[int], None]) -> str:
@@ -275,8 +280,8 @@ class Syncer:
             directory = self.files.open_directory(parent)
             try:
                 self._write_anew(directory, base_name, job.data)
-                if self.health.dead:  # The other thread failed meanwhile: this may be the marker to remove.
-                    self.health.disown()
+                if self.health.dead:  # The other thread failed meanwhile: this job may have restored the marker.
+                    self.health.remove_marker()
             finally:
                 os.close(directory)
         except OSError as error:

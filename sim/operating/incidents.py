@@ -1,10 +1,11 @@
 """This module has the incidents that the operator handles while clients work and other faults strike.
 
 Each incident follows a page of `docs/operating/`. With `is_careful` false, the operator skips the waits of that page,
-or takes its steps in another order.
+or takes its steps in another order. The operator runs as a simulated client; `client.final` becomes true when the run's
+phase with faults is over.
 
-Invariant: an incident ends in bounded time. The operator never lets two quorums run, and never empties a fixed voter
-whose metadata the others lack, because the product promises nothing after that.
+Invariant: an incident ends in bounded time. The operator never lets two quorums run. In a static quorum, it never wipes
+a voter that has metadata which the other voters lack. The product promises nothing after either mistake.
 """
 
 from collections.abc import Callable
@@ -66,13 +67,13 @@ def lose_quorum(client: Client, operator: Operator, is_careful: bool) -> Program
 
     A careless operator adds the new machines before the unclean election, and may let a lost voter keep its disk."""
     survivor, *lost = _shuffled(client, operator.controllers)
-    if not lost or operator.survivor is not None:
+    if not lost or operator.survivor is not None:  # A run has at most one recovery of the quorum.
         return
     operator.stop([survivor])
     yield Sleep(chosen(client.rng, (1, 1, 500, 4000)))
     known = survey_of(survivor).metadata().image.topics
     if any(topic not in known for topic, _ in operator.evidence.partitions):
-        return  # The clients would have nothing left to do.
+        return  # The survivor's disk lacks a topic, so its clients could not go on after a recovery.
     operator.stop(lost)
     operator.recover_quorum(survivor)
     keeps_disk = not is_careful and client.rng.random() < 0.5
@@ -95,7 +96,8 @@ def lose_quorum(client: Client, operator: Operator, is_careful: bool) -> Program
 def repair_damage(client: Client, operator: Operator, is_careful: bool) -> Program:
     """Find one partition damaged on some or all of its brokers, and repair each (`damage.md`).
 
-    A careless operator names the topic, which repairs a replica even if others have its records."""
+    A careless operator forces the repair by naming the topic. That gives up the damaged records even if the replica
+    could have fetched them from another."""
     partition = chosen(client.rng, list(operator.evidence.by_log.values()))
     damaged = _shuffled(client, operator.brokers)[: between(client.rng, 1, len(operator.brokers))]
     for host in damaged:

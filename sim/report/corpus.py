@@ -1,9 +1,11 @@
-"""The corpus of a fleet is the set of plans that have reached rare notes or states, from which it draws variants.
+"""This module keeps the corpus of `sim fleet --search`, which works like that of a coverage-guided fuzzer.
 
-A *signal* is something that a run has reached: a note of a node, or a counter of the simulator, such as that of an
-action of a specification. A count of 8, 64, 512 and so on is a further signal, because much of one thing is another
-state than a little of it. For each signal the corpus counts the runs that reached it, and keeps the plan that did so in
-the fewest steps. A variant aims at a signal that few runs have reached, and few variants have aimed at.
+A *plan* is the input of one simulated run: its settings, clients and faults. A *variant* is a mutated plan. A *signal*
+is a point of coverage: a note (a log message of a node), or a counter of the simulator, such as how often an action of
+a TLA+ specification was taken. Reaching it 8, 64 or 512 times counts as a further signal each.
+
+For each signal the corpus counts the runs that reached it, and keeps the plan that did so in the fewest steps. The next
+variant is derived from the plan of a signal that few runs have reached, and that was seldom chosen before.
 
 The corpus lives in a folder: `index.json`, a file `kept-*.json` for each plan, and `failed-*.json` for each variant
 that has failed.
@@ -27,8 +29,9 @@ from odradek.sim.workloads.walkthroughs import NOTE_PREFIX, PLAYED, without_walk
 INDEX: Final = "index.json"
 NOTE, STATE = "note: ", "state: "
 FACTOR: Final = 8
-NO_SIGNALS: Final = (NOTE_PREFIX, PLAYED, "ms ")
-"""The beginnings of notes and counters that are no signals: those of walkthroughs, and durations."""
+"""Each power of this number that a count reaches is a signal of its own."""
+IGNORED_PREFIXES: Final = (NOTE_PREFIX, PLAYED, "ms ")
+"""Notes and counters with these prefixes are no signals: they come from scripted tests, or measure durations."""
 
 
 @attrs.define(kw_only=True)
@@ -53,7 +56,7 @@ def signals_of(outcome: Outcome) -> dict[str, str]:
     for prefix, counts in ((NOTE, outcome.notes), (STATE, outcome.tallies)):
         for text, count in counts.items():
             times = 1
-            while times <= count and not text.startswith(NO_SIGNALS):
+            while times <= count and not text.startswith(IGNORED_PREFIXES):
                 signals[prefix + text + (f", {times} times" if times > 1 else "")] = text if prefix == NOTE else ""
                 times *= FACTOR
     return signals
@@ -85,7 +88,7 @@ class Corpus:
     def add(self, plan: Plan, outcome: Outcome) -> list[str]:
         """Count the signals of a run that has passed, and keep its plan if it is the shortest for one of them. Returns
         the signals that no earlier run had reached."""
-        plan = without_walkthroughs(plan)
+        plan = without_walkthroughs(plan)  # These scripted tests follow the run, and do not influence it.
         file = self.write("kept", plan).name
         self.plans[file] = plan
         reached = signals_of(outcome)

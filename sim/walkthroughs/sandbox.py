@@ -1,6 +1,8 @@
 """A sandbox is the simulated world of one walkthrough: its clock, its network, and its ways to state an expectation.
 
-A walkthrough is an ordinary function. Whenever it waits, the sandbox runs the world until the wait is over.
+A walkthrough is a scripted test that acts out a part of the manual on a small simulated cluster. It is an ordinary
+function: whenever it waits, the sandbox runs the world until the wait is over. Walkthroughs follow the main run of a
+seed, so that every fleet of seeds also tries them with new timings.
 
 Invariant: a walkthrough depends only on the seed and on its name, and every wait in it has a bound.
 """
@@ -19,16 +21,17 @@ MARGIN_MS: Final = 400
 """The distance from a deadline at which a walkthrough checks that something has happened, or has not happened yet."""
 POLL_MS_FIRST: Final = 25
 ACTIONS_MAX: Final = 400_000
-"""A walkthrough that schedules more actions than this has met a busy loop."""
+"""A walkthrough that schedules more callbacks than this has met a busy loop."""
 NET: Final = {"delay_us_min": 20, "delay_us_max": 1000, "cuts": False}
+"""The settings of the simulated network, which is fast and has no faults of its own."""
 SHOWN_CHARS_MAX: Final = 400
 BOOT_MS: Final = 1000
 """The reading of a simulated machine's clock when the world begins."""
 
 
 class InnerWorld(World):
-    """This world has a clock of its own, and records its steps in the world of the run. So they are part of the run's
-    digest, and `sim explain` shows them."""
+    """This world has a clock of its own, and records its steps in the world of the seed's main run. So they are part
+    of the hash by which two runs are compared, and `sim explain` shows them."""
 
     def __init__(self, outer: World, name: str) -> None:
         super().__init__(f"{outer.seed}/{name}")
@@ -42,12 +45,12 @@ class InnerWorld(World):
 
 
 class Sandbox:
-    """The world of one walkthrough. An expectation that fails raises a Violation of the rule `rule`."""
+    """The world of one walkthrough. `rule` is its name, which the Violation of a failed expectation carries."""
 
     def __init__(self, outer: World, rule: str) -> None:
         self.rule = rule
         self.notes: dict[str, int] = {}
-        """The counts of the notes of all nodes, by their text."""
+        """How often the nodes have logged each message. The walkthrough's clusters count them here."""
         self.world = InnerWorld(outer, rule)
         self.rng = self.world.stream("walkthrough")
         self.net = Net(self.world, NET)
@@ -99,7 +102,8 @@ class Sandbox:
         self.fail(f"{what}: {repr(actual)[:SHOWN_CHARS_MAX]}, but {repr(promised)[:SHOWN_CHARS_MAX]} is promised")
 
     def eventually(self, what: str, read: Callable[[], object], promised: object = True, ms: int = WAIT_MS) -> None:
-        """Fail unless `read` returns `promised` within `ms`. The pause between two calls doubles."""
+        """Fail unless `read` returns `promised` within `ms`. The pause between two calls doubles, up to a
+        twentieth of `ms`."""
         end_ms = self.now_ms + ms
         pause_ms = POLL_MS_FIRST
         while (actual := read()) != promised and self.now_ms < end_ms:
