@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from random import Random
 from typing import Any, NamedTuple, Protocol
 
-from odradek.core.effects import Effect
+from odradek.core import effects as ef
 from odradek.core.quorum.identity import Identity
 from odradek.core.types import Buffer, FileName, NodeId, Now
 
@@ -36,12 +36,24 @@ class OfflineDisk(Protocol):
     def read(self, file: FileName, at: int, size: int) -> bytes:
         """Read up to `size` bytes at position `at`, as the effect `Read` does."""
 
-    def perform(self, effect: Effect) -> object:
+    def perform(self, effect: ef.Effect) -> object:
         """Perform an effect, and return the value of its `Done` event."""
 
 
 class WritableDisk(OfflineDisk, Protocol):
-    """The files of a data directory that a repair changes. Each change is durable when its method returns."""
+    """The files of a data directory that a repair changes. A subclass inherits `perform`, and defines the rest.
+
+    A replacement or a removal is durable when its method returns. An append or a truncation needs a `sync`.
+    """
+
+    def listing(self) -> tuple[tuple[FileName, int], ...]:
+        """Return the name and the size of each file, sorted by name."""
+
+    def append(self, file: FileName, chunks: Iterable[Buffer]) -> None:
+        """Append `chunks` to the file, which is created if it is missing."""
+
+    def truncate(self, file: FileName, size: int) -> None:
+        """Cut the file to `size` bytes, if it exists."""
 
     def replace(self, file: FileName, chunks: Iterable[Buffer]) -> None:
         """Replace the content of the file with `chunks`, atomically."""
@@ -54,6 +66,25 @@ class WritableDisk(OfflineDisk, Protocol):
 
     def set_aside(self, files: Iterable[FileName], report: Sequence[Row], now: Now) -> str:
         """Preserve these files and the report, if it has rows, in a new folder. Return the folder's path."""
+
+    def perform(self, effect: ef.Effect) -> object:
+        """Perform an effect, and return the value of its `Done` event."""
+        match effect:
+            case ef.List():
+                return self.listing()
+            case ef.Read(file, at, size):
+                return self.read(file, at, size)
+            case ef.Append(file, chunks):
+                self.append(file, chunks)
+            case ef.Truncate(file, size):
+                self.truncate(file, size)
+            case ef.Sync(file):
+                self.sync(file)
+            case ef.Replace(file, data):
+                self.replace(file, (data,))
+            case ef.Remove(file):
+                self.remove(file)
+        return None
 
 
 def disk_fault(error: OSError) -> str:

@@ -6,15 +6,14 @@ Invariant: as on a real disk, a replacement or a removal is durable when its cal
 import errno
 from collections.abc import Iterable, Sequence
 
-from odradek.core import effects as ef
-from odradek.core.offline.ports import Row, StoppedNode
+from odradek.core.offline.ports import Row, StoppedNode, WritableDisk
 from odradek.core.offline.survey import Survey
 from odradek.core.types import Buffer, FileName, NodeId, Now
 from odradek.sim.world.disk import Disk
 from odradek.sim.world.host import Host
 
 
-class SimulatedFiles:
+class SimulatedFiles(WritableDisk):
     """A simulated disk as a `WritableDisk`. Its methods take no simulated time."""
 
     def __init__(self, disk: Disk) -> None:
@@ -40,23 +39,14 @@ class SimulatedFiles:
         """Keep nothing: no node reads the files that a repair has replaced."""
         return ""
 
-    def perform(self, effect: ef.Effect) -> object:
-        match effect:
-            case ef.List():
-                return self.disk.listing()
-            case ef.Read(file, at, size):
-                return self.read(file, at, size)
-            case ef.Append(file, chunks):
-                _require_space(self.disk.append(file, b"".join(chunks)))
-            case ef.Truncate(file, size):
-                self.disk.truncate(file, size)
-            case ef.Sync(file):
-                self.sync(file)
-            case ef.Replace(file, data):
-                self.replace(file, (data,))
-            case ef.Remove(file):
-                self.remove(file)
-        return None
+    def listing(self) -> tuple[tuple[FileName, int], ...]:
+        return self.disk.listing()
+
+    def append(self, file: FileName, chunks: Iterable[Buffer]) -> None:
+        _require_space(self.disk.append(file, b"".join(chunks)))
+
+    def truncate(self, file: FileName, size: int) -> None:
+        self.disk.truncate(file, size)
 
 
 def _require_space(was_written: bool) -> None:

@@ -14,8 +14,7 @@ from pathlib import Path
 from random import Random
 from time import gmtime, strftime, time
 
-from odradek.core import effects as ef
-from odradek.core.offline.ports import Row, StoppedNode
+from odradek.core.offline.ports import Row, StoppedNode, WritableDisk
 from odradek.core.offline.survey import Survey
 from odradek.core.quorum.identity import Identity
 from odradek.core.types import Buffer, FileName, NodeId, Now
@@ -78,7 +77,7 @@ def claimed(root: Path) -> Iterator["DurableFiles"]:
         claim.release()
 
 
-class DurableFiles:
+class DurableFiles(WritableDisk):
     """The files of the data directory `root`.  Every method raises OSError."""
 
     def __init__(self, root: Path) -> None:
@@ -137,25 +136,16 @@ class DurableFiles:
                 shutil.copyfile(source, path)
             self.sync(f"{folder}/{file}")
 
-    def perform(self, effect: ef.Effect) -> object:
-        """Perform an effect, and return the value of its `Done` event."""
-        match effect:
-            case ef.List():
-                return tuple(sorted(self._listing("")))
-            case ef.Read(file, at, size):
-                return self.read(file, at, size)
-            case ef.Append(file, chunks):
-                with self._placed(file).open("ab") as opened:
-                    opened.writelines(chunks)
-            case ef.Truncate(file, size) if (self.root / file).exists():
-                os.truncate(self.root / file, size)
-            case ef.Sync(file):
-                self.sync(file)
-            case ef.Replace(file, data):
-                self.replace(file, (data,))
-            case ef.Remove(file):
-                self.remove(file)
-        return None
+    def listing(self) -> tuple[tuple[FileName, int], ...]:
+        return tuple(sorted(self._listing("")))
+
+    def append(self, file: FileName, chunks: Iterable[Buffer]) -> None:
+        with self._placed(file).open("ab") as opened:
+            opened.writelines(chunks)
+
+    def truncate(self, file: FileName, size: int) -> None:
+        if (self.root / file).exists():
+            os.truncate(self.root / file, size)
 
     def _listing(self, prefix: str) -> Iterator[tuple[FileName, int]]:
         with os.scandir(self.root / prefix) as entries:
