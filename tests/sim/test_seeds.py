@@ -14,6 +14,7 @@ from odradek.sim.plans.draw import draw_plan
 from odradek.sim.report.box import box
 from odradek.sim.report.fleet import quickly, total
 from odradek.sim.run import OK
+from tests.sim.rare_actions import TARGETS
 
 pytestmark = pytest.mark.extended
 
@@ -31,8 +32,10 @@ RESERVE_IN_CLUSTERS = (
     *("12", "43", "m-S01-1", "25", "10", "104", "56", "16", "107", "7", "7310007", "7310078", "4"),
     *("40", "15", "27", "33", "38", "46", "52", "59", *map(str, range(201, 211))),
 )
-"""The reserve for three nodes.  The seeds of the first line found a bug when they were new.  In the others below 200,
-voters come and go, and 40 takes GiveUp of PartitionReplication."""
+"""The reserve for three nodes, for what the scenes of `rare_actions.py` have not reached.  The seeds of the first
+line found a bug when they were new.  In the others below 200, voters come and go."""
+
+SCENE_SEEDS_MAX = 12
 
 
 @cache
@@ -50,9 +53,22 @@ def missing(tallies, nodes=1):
     return [str(share) for share in shares(summed, nodes) if share.never] + unreached(summed, nodes)
 
 
-def never_taken(seeds, reserve, nodes=1):
-    """The same after these runs, and as many of the reserve as it takes."""
-    tallies = [tallies_of(*run) for run in seeds]
+def with_scenes(tallies):
+    """Return these counts, and those of as many runs of scenes as it takes to reach the targets that they lack."""
+    tallies = list(tallies)
+    for build_scene, targets in TARGETS.items():
+        for seed in map(str, range(SCENE_SEEDS_MAX)):
+            if targets <= {name.removeprefix("spec ") for name, count in total(tallies).items() if count}:
+                break
+            outcome = quickly(build_scene(seed).plan)
+            assert outcome.code == OK, f"{build_scene.__name__}({seed!r}): {outcome.rule}: {outcome.what}"
+            tallies.append(outcome.tallies)
+    return tallies
+
+
+def never_taken(tallies, reserve, nodes=1):
+    """Return what is missing from these counts, after as many runs of the reserve as it takes."""
+    tallies = list(tallies)
     for seed in reserve:
         if not missing(tallies, nodes):
             break
@@ -66,7 +82,7 @@ def test_a_seed_breaks_no_rule(seed):
 
 
 def test_the_seeds_take_every_action_and_branch_of_the_specifications():
-    assert never_taken([(seed, 1) for seed in SLICE], RESERVE) == []
+    assert never_taken([tallies_of(seed, 1) for seed in SLICE], RESERVE) == []
 
 
 @pytest.mark.parametrize(("seed", "nodes"), CLUSTERS)
@@ -76,4 +92,6 @@ def test_a_seed_of_a_cluster_breaks_no_rule(seed, nodes):
 
 @pytest.mark.timeout(1800)
 def test_the_seeds_of_clusters_take_every_action_and_branch_of_the_specifications():
-    assert never_taken(CLUSTERS, RESERVE_IN_CLUSTERS, nodes=3) == []
+    tallies = with_scenes(tallies_of(seed, nodes) for seed, nodes in CLUSTERS)
+
+    assert never_taken(tallies, RESERVE_IN_CLUSTERS, nodes=3) == []

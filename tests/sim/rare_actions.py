@@ -1,0 +1,128 @@
+"""This module has short plans for the actions, branches and situations that few whole seeds of a cluster reach.
+
+Each function builds a scene from a seed. Many seeds of a scene reach its targets, whatever the exact steps of the core
+are, because it arranges the faults that they need.
+"""
+
+from odradek.sim.canaries.scenes import Scene
+from odradek.sim.plans.draw import with_changing_voters
+from odradek.sim.workloads.controllers import dedicated
+
+
+def cluster(seed, ms, partitions=1):
+    """Return a scene with three nodes, whose steps are compared with the specifications."""
+    scene = Scene(seed, 3, ms, partitions)
+    scene.change(tied=True, short_ending=True)
+    return scene
+
+
+def stops_and_a_lost_disk(seed):
+    """Each broker stops in turn, so one of them hands over a partition. Then a voter loses its disk."""
+    scene = cluster(seed, 16_000)
+    for name, at_ms in zip(scene.names, (3000, 6000, 9000), strict=True):
+        scene.fault(at_ms, "stop", name)
+    scene.fault(12_000, "wipe", down_ms=100)
+    return scene
+
+
+def stop_before_joining_the_isr(seed):
+    """n3 leaves the ISR and catches up. It stops while the request of n1 to add it cannot reach the controller n4."""
+    scene = cluster(seed, 10_000, partitions=3)
+    scene.plan = dedicated(scene.plan, 1, scene.rng)
+    scene.configure({"broker.session.timeout.ms": "9000", "replica.lag.time.max.ms": "1000"})
+    scene.configure({"controller.quorum.fetch.timeout.ms": "9000"})
+    scene.client("plain", 200, acks=1)
+    scene.fault(3000, "pause", "n3", ms=2500)
+    scene.fault(5400, "part", "n1", other=2, way="out", ms=1500)
+    scene.fault(6200, "kill", "n3", down_ms=100)
+    return scene
+
+
+def full_disks_of_followers(seed):
+    """Each disk fills up in turn while records are replicated."""
+    scene = cluster(seed, 9000)
+    scene.configure(full_retry_ms=100)
+    scene.client("plain", 50, start_ms=2500, acks=1)
+    for index, at_ms in enumerate(scene.times(3000, 1000)):
+        scene.fault(at_ms, "full", scene.names[index % 3], ms=500, room=0)
+    return scene
+
+
+def full_disks_of_voters(seed):
+    """Each disk fills up in turn while the metadata changes, and again after its reserve file was removed."""
+    scene = cluster(seed, 9000)
+    scene.client("admin", 50, start_ms=2500, acts=["create", "alter"])
+    for index, at_ms in enumerate(scene.times(3000, 1000)):
+        for delay_ms in (0, 300):
+            scene.fault(at_ms + delay_ms, "full", scene.names[index % 3], ms=700, room=0)
+    return scene
+
+
+def cancelled_moves(seed):
+    """Reassignments that add a stopped broker cannot end, so a cancellation finds them in progress."""
+    scene = cluster(seed, 30_000)
+    scene.fault(3000, "kill", "n3", down_ms=26_000)
+    for _ in range(4):
+        scene.client("mover", 100)
+    return scene
+
+
+def isolated_voters(seed):
+    """Each voter is cut off in turn, so a leader of the quorum appends records that it must later remove."""
+    scene = cluster(seed, 20_000)
+    scene.configure({"controller.quorum.fetch.timeout.ms": "2000"})
+    scene.client("plain", 200, acks=1)
+    for index, at_ms in enumerate(scene.times(3000, 5600)):
+        scene.fault(at_ms, "alone", scene.names[index], way="both", ms=4000)
+    return scene
+
+
+def interrupted_changes_of_voters(seed):
+    """A leader of the quorum is killed when only its own log has the removal of a voter."""
+    scene = cluster(seed, 24_000)
+    scene.plan = with_changing_voters(scene.plan)
+    scene.change(clients=(), voters=tuple(scene.names))
+    scene.client("registrar", 200, free_ms=0, direct=True)
+    for at_ms in scene.times(2000, 2000):
+        scene.aimed(at_ms, "receives RemoveRaftVoter", 0, "alone", way="out", ms=100)
+        scene.aimed(at_ms, "receives RemoveRaftVoter", 20_000, "power", down_ms=scene.rng.choice((100, 2500)))
+    return scene
+
+
+def added_voters(seed):
+    """Voters are added without faults. Half of them get an outdated listener, which they then update."""
+    scene = cluster(seed, 15_000)
+    scene.plan = with_changing_voters(scene.plan)
+    scene.change(clients=(), voters=("n1",))
+    scene.client("registrar", 500, free_ms=scene.plan.safety_ms, direct=False)
+    return scene
+
+
+def late_commits_and_expiry(seed):
+    """Members commit with their previous generation, and the offsets of a group without members expire."""
+    scene = cluster(seed, 15_000, partitions=8)
+    scene.configure({"group.initial.rebalance.delay.ms": "0"})
+    scene.client("plain", 500)
+    scene.client("committer", 200, steady=True, keeps_ms=0, visited=False, script=["commit"] * 8 + ["look"] * 40)
+    group = {"group": "g1", "instance": "", "session_ms": 2000, "rebalance_ms": 2000}
+    for start_ms in (500, 4000, 7000):
+        scene.client("member", 300, start_ms=start_ms, leaves=3, vanish=0, late_commits=1, **group)
+    return scene
+
+
+TARGETS = {
+    stops_and_a_lost_disk: {"Controller.Leave", "Controller.Go", "KRaft.Wipe"},
+    stop_before_joining_the_isr: {"PartitionReplication.RefuseAlter"},
+    full_disks_of_followers: {"PartitionReplication.GiveUp"},
+    full_disks_of_voters: {"KRaft.Undo"},
+    cancelled_moves: {"Controller.Cancel"},
+    isolated_voters: {"KRaft.Diverge", "KRaft.Resign", "PartitionReplication.Diverge"},
+    interrupted_changes_of_voters: {
+        "KRaftReconfig.Diverge",
+        "KRaftReconfig.SetAt(log[c]) > high[c] /\\ c \\in Voters(Cut(log[c], SetAt(log[c]) - 1))",
+        "KRaftSnapshot.Diverge",
+    },
+    added_voters: {"KRaftReconfig.Update"},
+    late_commits_and_expiry: {"commits of an old generation refused", "committed offsets whose time was over"},
+}
+"""What each scene is meant to reach: actions and branches as `Module.name`, and situations by their counters."""
