@@ -31,7 +31,7 @@ EARLIER_LEVEL: Final = 2
 LATER_FEATURES: Final = (features.GROUP_VERSION, features.SHARE_VERSION, features.STREAMS_VERSION)
 COMPATIBLE: Final = frozenset(
     {"aimed", "compaction", "controllers", "crowd", "insync", "racks", "rest", "scrub", "throttles", "transactions"}
-    | {"uneven", "upgrade", "walkthroughs", "zombies"}
+    | {"fast-ending", "uneven", "upgrade", "walkthroughs", "zombies"}
 )
 """The workloads that need nothing of a later level. A plan with an upgrade has no others."""
 
