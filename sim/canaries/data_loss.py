@@ -62,5 +62,17 @@ DATA_LOSS_CANARIES: Final = (
               Edit(MIRROR + "comparison", "if start > log.start:", "if False:")),
     _scripted("DL9", "a share group skips the records of an added partition", "GroupBeginsAsConfigured",
               Edit(CORE + "features.groups.share.targets", "if new and topic.id in", "if False and topic.id in")),
+    _scripted("DL10", "records leave the disks although their upload is damaged", "DamagedUploadIsReplaced",
+              Edit(CORE + "features.tiering.inspections", "check_chunk(chunk, data)", "pass")),
+    _scripted("DL11", "a load takes records that are not written yet for damage", "CoordinatorLoadsDuringAWrite",
+              Edit(CORE + "coordinator.replay", "if self._log.written <= self.next < self._log.end", "if False")),
+    _scripted("DL12", "a copy joins two topics of a source without topic ids", "MirrorNeedsNoTopicIds",
+              Edit(MIRROR + "joining", "yield from _check_last_batches(state, generations, logs)", "pass")),
+    _scripted("DL13", "an append on a slow link times out for ever", "MirrorCrossesASlowLink",
+              Edit(MIRROR + "flow", "max(queue.extra_timeout_ms, 3 * request.timeout_ms)", "0")),
+    _scripted("DL14", "a share group gets its finished records again", "FinishedJobsStayFinished",
+              Edit(MIRROR + "groups", "if mark.lag == 0", "if False")),
+    _scripted("DL15", "a promotion does not report a group that is ahead", "PromotionCopiesTheRest",
+              Edit(MIRROR + "comparison", "if wanted != actual:", "if partition in writable:")),
 )
 # fmt: on

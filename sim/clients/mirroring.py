@@ -38,6 +38,8 @@ class MirrorProcess:
         """The names of the nodes in the source cluster and in the target cluster."""
         self.rng = world.stream("mirror", name)
         self.alive = True
+        self.lane_type = MirrorLane
+        """The class of new connections. A subclass can imitate another network or another broker."""
         self._checker = MirrorRequests(name, copies=isinstance(machine, Mirror))
         self._lanes: dict[tuple[Side, int, str], MirrorLane] = {}
         self._armed: Instant | None = None
@@ -82,7 +84,7 @@ class MirrorProcess:
         key = (request.side, request.node, request.lane)
         if key not in self._lanes or self._lanes[key].closed:
             to = self.rng.choice(self.brokers[request.side]) if request.address is None else request.address.host
-            self._lanes[key] = MirrorLane(self, to)
+            self._lanes[key] = self.lane_type(self, to)
         return self._lanes[key]
 
 
@@ -110,10 +112,11 @@ class MirrorLane:
 
     def _write(self, number: int) -> None:
         request = self.pending[number]
+        self.channel.send_request(number, request.body, self._version(request), True)
+
+    def _version(self, request: ScriptRequest) -> int:
         highest = APIS[request.body.__wire__.key].settled
-        self.channel.send_request(
-            number, request.body, highest if request.highest is None else min(highest, request.highest), True
-        )
+        return highest if request.highest is None else min(highest, request.highest)
 
     def _dialled(self, conn: Conn | None) -> None:
         self.channel.conn = conn

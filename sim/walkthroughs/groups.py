@@ -5,10 +5,13 @@ from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.image import GROUP_RESOURCE
+from odradek.core.quorum.names import OFFSETS_TOPIC
+from odradek.core.types import MS
 from odradek.core.wire.commits import OffsetDeleteRequest
 from odradek.core.wire.consumer_groups import ConsumerGroupDescribeRequest
 from odradek.core.wire.group_history import DescribeGroupHistoryRequest
 from odradek.core.wire.groups import DeleteGroupsRequest
+from odradek.core.wire.placement import AlterPartitionReassignmentsRequest
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages
 from odradek.sim.clients.contents import filled
@@ -420,3 +423,29 @@ def group_keeps_its_bounds(sandbox: Sandbox) -> None:
     sandbox.expect("the errors when the same offsets are replaced", commit_everywhere(), errors)
     client.succeed(DeleteGroupsRequest(groups_names=("large",)), GROUP_COORDINATOR)
     sandbox.expect("the errors after the group was deleted", commit_everywhere(), errors)
+
+
+def coordinator_loads_during_a_write(sandbox: Sandbox) -> None:
+    """A coordinator that begins a new leader epoch while a commit is not written yet finds no damage in its log."""
+    client = GroupClient(sandbox, {"durability": "replicated"}, nodes=3)
+    cluster = client.cluster
+    sandbox.expect("the offset of a new group", client.committed(GROUP, PARTITIONS[0]), -1)
+    coordinator = cluster.leader(GROUP_COORDINATOR)
+    disk = cluster.hosts[coordinator].timed_disk
+    leader = cluster.running[coordinator].broker.topics[OFFSETS_TOPIC].leaders[0]
+    assert leader is not None
+    log = leader.log
+
+    disk.hung_until = sandbox.world.now + sandbox.rng.randint(700, 1500) * MS
+    client.send(offset_commit(GROUP, PARTITIONS[0], 1), GROUP_COORDINATOR, OFFSETS_BY_NAME)
+    sandbox.require(sandbox.run_until(lambda: log.written < log.end), "the commit is not appended")
+    disk.hung_until = 0  # Only that append is slow.
+    # The removal of a replica raises the leader epoch.
+    replicas = cluster.image.topics[OFFSETS_TOPIC].partitions[0].replicas[:2]
+    removal = filled(AlterPartitionReassignmentsRequest, 0, name=OFFSETS_TOPIC, replicas=replicas, timeout_ms=5000)
+    SandboxClient(cluster, "operator").change(removal)
+    client.receive()
+
+    sandbox.expect("the failed loads", cluster.logged("shard cannot be loaded"), [])
+    client.commit(GROUP, PARTITIONS[0], 2)
+    sandbox.expect("the offset after the load", client.committed(GROUP, PARTITIONS[0]), 2)

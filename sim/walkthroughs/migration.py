@@ -12,7 +12,7 @@ from odradek.core.features.mirroring.client.promotion import Promotion, Promotio
 from odradek.core.features.mirroring.client.state import MirrorPlan, NameChoice
 from odradek.core.wire import mirrors as wire
 from odradek.sim.checkers.model import NamedPartition
-from odradek.sim.clients.mirroring import MirrorProcess
+from odradek.sim.clients.mirroring import MirrorLane, MirrorProcess
 from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.sandbox import WAIT_MS, Sandbox
@@ -30,11 +30,17 @@ REPORT_MS: Final = 3000
 
 
 class Migration:
-    """A source cluster and a target cluster, each with a client. `source` and `target` are options of the clusters."""
+    """A source cluster and a target cluster, each with a client. `source` and `target` are options of the clusters.
+    `lane_type` is the class of the connections that the commands open."""
 
     def __init__(
-        self, sandbox: Sandbox, source: dict[str, Any] | None = None, target: dict[str, Any] | None = None
+        self,
+        sandbox: Sandbox,
+        source: dict[str, Any] | None = None,
+        target: dict[str, Any] | None = None,
+        lane_type: type[MirrorLane] = MirrorLane,
     ) -> None:
+        self.lane_type = lane_type
         self.sandbox = sandbox
         self.source = SandboxClient(SandboxCluster(sandbox, name="old", **{"nodes": 1, **(source or {})}))
         self.target = SandboxClient(SandboxCluster(sandbox, name="new", **(target or {})))
@@ -46,8 +52,10 @@ class Migration:
         brokers = {Side.SOURCE: tuple(self.source.cluster.hosts), Side.TARGET: tuple(self.target.cluster.hosts)}
         name = f"command{len(self.processes)}"
         self.sandbox.world.step(name, f"starts {type(machine).__name__}")
-        self.processes.append(MirrorProcess(self.sandbox.world, self.sandbox.net, name, machine, brokers))
-        return self.processes[-1]
+        process = MirrorProcess(self.sandbox.world, self.sandbox.net, name, machine, brokers)
+        process.lane_type = self.lane_type
+        self.processes.append(process)
+        return process
 
     def start_mirror(self, **options: Any) -> Mirror:
         """Start `odradek mirror run` with these fields of its plan."""

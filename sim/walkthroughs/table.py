@@ -7,7 +7,7 @@ the rule that a failure breaks.
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from odradek.sim.walkthroughs import groups, mirror_copying, mirror_promotion, queues, streams, tiering
+from odradek.sim.walkthroughs import groups, mirror_copying, mirror_links, mirror_promotion, queues, streams, tiering
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.world import World
 
@@ -33,6 +33,9 @@ _BY_WORKLOAD: Final = {
         mirror_copying.copy_keeps_to_its_source,
         mirror_copying.mirror_copies_anew,
         mirror_copying.mirror_misses_no_tombstone,
+        mirror_links.mirror_needs_no_topic_ids,
+        mirror_links.finished_jobs_stay_finished,
+        mirror_links.mirror_crosses_a_slow_link,
         mirror_promotion.copy_refuses_changes,
         mirror_promotion.promotion_waits,
         mirror_promotion.promotion_compares,
@@ -68,6 +71,7 @@ _BY_WORKLOAD: Final = {
         groups.offsets_expire_on_time,
         groups.deleted_offsets_stay_deleted,
         groups.group_keeps_its_bounds,
+        groups.coordinator_loads_during_a_write,
     ),
     "streams": (
         streams.streams_group_prepares_topics,
@@ -84,6 +88,7 @@ _BY_WORKLOAD: Final = {
         tiering.bucket_outage_loses_nothing,
         tiering.lost_objects_are_reported,
         tiering.unconfirmed_records_stay,
+        tiering.damaged_upload_is_replaced,
         tiering.new_replica_copies_local_part,
         tiering.description_is_current,
         tiering.disputed_bucket_is_kept,

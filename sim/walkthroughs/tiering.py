@@ -305,6 +305,22 @@ def unconfirmed_records_stay(sandbox: Sandbox) -> None:
     client.check_records()
 
 
+def damaged_upload_is_replaced(sandbox: Sandbox) -> None:
+    """Records whose upload was acknowledged, but stored with a wrong bit, leave the disks only after a new upload."""
+    client = TieredClient(sandbox, {})
+    client.fill(3)
+    client.await_upload(4)
+    objects = client.bucket.objects
+    name = client.parts()[2]
+    original = objects[name]
+    objects[name] = damaged(original)
+    client.cluster.maybe_crash()
+    client.configure(TOPIC, LITTLE_ON_DISK)
+    client.await_local_start(4)
+    sandbox.require(objects[name] == original, f"the records of the damaged object {name} have left the disks")
+    client.check_records()
+
+
 def new_replica_copies_local_part(sandbox: Sandbox) -> None:
     """A replica that has missed uploaded records continues after them, and serves all records as the leader."""
     client = TieredClient(sandbox, LITTLE_ON_DISK, nodes=3)
