@@ -51,6 +51,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "eligible-after-a-garbled-tail": _without(
         "core.log.recovery", "self.garbled = True", "pass", "CandidateCompleteness", "LogEqualsModel"
     ),
+    "eligible-after-a-flipped-length": _without(
+        "core.log.torn_batch", "if search.found else", "if False else", "CandidateCompleteness", "LogEqualsModel"
+    ),
     "last-copy-behind-lost-metadata": _without(
         "core.offline.repair", "if log.name == METADATA_LOG and not", "if False and not", "AckedSurvives"
     ),
