@@ -18,6 +18,7 @@ from operator import attrgetter
 import attrs
 
 from odradek.core.types import MS, Instant
+from odradek.sim.checkers.account.created import CreatedTopics
 from odradek.sim.checkers.account.evidence import Evidence
 from odradek.sim.checkers.account.ledger import Ledger
 from odradek.sim.checkers.amnesia import LastFrame
@@ -46,6 +47,7 @@ from odradek.sim.clients.monitors import monitor
 from odradek.sim.clients.movers import mover
 from odradek.sim.clients.producers import plain, steady
 from odradek.sim.clients.registrars import registrar
+from odradek.sim.history.findings import Finding
 from odradek.sim.history.judge import judge
 from odradek.sim.history.terms import Terms
 from odradek.sim.operating.acts import Operator
@@ -125,11 +127,13 @@ class Run:
         self.hosts = {node.name: Host(world, self.net, node, plan.disk, self.watch) for node in plan.nodes}
         format_disks([self.hosts[name] for name in plan.voters])
         self.faults = Faults(world, self.net, self.hosts, plan)
-        evidence = Evidence(world, plan, self.hosts, self.watch.marks)
-        self.watch.others.append(evidence)
-        self.faults.on_risk.append(partial(evidence.put_at_risk, evidence.partitions.values()))
-        self.model.is_at_risk = self._is_at_risk
+        evidence = Evidence(world, plan.topics, self.hosts, self.watch.marks)
         self.ledger = Ledger(evidence)
+        self.created = CreatedTopics(evidence)
+        self.ledgers = [self.ledger, self.created]
+        """All ledgers of the account of records. A workload with a second cluster adds one."""
+        self.watch.others += [evidence, self.created.evidence]
+        self._follow_risks()
         self.operator = Operator(self.faults, evidence)
         self.faults.on_power_cut += [self.model.power_cut, self.watch.power_cut]
         self.faults.damaged.append(self._damaged)
@@ -177,16 +181,25 @@ class Run:
 
     def _add_cluster_checks(self) -> None:
         """Add the checkers that compare the nodes with each other, and subscribe them to the faults."""
-        cluster = ClusterChecks(self.world, self.watch.marks)
+        cluster = ClusterChecks(self.world, self.watch.marks, self.ledger.evidence.risks.incomplete)
         cluster.agreement.on_loss = self.owners.records_lost
         cluster.agreement.led = self.model.led
         self.watch.others.append(cluster)
         self.faults.on_power_cut.append(cluster.agreement.power_cut)
         self.faults.wiped += [self.watch.wiped, cluster.superset.wiped, cluster.quorum.wiped]
         self.faults.wiped.append(cluster.amnesia.wiped)
-        self.faults.on_risk.append(cluster.records_at_risk)
+        for host in self.hosts.values():
+            host.disk.fault_observers.append(partial(cluster.amnesia.around_fault, host))
         self.faults.repaired.append(cluster.repaired)
         self.model.in_sync = cluster.in_sync.has
+
+    def _follow_risks(self) -> None:
+        """Let the checks of clients accept losses in the logs that are at risk, and only there."""
+        risks = self.ledger.evidence.risks
+        self.faults.on_risk.append(risks.operator_took_risk)
+        self.model.is_at_risk = self._is_at_risk
+        self.owners.offsets_partition = risks.offsets_partition
+        self.owners.is_at_risk = lambda group, partition: risks.affect_group(group) or self._is_at_risk(partition)
 
     def _damaged(self) -> None:
         """Relax the checkers: from now on a disk may lose or change anything."""
@@ -197,7 +210,8 @@ class Run:
         brokers = tuple([node.name for node in self.plan.nodes if node.is_broker])
         client = Client(self.world, self.net, plan, brokers, self.history)
         client.login = self.login
-        client.ledger = self.ledger
+        # The operator repairs only the topics of the plan. Workloads that write to others stay within the budget.
+        client.ledgers = (self.ledger,) if self.plan.beyond else (self.ledger, self.created)
         leads = self.model.leads
         client.metadata.on_leader = lambda partition, lead: leads.update({(partition, lead.node): lead.epoch})
         return client
@@ -280,13 +294,15 @@ class Run:
         self._read_back()
         for name, program in self.last_programs:
             self._read(name, program)
+        self._read_back_created()
         self._check_history()
-        self.ledger.check()  # It comes last, because the other checkers name a more specific rule.
+        for ledger in self.ledgers:  # They come last, because the other checkers name a more specific rule.
+            ledger.check()
 
     def _read_back(self) -> None:
         """Run the final readers, and account for every acknowledged record. After damage, the operator comes first."""
         auditor = Auditor(self.ledger)
-        self.ledger.is_final = True
+        self.ledger.is_final = self.created.is_final = True
         if self.faults.beyond:
             self._audit(partial(repair_and_read, operator=self.operator, auditor=auditor), auditor)
             self.ledger.check()
@@ -294,6 +310,15 @@ class Run:
             self._read(name, program)
         if not self.faults.beyond:
             self._audit(partial(auditor.read, patience_ms=FINAL_MS), auditor)
+
+    def _read_back_created(self) -> None:
+        """Account for the records of the topics that clients have created."""
+        self.created.note_deleted_topics()
+        if self.created.has_unread():
+            auditor = Auditor(self.created)
+            self._audit(partial(auditor.read, patience_ms=FINAL_MS), auditor)
+        else:
+            self.created.close({})
 
     def _audit(self, program: Callable[[Client], Program], auditor: Auditor) -> None:
         """Run a program that reads with the auditor, and close the account. The program bounds its own waits."""
@@ -303,7 +328,7 @@ class Run:
             if self.world.happenings > ACTIONS_MAX:
                 raise Stuck(f"{self.world.happenings} actions without finishing: {client.activity}")
             self.world.pop()
-        self.ledger.close(auditor.unreadable)
+        auditor.ledger.close(auditor.unreadable)
 
     def close(self) -> None:
         """Free the state of the checkers. It is most of a run's memory, and the cyclic garbage collector would take ten
@@ -382,28 +407,33 @@ class Run:
         return "; ".join(doing + nodes)
 
     def _is_at_risk(self, name: tuple[str, int]) -> bool:
+        """Return whether a partition is at risk. One that is not in the plan is at risk only if all logs are."""
         partition = self.ledger.evidence.partitions.get(name)
-        return partition is None or partition.is_at_risk
+        return self.ledger.evidence.risks.affect("" if partition is None else partition.log)
 
     def _check_history(self) -> None:
         """Run the independent history checker."""
-        verdict = judge(self.history.entries, Terms())
-        if verdict.valid:
-            return
+        # The excused findings of one partition must not crowd out those of another.
+        terms = Terms(examples_max=len(self.history.entries)) if self.faults.beyond else Terms()
         safe_keys = {str(key) for partition, key in self.history.keys.items() if not self._is_at_risk(partition)}
-        for finding in verdict.findings:
-            allowed: tuple[str, ...] = ALLOWED_BEYOND_BUDGET if self.faults.beyond else ()
-            if self.faults.beyond and finding.key not in safe_keys:
-                allowed += ALLOWED_AT_RISK
-            if self.owners.may_repeat_generations:
-                allowed += ABOUT_GENERATIONS
-            if not finding.allowed and finding.error not in allowed:
+        for finding in judge(self.history.entries, terms).findings:
+            if not finding.allowed and not self._is_excused(finding, is_at_risk=finding.key not in safe_keys):
                 raise Violation(finding.error, finding.text)
 
+    def _is_excused(self, finding: Finding, is_at_risk: bool) -> bool:
+        """Return whether faults beyond the budget explain a finding. `is_at_risk` is about its partition."""
+        if not self.faults.beyond:
+            return False
+        if finding.error in ABOUT_GENERATIONS:
+            return self.owners.may_repeat_generations(finding.detail["group"])
+        if finding.error == "committed-offset-regressed":
+            return self.ledger.evidence.risks.affect_group(finding.detail["group"])
+        return finding.error in ALLOWED_BEYOND_BUDGET or (is_at_risk and finding.error in ALLOWED_AT_RISK)
 
-ALLOWED_BEYOND_BUDGET = ("unseen", "vanished", "committed-offset-regressed")
+
+ALLOWED_BEYOND_BUDGET = ("unseen", "vanished")
 """The findings of the history checker that damage anywhere may cause. It may keep a final reader from finishing, whose
-records the auditor then reads, and it may strike the committed offsets."""
+records the auditor then reads."""
 ABOUT_GENERATIONS = ("zombie-commit", "group-exclusivity")
 """The findings that assume that a group never repeats a generation."""
 ALLOWED_AT_RISK = (
@@ -488,7 +518,7 @@ def perform(
         where=world.clock,
         traceback_text=traceback_text,
         tied_ns=tied_ns,
-        losses=dict(run.ledger.losses),
+        losses={text: count for ledger in run.ledgers for text, count in ledger.losses.items()},
     )
 
 

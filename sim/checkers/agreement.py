@@ -6,7 +6,7 @@
 """
 
 from bisect import bisect_right
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 from operator import itemgetter
 from typing import Final, NamedTuple
 
@@ -104,7 +104,7 @@ class Agreement:
         """By log, the largest high watermark that was seen."""
         self.led: Callable[[NamedPartition, str, int], None] = lambda partition, node, epoch: None
         """Called when a node begins to lead a partition in a new epoch."""
-        self.on_loss: Callable[[str], None] = lambda topic: None
+        self.on_loss: Callable[[NamedPartition], None] = lambda partition: None
         """Called when a replica of a log in `at_risk` begins to lead, and lacks committed records."""
         self.roles: dict[str, tuple[int, int]] = {}
         """By node: the offset up to which it had applied the metadata, and its number of replicas, when its leaders
@@ -113,7 +113,7 @@ class Agreement:
         """By node: each leader that is under min ISR, with its partition epoch and its high watermark at that time."""
         self.lossy_logs: dict[str, None] = {}
         """Logs that may lose records in a power cut."""
-        self.at_risk: set[str] = set()
+        self.at_risk: Container[str] = ()
         """The logs that may lose committed records in an election, through damage or an operator's act."""
         self.lost_up_to: dict[str, int] = {}
         """For each log in `lossy_logs`, the offset up to which it lost records. The replica that lost them may lead
@@ -195,8 +195,8 @@ class Agreement:
         self.newest[log_name] = max(epoch, newest)
         if log_name in self.at_risk:
             self.forget(log_name)
-            if leader.log.end < self.lost_up_to[log_name]:
-                self.on_loss(leader.name)
+            if leader.log.end < self.lost_up_to[log_name] or self._has_diverged(leader.log):
+                self.on_loss((leader.name, leader.partition.partition))
         committed = self._committed(log_name)
         # A node that is behind in the metadata learns of its election after later ones.
         if leader.log.end < committed and epoch >= newest and not leader.log.quarantined:
@@ -204,6 +204,12 @@ class Agreement:
                 "CandidateCompleteness",
                 f"{name} leads {leader.name} {log_name} in epoch {epoch} up to {leader.log.end}, {committed} committed",
             )
+
+    def _has_diverged(self, log: Log) -> bool:
+        """Return whether a log has a batch of another epoch in place of the last one that is known to be committed."""
+        known = self.committed.get(log.name, {})
+        last = max(known, default=-1)
+        return last >= log.start and log.epochs.at(last) != known[last].epoch
 
     def _committed(self, log_name: str) -> int:
         """Return the largest high watermark that any replica of a log has had. For a log whose durability lets a power

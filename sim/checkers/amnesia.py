@@ -5,19 +5,23 @@ has no files (`docs/reference/limits.md`). No replication protocol survives eith
 the checks of each step accept a shorter leader of that log. `LastFrame` stops the clients of a single node. Neither
 excuses a lost record: `account` judges those.
 
-Invariant: a log is reported only if recovery has shortened it, on a disk with silent damage.
+Invariant: a log is reported only if recovery has shortened it, and the bytes of the disk show damage that explains
+this. No note of a broker is evidence.
 """
 
-from collections.abc import Callable
-from typing import Final
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.base.notes import JOURNAL_DAMAGED, TORN_FRAME, TORN_TAIL
+from odradek.core.log.marker import MARKER, open_marker
 from odradek.core.metadata.metadata_log import METADATA_LOG
+from odradek.core.types import FileName
+from odradek.sim.checkers.account.evidence import JOURNAL
+from odradek.sim.checkers.account.stored import damaged_last_frames, damaged_tails, is_damaged, log_of
+from odradek.sim.world.disk import DAMAGE, MISREAD, POWER_CUT
 from odradek.sim.world.host import AMONG_NODES, Host
-
-TORN: Final = frozenset({TORN_FRAME, TORN_TAIL})
 
 
 class Amnesia:
@@ -29,9 +33,8 @@ class Amnesia:
         self.stood: dict[str, list[tuple[str, int, bool]]] = {}
         """By node: the name, the durable end offset and whether it had files, for each log at the end of the node's
         last process."""
-        self.recovering: dict[str, set[str]] = {}
-        """The nodes that started on a damaged disk and have not opened their logs yet, each with the texts of the notes
-        that it has emitted since."""
+        self.recovering: defaultdict[str, set[str]] = defaultdict(set)
+        """The nodes that have not opened their logs since a fault, each with the logs that it may have shortened."""
 
     @property
     def happened(self) -> bool:
@@ -47,25 +50,45 @@ class Amnesia:
     def wiped(self, host: Host) -> None:
         """Forget the logs of a node that has lost its disk."""
         self.stood.pop(host.name, None)
+        self.recovering.pop(host.name, None)
 
     def began(self, host: Host) -> None:
-        """Add the node to `recovering` if its new process starts on a damaged disk."""
+        """Look for damage on the disk of a process that starts."""
         if any(file.corruptions for file in host.disk.files.values()):
-            self.recovering.setdefault(host.name, set())
+            self._inspect(host)
 
-    def stepped(self, host: Host, effects: list[ef.Effect]) -> None:
+    @contextmanager
+    def around_fault(self, host: Host, kind: str, file: FileName) -> Iterator[None]:
+        """Observe the faults that `began` cannot see: those during a recovery, and the loss of writes whose fsync had
+        failed before a restart."""
+        yield
+        is_recovering = host.node is not None and host.node.life.stage not in AMONG_NODES and not host.served
+        if kind in (DAMAGE, MISREAD) and is_recovering:
+            self._inspect(host, file if kind == MISREAD else "")
+        elif kind == POWER_CUT and host.timed_disk.trusts_failed_fsync:
+            self.recovering[host.name].update(name for name, _, _ in self.stood.get(host.name, ()))
+
+    def _inspect(self, host: Host, misread: FileName = "") -> None:
+        """Add the logs to `recovering` that the damage on a disk, or a faulty read of the file `misread`, may cost
+        durable records."""
+        tails = damaged_tails(host.disk, misread)
+        loses_last_frame = log_of(misread) == JOURNAL or bool(damaged_last_frames(host.disk))
+        has_bad_journal = is_damaged(host.disk, JOURNAL)
+        for name, _, had_files in self.stood.get(host.name, ()):
+            if name in tails or loses_last_frame or (has_bad_journal and not had_files):
+                self.recovering[host.name].add(name)
+
+    def stepped(self, host: Host) -> None:
         """Observe a step of a node in `recovering`. Once its logs are open, check whether one has become shorter
         without the node noticing."""
         assert host.node is not None
-        notes = self.recovering[host.name]
-        notes.update([effect.text for effect in effects if type(effect) is ef.Note])
         if host.node.life.stage not in AMONG_NODES:
             return
-        del self.recovering[host.name]
-        for name, durable, had_files in self.stood.get(host.name, ()):
+        struck = self.recovering.pop(host.name)
+        for name, durable, _ in self.stood.get(host.name, ()):
             log = host.node.store.logs.get(name)
             shorter = durable > 0 if log is None else log.end < durable and not log.quarantined
-            if shorter and (notes & TORN or (JOURNAL_DAMAGED in notes and not had_files)):
+            if shorter and name in struck:
                 self.shortened.add(name)
 
 
@@ -79,25 +102,30 @@ class LastFrame:
 
     def __init__(self, lost: Callable[[], None]) -> None:
         self.lost = lost
-        self.dropped = False
-        """Whether the recovery of this process has mistaken a damaged last frame of its journal for a torn write, and
-        dropped it."""
-        self.scarred: set[str] = set()
-        """The logs that had damage when this process started."""
+        self.tails: dict[str, int] = {}
+        """If this process cannot notice that the last frame is damaged: the offset at which it may truncate each
+        damaged log that it has not opened yet."""
 
     def began(self, host: Host) -> None:
-        self.dropped = False
-        self.scarred = {name.partition("/")[0] for name, file in host.disk.files.items() if file.corruptions}
+        self.tails = {}
+        if any(end > 0 for end in damaged_last_frames(host.disk)) and not _was_only_killed(host):
+            self.tails = damaged_tails(host.disk)
 
     def dies(self, host: Host, power: bool) -> None:
         """Do nothing: only the next process shows what was lost."""
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        if host.ready:
+        if not self.tails or host.node is None:
             return
-        for note in [effect for effect in effects if type(effect) is ef.Note]:
-            if note.text == TORN_FRAME:
-                at, file = note.fields["at"], host.disk.files[note.fields["file"]]
-                self.dropped |= at > 0 and any(position >= at for position in file.corruptions)
-            elif note.text == TORN_TAIL and self.dropped and note.fields["log"] in self.scarred:
+        for name in sorted(self.tails.keys() & host.node.store.logs.keys()):
+            log = host.node.store.logs[name]
+            if log.end <= max(self.tails.pop(name), log.start) and not log.quarantined:
                 self.lost()
+
+
+def _was_only_killed(host: Host) -> bool:
+    """Return whether the disk shows that no power cut can have torn a write since the last process began."""
+    marker = host.disk.files.get(MARKER)
+    if marker is None or host.timed_disk.failed:
+        return False
+    return bytes(marker.cache or b"") == open_marker(host.boot_id)

@@ -6,6 +6,7 @@ of metadata that the node cannot detect (see `amnesia`).
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
+from odradek.sim.checkers.account.risks import LogSet
 from odradek.sim.checkers.agreement import COMPARED_EVERY, Agreement
 from odradek.sim.checkers.amnesia import Amnesia
 from odradek.sim.checkers.in_sync import InSync
@@ -22,27 +23,23 @@ class ClusterChecks:
     """This watcher passes the steps of all nodes to the cluster checks. `marks` has the observations of each node's
     current process."""
 
-    def __init__(self, world: World, marks: dict[str, Marks]) -> None:
+    def __init__(self, world: World, marks: dict[str, Marks], at_risk: LogSet) -> None:
         self.world = world
         self.marks = marks
         self.amnesia = Amnesia()
         self.steps: dict[str, int] = {}
         self.agreement = Agreement(world, marks)
         self.superset = Superset(marks)
-        self.at_risk = self.superset.at_risk = self.agreement.at_risk
+        self.at_risk = self.superset.at_risk = self.agreement.at_risk = at_risk
         """The logs of which a replica may be elected that lacks committed records."""
         self.quorum = Quorum(world)
         self.standstill = Standstill()
         self.in_sync = InSync()
         self.readiness = Readiness(world)
 
-    def records_at_risk(self) -> None:
-        """Accept leaders that lack committed records, after an operator's act. The account judges each such record."""
-        self.at_risk.update(log for log, _ in self.agreement.leads)
-
     def repaired(self, host: Host, log: str) -> None:
         """Accept that a repaired replica differs from the others."""
-        self.at_risk.add(log)
+        self.at_risk.names.add(log)
         self.agreement.forget(log)
 
     def began(self, host: Host) -> None:
@@ -61,8 +58,8 @@ class ClusterChecks:
         if self.amnesia.happened:
             return
         if name in self.amnesia.recovering:
-            self.amnesia.stepped(host, effects)
-            self.at_risk |= self.amnesia.shortened
+            self.amnesia.stepped(host)
+            self.at_risk.names |= self.amnesia.shortened
             if self.amnesia.happened:
                 self.world.count("losses that a node could not notice")
                 return

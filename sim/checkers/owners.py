@@ -4,6 +4,7 @@ Invariant: no partition has two owners in one generation. A fetched offset is no
 acknowledged before the fetch was sent, unless a commit of another generation went back on purpose.
 """
 
+from collections.abc import Callable
 from typing import Protocol
 
 from odradek.core.quorum.names import OFFSETS_TOPIC
@@ -42,8 +43,13 @@ class Owners:
         """The member that joined last under each static instance id (None: unknown), and when that join got its
         response. The key is group, instance id and coordinator, because a coordinator that was replaced responds
         without its successor's knowledge."""
-        self.may_repeat_generations = False
-        """Whether `__consumer_offsets` has lost committed records, and with them members and generations."""
+        self.shortened: set[int] = set()
+        """The partitions of `__consumer_offsets` that have lost committed records, through damage or an operator's
+        act."""
+        self.offsets_partition: Callable[[str], int | None] = lambda group: None
+        """Returns the partition of `__consumer_offsets` that stores a group, or None if that is unknown."""
+        self.is_at_risk: Callable[[str, NamedPartition], bool] = lambda group, partition: True
+        """Returns whether faults beyond the budget have touched a partition, or the log with a group's offsets."""
         self.crashed_at = -1
         self.witness: Witness | None = None
 
@@ -70,9 +76,15 @@ class Owners:
         self.holders.clear()
         self.crashed_at = self.world.now
 
-    def records_lost(self, topic: str) -> None:
-        """Record that a topic has lost committed records, through damage or an operator's act."""
-        self.may_repeat_generations |= topic == OFFSETS_TOPIC
+    def records_lost(self, partition: NamedPartition) -> None:
+        """Record that a partition has lost committed records, through damage or an operator's act."""
+        topic, index = partition
+        if topic == OFFSETS_TOPIC:
+            self.shortened.add(index)
+
+    def may_repeat_generations(self, group: str) -> bool:
+        """Return whether the partition that stores a group has lost records, and with them members and generations."""
+        return bool(self.shortened) and self.offsets_partition(group) in (None, *self.shortened)
 
     def removed(self, group: str) -> None:
         """A coordinator removed a group that had neither members nor offsets."""
@@ -85,7 +97,7 @@ class Owners:
         generation."""
         for partition in partitions:
             owner = self.given_to.setdefault((group, incarnation, generation, partition), member)
-            if owner != member and not self.may_repeat_generations:
+            if owner != member and not self.may_repeat_generations(group):
                 raise Violation(
                     "NoDoubleOwnership",
                     f"{partition} belongs to {owner} and to {member} in generation {generation} of {group}",
@@ -103,7 +115,7 @@ class Owners:
     def commit_acked(self, group: str, generation: int, offsets: dict[NamedPartition, int], newest: int) -> None:
         """Record an acknowledged offset commit, and check that its generation was not already outdated when it was
         sent. `newest` is the group's newest known generation at that time, as `commit_sent` returned it."""
-        if generation < newest and not self.may_repeat_generations:
+        if generation < newest and not self.may_repeat_generations(group):
             raise Violation(
                 "CommitFencedByGen",
                 f"a commit of generation {generation} of {group} was taken after {newest} had begun",
@@ -128,8 +140,10 @@ class Owners:
         self.world.count("committed offsets fetched")
         if offset >= 0 and offset not in self.floating.get((group, partition), {}):
             raise Violation("OffsetWasCommitted", f"{offset} of {partition} in {group}, but no client committed that")
+        if self.beyond and self.is_at_risk(group, partition):
+            return
         least = known.get(partition, -1)
-        if offset < least and offset not in self.unsure.get((group, partition), {}) and not self.beyond:
+        if offset < least and offset not in self.unsure.get((group, partition), {}):
             raise Violation(
                 "OffsetReadNotOlderThanAcked", f"{offset} of {partition} in {group}, {least} had been acknowledged"
             )

@@ -8,6 +8,8 @@ since others may lose records in a power cut.
 * CandidateCompleteness: a damaged replica does not empty its log while it is in the ELR.
 """
 
+from collections.abc import Container
+
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import REPLICA_COPIED_AGAIN
@@ -33,7 +35,7 @@ class Superset:
         self.logs: dict[str, dict[str, Log]] = {}
         """The logs of each node. Until a process is ready, they are as the previous process left them."""
         self.image: Image | None = None
-        self.at_risk: set[str] = set()
+        self.at_risk: Container[str] = ()
         """The logs that are not checked, because damage or an operator has made an incomplete replica electable."""
         self.applied = 0
         self.high_watermarks: dict[str, int] = {}

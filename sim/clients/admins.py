@@ -95,7 +95,7 @@ class Admin:
         )
         code = None if response is None else response.topics[0].error_code
         if code == 0:
-            if known:
+            if known and (self.model.alone or not self.model.may_lose((name, 0))):  # A recovered quorum may lack it.
                 raise Violation("AckedTopicSurvives", f"{name} was created twice")
             own.exists, own.partitions, own.retention = True, count, None
         elif code == ErrorCode.TOPIC_ALREADY_EXISTS:

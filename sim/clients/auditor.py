@@ -35,7 +35,7 @@ class Auditor:
         self.ledger.is_final = True
         self.unreadable.clear()
         for name, partition in self.ledger.evidence.partitions.items():
-            if not partition.forgotten:
+            if not (partition.forgotten or partition.deletions.is_topic_deleted):
                 self._seek(name, 0)
         client.metadata.track(self.unreadable)
         advanced_at = client.world.now

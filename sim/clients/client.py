@@ -89,8 +89,8 @@ class Client:
         self.channels: dict[str, Channel] = {}
         """The open connections, by node."""
         self.login: Login | None = None
-        self.ledger: Ledger | None = None
-        """The account of records, which observes every request and response of this client."""
+        self.ledgers: tuple[Ledger, ...] = ()
+        """The ledgers of the account of records, which observe every request and response of this client."""
         self._requests: tuple[tuple[str, Any], ...] = ()
         self._sent_at: Instant = 0
         self.metadata = MetadataCache(bool(plan.options.get("trusting")))
@@ -198,8 +198,8 @@ class Client:
             channel = self.channels.get(to)
             if channel is not None:
                 channel.send_request(index, body, operation.version, operation.expects_responses)
-                if self.ledger is not None:
-                    self.ledger.sent(body)
+                for ledger in self.ledgers:
+                    ledger.sent(body)
                 self.missing += operation.expects_responses
         if not self.missing:
             self._later(1, lambda: self.responses)
@@ -230,8 +230,8 @@ class Client:
         self._resume(self.responses)
 
     def on_response(self, place: int, body: Any) -> None:
-        if self.ledger is not None:
-            self.ledger.received(*self._requests[place], body, self._sent_at)
+        for ledger in self.ledgers:
+            ledger.received(*self._requests[place], body, self._sent_at)
         self.responses[place] = body
         self.missing -= 1
         if self.missing == 0:

@@ -202,7 +202,7 @@ class Member:
         if code == 0:
             return True
         now = self.client.world.now
-        if code in EVICTED and now < self.safe_until and not self.owners.may_repeat_generations:
+        if code in EVICTED and now < self.safe_until and not self.owners.may_repeat_generations(self.group):
             left_ms = (self.safe_until - now) // MS
             raise Violation("EvictedForAReason", f"{self.member} was removed from {self.group} {left_ms} ms too early")
         self.client.world.count(f"{what} refused: {ErrorCode(code).name}")

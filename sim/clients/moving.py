@@ -30,9 +30,6 @@ from odradek.sim.world.randomness import between, chosen
 
 GROUP: Final = "g1"
 PROMOTION_MS: Final = 45_000
-OBSTACLES: Final = ("open transaction at the source", "cannot be copied within delete.retention.ms")
-"""Parts of the error messages that legitimately prevent a planned promotion: a transaction that hangs at the source,
-and a network that is too slow."""
 
 
 class ReadBack(NamedTuple):
@@ -54,7 +51,7 @@ class Move:
         self.partitions = [(topic.name, index) for topic in topics for index in range(topic.partitions)]
         self.brokers = brokers
         self.tie = tie
-        """The checker that compares each mirrored partition with its source. It covers only partitions that can lose no
+        """The checker that compares each mirrored partition with its source. It covers the partitions that have lost no
         record in either cluster."""
         self.plan = MirrorPlan(b"", NameChoice(list(self.topics)), NameChoice([GROUP]))
         self.mirrors: list[MirrorProcess] = []
@@ -104,21 +101,35 @@ class Move:
 
     def promoter(self, client: Client) -> Program:
         """After the faults, promote the mirrored topics to writable ones without force. The mirror must catch up with
-        every topic of which the source has lost no record."""
-        whole = [name for name in self.topics if (name, 0) in self.tie.partitions]
-        if self.forced or not whole:
-            return
-        plan = PromotionPlan(NameChoice(whole), NameChoice([GROUP]), quiet_ms=300, timeout_ms=PROMOTION_MS)
-        promotion = yield from self._promoted(client, plan)
-        if not promotion.failure:
-            self.planned = [partition for partition in self.partitions if partition[0] in whole]
-            client.world.count("planned promotions")
-        elif self._source_start_moved_back(promotion):
-            client.world.count("promotions refused for a log start")
-        elif self._marker_expired_early(promotion):
-            client.world.count("promotions refused for a marker that a wrong clock removed")
-        elif not any(obstacle in promotion.failure for obstacle in OBSTACLES):
-            raise Violation("MirrorCatchesUp", promotion.failure)
+        every topic of which neither cluster has lost a record. If one topic has a legitimate obstacle, the others are
+        promoted without it."""
+        left_out = {name for name, index in self.partitions if (name, index) not in self.tie.partitions}
+        while not self.forced and (whole := [name for name in self.topics if name not in left_out]):
+            plan = PromotionPlan(NameChoice(whole), NameChoice([GROUP]), quiet_ms=300, timeout_ms=PROMOTION_MS)
+            promotion = yield from self._promoted(client, plan)
+            if not promotion.failure:
+                self.planned = [partition for partition in self.partitions if partition[0] in whole]
+                client.world.count("planned promotions")
+                return
+            topic = "" if promotion.obstacle is None else promotion.obstacle.subject.rpartition("-")[0]
+            if topic not in whole or not (obstacle := self._legitimate_obstacle(promotion, topic)):
+                raise Violation("MirrorCatchesUp", promotion.failure)
+            client.world.count(f"promotions refused for {obstacle}")
+            client.advances += 1
+            left_out.add(topic)
+
+    def _legitimate_obstacle(self, promotion: Promotion, topic: str) -> str:
+        """Return what has rightly prevented the promotion of a topic, or "" if nothing has."""
+        if self._source_start_moved_back(promotion):
+            return "a log start"
+        if self._marker_expired_early(promotion):
+            return "a marker that a wrong clock removed"
+        if "open transaction at the source" in promotion.failure:
+            return "a transaction that hangs at the source"
+        is_compacted = "compact" in self.topics[topic].config.get("cleanup.policy", "")
+        if is_compacted and "cannot be copied within delete.retention.ms" in promotion.failure:
+            return "a network that is too slow"
+        return ""
 
     def _marker_expired_early(self, promotion: Promotion) -> bool:
         """Return whether the promotion was refused for a transaction that is open only in the copy of a compacted

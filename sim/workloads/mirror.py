@@ -14,15 +14,20 @@ import attrs
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.features.mirroring.client.interface import Side
+from odradek.core.log.tokens import Appended
 from odradek.core.types import MS
+from odradek.sim.checkers.account.evidence import Evidence
+from odradek.sim.checkers.account.ledger import Ledger
+from odradek.sim.checkers.invariants import Marks
 from odradek.sim.checkers.refinement.mirror import Mirrored, MirroredPartition
+from odradek.sim.clients.auditor import Auditor
 from odradek.sim.clients.client import Client, Program, Sleep
 from odradek.sim.clients.history import History
 from odradek.sim.clients.moving import Move
 from odradek.sim.plans.plan import PORT, QUORUM_PORT, ClientPlan, FaultPlan, Life, NodePlan, Plan, TopicPlan
 from odradek.sim.world import Violation
 from odradek.sim.world.faults import AFTER_NOTE, AFTER_US, KINDS, ON_NOTER, Faults
-from odradek.sim.world.host import Host
+from odradek.sim.world.host import AMONG_NODES, Host
 from odradek.sim.world.randomness import between, chosen
 from odradek.sim.world.worker import SimulatedWorker
 
@@ -45,7 +50,8 @@ FAULTS: Final = (
     "alone",
 )
 AIMS: Final = ("log of a mirror reset", "copied transaction aborted", "copied producers forgotten")
-LOSSY: Final = ("power", "fsync_fail")
+AUDIT_MS: Final = 20_000
+"""How long the auditor waits for a partition of the target."""
 
 TOMBSTONES_MS_MIN: Final = 3000
 """The smallest `delete.retention.ms` of a mirrored topic. A mirror cannot keep up with tombstones that expire at
@@ -129,20 +135,16 @@ def _target(plan: Plan, operator: ClientPlan) -> Plan:
     return attrs.evolve(plan, nodes=tuple(nodes), faults=tuple(faults), dead=())
 
 
-def _tied(run: "Run", target: Plan) -> dict[tuple[str, int], MirroredPartition]:
-    """Return a checker for each partition that can lose no committed record. A power cut may lose committed records
-    that are not synced. It also sets a machine's clock back, which makes its delete horizons early for the other
-    machines."""
-    plan = run.plan
-    cut = any(fault.kind in LOSSY for fault in plan.faults)
-    timely = len(plan.nodes) == 1 or not any(fault.kind in (*LOSSY, "wipe") for fault in plan.faults)
-    lossy = cut or any(fault.kind in LOSSY for fault in target.faults)
+def _tied(run: "Run") -> dict[tuple[str, int], MirroredPartition]:
+    """Return a checker for each partition."""
     return {
         (topic.name, index): MirroredPartition(
-            run.world, (topic.name, index), "compact" in topic.config.get("cleanup.policy", ""), timely
+            run.world,
+            (topic.name, index),
+            compacts="compact" in topic.config.get("cleanup.policy", ""),
+            is_synced=topic.config.get("durability") == "sync",
         )
-        for topic in plan.topics
-        if topic.config.get("durability") == "sync" or not lossy
+        for topic in run.plan.topics
         for index in range(topic.partitions)
     }
 
@@ -154,9 +156,17 @@ def attach(run: "Run") -> None:
         return
     world, target = run.world, _target(run.plan, operator)
     names = tuple(node.name for node in target.nodes)
-    tie = Mirrored(_tied(run, target), names)
+    tie = Mirrored(_tied(run), names)
     run.ties.add(tie)
-    hosts = {node.name: Host(world, run.net, node, target.disk, TargetWatch(tie)) for node in target.nodes}
+    watch = TargetWatch(tie)
+    hosts = {node.name: Host(world, run.net, node, target.disk, watch) for node in target.nodes}
+    watch.evidence = Evidence(world, run.plan.topics, hosts, watch.marks)
+    ledger = Ledger(watch.evidence)
+    run.ledgers.append(ledger)
+    for host in (*run.hosts.values(), *hosts.values()):
+        host.disk.fault_observers.append(partial(tie.around_fault, host))
+    if len(run.hosts) > 1:
+        run.faults.on_power_cut.append(lambda elsewhere: tie.clock_set_back())
     for host in hosts.values():
         host.identity = host.identity._replace(cluster_id="the-second-cluster-id")
         host.worker = SimulatedWorker(host.timed_disk)
@@ -171,8 +181,16 @@ def attach(run: "Run") -> None:
     def at_target(name: str, start_ms: int, ops: int, program: Callable[[Client], Program]) -> Client:
         plan = ClientPlan(name=name, kind="", start_ms=start_ms, ops=ops, gap_ms=300, options={})
         client = Client(world, run.net, plan, names, History(world))
+        client.ledgers = (ledger,)
         client.begin(program(client))
         return client
+
+    def read_target(client: Client) -> Program:
+        ledger.is_final = True
+        yield from move.target_reader(client)
+        auditor = Auditor(ledger)
+        yield from auditor.read(client, AUDIT_MS)
+        ledger.close(auditor.unreadable)
 
     producer = at_target("mover-in", operator.options["producer_ms"], 1 << 30, move.producer)
     run.programs[KIND] = move.operator
@@ -181,7 +199,7 @@ def attach(run: "Run") -> None:
         ("mirror-forced", move.forcer),
         ("mirror-stop", partial(_waiting, partial(_finishing, producer))),
         ("mirror-source", move.source_reader),
-        ("mirror-target", partial(_waiting, lambda: at_target("mover-last", 0, 1, move.target_reader))),
+        ("mirror-target", partial(_waiting, lambda: at_target("mover-last", 0, 1, read_target))),
     ]
 
 
@@ -202,16 +220,27 @@ class TargetWatch:
     """This is the `Watcher` of the second cluster. Resetting a copy removes committed records, so the checks of
     replicas that apply to the first cluster do not hold here. The checker `Mirrored` replaces them."""
 
+    evidence: Evidence
+    """The evidence for the account of the records that clients write to this cluster."""
+
     def __init__(self, tie: Mirrored) -> None:
         self.tie = tie
+        self.marks: dict[str, Marks] = {}
 
     def began(self, host: Host) -> None:
+        self.marks[host.name] = Marks()
+        self.evidence.began(host)
         self.tie.began(host)
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
+        if host.node is not None and (host.served or host.node.stage in AMONG_NODES):
+            tokens = [effect.then for effect in effects if type(effect) is ef.Append]
+            self.marks[host.name].changes.look(host.node, [token.name for token in tokens if type(token) is Appended])
+            self.evidence.stepped(host, event, effects)
         if not self.tie.stopped:
             self.tie.stepped(host, event, effects)
 
     def dies(self, host: Host, power: bool) -> None:
+        self.evidence.dies(host, power)
         if host.node is not None and host.halted and not host.timed_disk.halt_reason:
             raise Violation("HaltsForAReason", f"{host.name} halted by itself: {host.halted}")

@@ -7,8 +7,8 @@ Invariant: what a completed sync covered survives a power cut, and what a comple
 a fault beyond the budget was injected. Nothing larger than a sector is written atomically.
 """
 
-from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from random import Random
 from typing import Final
 
@@ -74,9 +74,17 @@ class Disk:
         """The sequence number of the latest `Change`."""
         self.unreadable: dict[FileName, list[tuple[int, int]]] = {}
         """Ranges that give EIO when read, until they are written again."""
-        self.around_fault: Callable[[str, FileName], AbstractContextManager[None]] = lambda kind, file: nullcontext()
-        """Each fault strikes inside this context, so that a checker can compare the files before and after it. The
-        arguments are the kind of the fault, such as `DAMAGE`, and its file, or "" for the whole disk."""
+        self.fault_observers: list[Callable[[str, FileName], AbstractContextManager[None]]] = []
+        """Each fault strikes inside these contexts, so that a checker can compare the files before and after it."""
+
+    @contextmanager
+    def around_fault(self, kind: str, file: FileName) -> Iterator[None]:
+        """Enter the contexts of `fault_observers` for a fault of a kind such as `DAMAGE`. `file` is the file that it
+        strikes, or "" for the whole disk."""
+        with ExitStack() as stack:
+            for observer in self.fault_observers:
+                stack.enter_context(observer(kind, file))
+            yield
 
     # Operations of a process -------------------------------------------------------------------------------------
 

@@ -221,7 +221,11 @@ class Host:
         self.boots += self.timed_disk.failed
         self.timed_disk.failed = False
         self.timed_disk.trusts_failed_fsync = self.timed_disk.fsync_failed
-        self.post(ev.Started(f"boot {self.boots}", cleans=self.worker is not None))
+        self.post(ev.Started(self.boot_id, cleans=self.worker is not None))
+
+    @property
+    def boot_id(self) -> str:
+        return f"boot {self.boots}"
 
     @property
     def served(self) -> bool:

@@ -1,17 +1,28 @@
 """The account of records explains a loss only by the faults of that record's copies; the operator's acts keep it."""
 
+from types import SimpleNamespace as Fake
+
 import attrs
 import pytest
 
 from odradek.core.records.build import Record, build
+from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
+from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.sim.canaries.data_loss import small_plan
 from odradek.sim.checkers.account.copies import Cause, Copies
-from odradek.sim.checkers.account.deletions import Deletions
+from odradek.sim.checkers.account.deletions import HIGH_WATERMARK, Deletions
+from odradek.sim.checkers.account.risks import Risks
 from odradek.sim.checkers.account.stored import StoredRecord
+from odradek.sim.checkers.model import Payload
+from odradek.sim.clients import messages
+from odradek.sim.clients.admins import setup
+from odradek.sim.plans.plan import TopicPlan
 from odradek.sim.report.account import account_lines
 from odradek.sim.report.box import summary
-from odradek.sim.run import OK, perform
+from odradek.sim.run import OK, Run, perform
 from odradek.sim.workloads import operator
+from odradek.sim.world import Violation
+from odradek.sim.world.host import EPOCH_WALL_MS
 
 RECORD = StoredRecord(0, 1000, b"key", b"value")
 HELD = frozenset({RECORD})
@@ -56,6 +67,69 @@ def test_a_log_start_counts_only_once_retention_allows_it():
 
     deletions.appended(bytes(build([Record(1, 1000, b"key", bytes(200))], base_offset=1)))
     assert deletions.rule_for(RECORD, 2000) == "retention"
+
+
+def test_a_deletion_up_to_the_high_watermark_covers_what_was_committed_before_its_response():
+    deletions = Deletions({})
+    deletions.request(HIGH_WATERMARK)
+    deletions.committed(1)
+    deletions.responded(HIGH_WATERMARK)
+    deletions.committed(2)
+    deletions.start = 2
+
+    assert [deletions.rule_for(RECORD._replace(offset=offset), 2000) for offset in (0, 1)] == ["DeleteRecords", ""]
+
+
+def test_an_operator_puts_only_the_partitions_at_risk_that_have_an_unclean_election_afterwards():
+    def image(*unclean_epochs):
+        topic = Fake(topic_id=bytes(16))
+        states = [(topic, index, Fake(unclean_epoch=epoch)) for index, epoch in enumerate(unclean_epochs)]
+        return Fake(topics={}, partitions=lambda: states)
+
+    risks = Risks()
+    risks.learn(image(-1, 3, 3))
+    risks.operator_took_risk()
+    risks.learn(image(-1, 3, 4))
+
+    assert [risks.affect(f"{bytes(16).hex()}-{index}") for index in range(3)] == [False, False, True]
+
+
+OWN = ("own", 0)
+ALL_RECORDS = DeleteRecordsTopic(name="own", partitions=(DeleteRecordsPartition(offset=HIGH_WATERMARK),))
+DELETIONS = {
+    "DeleteRecords": DeleteRecordsRequest(topics=(ALL_RECORDS,), timeout_ms=5000),
+    "DeleteTopics": DeleteTopicsRequest(topics=(DeleteTopicState(name="own"),), timeout_ms=5000),
+}
+
+
+def run_with_own_topic(deletion, is_observed=True):
+    """Run a client that creates a topic, writes one record and sends `deletion`. Return the counters of the run."""
+
+    def program(client):
+        yield from setup(client, (TopicPlan(name="own", partitions=1, config={}),))
+        batch = messages.batch([Payload("only", 0)], [EPOCH_WALL_MS], b"")
+        yield from client.request(messages.produce(OWN, batch, -1), version=messages.BY_NAME)
+        if not is_observed:
+            client.ledgers = ()
+        if deletion is not None:
+            yield from client.request(deletion)
+
+    run = Run(attrs.evolve(small_plan("2", 1, ()), clients=(), safety_ms=1000), hashed=False)
+    run.model.deletions[OWN] = 1
+    run.last_programs.append(("owner", program))
+    run.all()
+    return run.world.tallies
+
+
+def test_the_record_of_a_topic_that_a_client_has_created_is_read_back():
+    assert run_with_own_topic(None)["account: read back"] == 1
+
+
+@pytest.mark.parametrize("api", DELETIONS)
+def test_the_record_of_a_created_topic_may_be_missing_only_after_a_request_to_delete_it(api):
+    assert run_with_own_topic(DELETIONS[api])[f"account: deleted by {api}"] == 1
+    with pytest.raises(Violation, match=r"^AckedSurvives.*offset 0 of own-0"):
+        run_with_own_topic(DELETIONS[api], is_observed=False)
 
 
 def test_the_shares_end_with_the_records_that_are_unaccounted_for():

@@ -13,6 +13,8 @@ from odradek.core.records.batch import scan
 from odradek.sim.checkers.account.stored import StoredRecord, records_of
 
 WEEK_MS: Final = 7 * 86_400_000
+HIGH_WATERMARK: Final = -1
+"""The offset with which a DeleteRecords request deletes all committed records."""
 
 
 class Deletions:
@@ -28,6 +30,11 @@ class Deletions:
         """The highest log start offset that the partition is known to have had."""
         self.requested = 0
         """The highest offset in a DeleteRecords request, whatever its response."""
+        self.requests_for_all = 0
+        """The number of DeleteRecords requests with the offset -1 that may still take effect. That offset means the
+        high watermark, so `requested` follows the high watermark while there are any."""
+        self.is_topic_deleted = False
+        self._high_watermark = 0
         self.untiered = 0
         """The offset up to which records were uploaded when a client last switched tiering off. That act allows the
         deletion of the records below it."""
@@ -48,6 +55,24 @@ class Deletions:
     def needs_appends(self) -> bool:
         """Whether a rule of this partition depends on what is appended later."""
         return self.is_compacted or self.retention_bytes >= 0
+
+    def request(self, offset: int) -> None:
+        """Observe the offset of a DeleteRecords request."""
+        if offset == HIGH_WATERMARK:
+            self.requests_for_all += 1
+            offset = self._high_watermark
+        self.requested = max(self.requested, offset)
+
+    def responded(self, offset: int) -> None:
+        """Observe that a DeleteRecords request with this offset has got its response."""
+        if offset == HIGH_WATERMARK:
+            self.requests_for_all -= 1
+
+    def committed(self, high_watermark: int) -> None:
+        """Observe the high watermark of a leader."""
+        self._high_watermark = max(self._high_watermark, high_watermark)
+        if self.requests_for_all:
+            self.requested = max(self.requested, high_watermark)
 
     def tiered(self, tier: Tier | None, is_switched_off: bool) -> None:
         """Observe the partition's uploaded range, and its topic's setting, in the newest metadata."""
@@ -88,6 +113,8 @@ class Deletions:
     def rule_for(self, record: StoredRecord, wall_ms: int, is_at_risk: bool = False) -> str:
         """Return the rule that has deleted a missing record, or "" if none allows it. `wall_ms` is the latest time that
         any node's clock has shown. With `is_at_risk`, a record may have been lost after it replaced this one."""
+        if self.is_topic_deleted:
+            return "DeleteTopics"
         if record.offset < self.start:
             if record.offset < self.requested:
                 return "DeleteRecords"

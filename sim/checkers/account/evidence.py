@@ -14,19 +14,19 @@ from typing import Final
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.config.tiering import ENABLE
-from odradek.core.log.store import log_name, partition_of
+from odradek.core.log.store import log_name
 from odradek.core.log.tokens import Appended
-from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.quorum.image import TOPIC_RESOURCE, Image, PartitionImage
 from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, FileName, TopicPartition
 from odradek.sim.checkers.account import stored
 from odradek.sim.checkers.account.copies import Cause, Copies
 from odradek.sim.checkers.account.deletions import Deletions
+from odradek.sim.checkers.account.risks import Risks
 from odradek.sim.checkers.account.stored import Records, StoredRecord, intact, is_damaged, log_of
 from odradek.sim.checkers.invariants import Marks
 from odradek.sim.checkers.model import NamedPartition
-from odradek.sim.plans.plan import Plan
+from odradek.sim.plans.plan import TopicPlan
 from odradek.sim.world import World
 from odradek.sim.world.disk import DAMAGE, MISREAD, POWER_CUT, WIPE
 from odradek.sim.world.host import EPOCH_WALL_MS, Host
@@ -36,11 +36,12 @@ JOURNAL: Final = "journal"
 
 
 class Partition:
-    """This class holds the evidence about one partition of the plan."""
+    """This class holds the evidence about one partition."""
 
     def __init__(self, name: NamedPartition, config: Mapping[str, str]) -> None:
         self.name = name
         self.is_synced = config.get("durability", "sync") == "sync"
+        self.has_append_time = config.get("message.timestamp.type") == "LogAppendTime"
         self.copies = Copies()
         self.deletions = Deletions(config)
         self.log = ""
@@ -61,24 +62,27 @@ class Partition:
         in the commit journal too, so these copies count as destroyed only if that is damaged."""
         self.forgotten: Cause | None = None
         """The loss of metadata after which the cluster no longer has this topic, if there was one."""
-        self.is_at_risk = False
-        """Whether damage has struck a file that the partition depends on, or an operator has risked its records."""
 
 
 class Evidence:
     """This `Watcher` follows the disks, the metadata and the leaders of a run."""
 
-    def __init__(self, world: World, plan: Plan, hosts: Mapping[str, Host], marks: Mapping[str, Marks]) -> None:
+    def __init__(
+        self, world: World, topics: Iterable[TopicPlan], hosts: Mapping[str, Host], marks: Mapping[str, Marks]
+    ) -> None:
         self.world = world
         self.hosts = hosts
         self.marks = marks
         """By node, what the checkers track about its process, such as the replicas that its last step changed."""
         self.partitions = {
             (topic.name, index): Partition((topic.name, index), topic.config)
-            for topic in plan.topics
+            for topic in topics
             for index in range(topic.partitions)
         }
         self.by_log: dict[str, Partition] = {}
+        self.risks = Risks()
+        self.image = Image("")
+        """The newest committed metadata."""
         self.wall_ms = 0
         """The latest time that the clock of any running node has shown."""
         self.unclean_requests = 0
@@ -88,7 +92,12 @@ class Evidence:
         self._bad_journals: set[str] = set()
         """The nodes whose next or current recovery cannot read all that its commit journal has made durable."""
         for host in hosts.values():
-            host.disk.around_fault = partial(self._around_fault, host)
+            host.disk.fault_observers.append(partial(self._around_fault, host))
+
+    def add(self, partition: Partition, image: Image) -> None:
+        """Begin to follow a partition that exists in `image`, the newest metadata."""
+        self.partitions[partition.name] = partition
+        self._learn(image)
 
     def cause(self, kind: str, node: str) -> Cause:
         return Cause(self.world.now, kind, node)
@@ -119,8 +128,7 @@ class Evidence:
             self._note_recoveries(partition)
         before = [intact(host.disk, partition.log) for partition in struck]
         if kind in (DAMAGE, MISREAD):
-            is_shared = log_of(file) == METADATA_LOG or partition_of(log_of(file)) is None
-            self.put_at_risk(self.partitions.values() if is_shared else struck)
+            self.risks.damage_in(log_of(file))
         yield
         for partition, held in zip(struck, before, strict=True):
             lost = held - intact(host.disk, partition.log)
@@ -138,12 +146,6 @@ class Evidence:
             self._recovers(host, file)
         elif kind == DAMAGE and not host.ready:
             self._recovers(host)
-
-    def put_at_risk(self, partitions: Iterable[Partition]) -> None:
-        """Mark these partitions, so that a client that finds records missing need not fail the run at once. The
-        account still judges each record at the end."""
-        for partition in partitions:
-            partition.is_at_risk = True
 
     def _lost_power(self, partition: Partition, cause: Cause, held: Records, lost: Records) -> None:
         if lost:  # A log ends at its first hole.
@@ -171,30 +173,20 @@ class Evidence:
         """Record what the recovery of a damaged disk may lose unnoticed (`docs/reference/limits.md`). `misread`
         is a file of which the recovery has just read wrong bytes."""
         bad_journal = host.name in self._bad_journals or is_damaged(host.disk, JOURNAL)
+        tails = stored.damaged_tails(host.disk, misread, trusts_journal=host.name not in self._bad_journals)
+        self.risks.damaged_tails.update(tails)
         for partition in self.by_log.values():
             if bad_journal:
                 cause = self.cause("damage of the journal", host.name)
                 self._destroy(partition, frozenset(partition.unsynced.get(host.name, ())), cause, is_silent=True)
                 partition.copies.discredit(intact(host.disk, partition.log), cause)
-            if torn := self._looks_torn(host, partition.log, misread):
-                self._destroy(partition, torn, self.cause("damage like a torn write", host.name), is_silent=True)
-
-    def _looks_torn(self, host: Host, log: str, misread: FileName) -> Records:
-        """Return the records that recovery may truncate because it takes damage for an interrupted write. They begin at
-        the first damaged batch that the journal does not show to be durable, and go on to the end of the log."""
-        offsets = []
-        for name, file in stored.segments(host.disk, log):
-            if file.corruptions or name == misread:
-                proven = 0 if host.name in self._bad_journals else stored.proven_bytes(host.disk, name)
-                offsets += [
-                    batch.base
-                    for batch in stored.batches(file)
-                    if batch.end > proven and (name == misread or not batch.is_intact)
-                ]
-        if not offsets:
-            return frozenset()
-        written = [batch for _, file in stored.segments(host.disk, log) for batch in stored.batches(file)]
-        return frozenset().union(*[batch.records for batch in written if batch.base >= min(offsets)])
+            if tails and not partition.is_synced:  # The node reports that any of its logs may lack unsynced records.
+                partition.copies.discredit(intact(host.disk, partition.log), self.cause("a damaged tail", host.name))
+            if partition.log in tails:
+                # A replica of a `sync` topic stays eligible in spite of that report.
+                cause = self.cause("damage like a torn write", host.name)
+                torn = stored.written_from(host.disk, partition.log, tails[partition.log])
+                self._destroy(partition, torn, cause, is_silent=partition.is_synced)
 
     def _note_recoveries(self, partition: Partition) -> None:
         """Forget the faults from which the running replicas of a partition have recovered."""
@@ -219,7 +211,7 @@ class Evidence:
 
     def began(self, host: Host) -> None:
         if host.timed_disk.fsync_failed:
-            self.put_at_risk(self.partitions.values())
+            self.risks.damaged.has_all = True
         if any(file.corruptions for file in host.disk.files.values()):
             self._recovers(host)
 
@@ -234,6 +226,8 @@ class Evidence:
                 partition.copies.discredit(intact(host.disk, log), self.cause("failed write", host.name))
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
+        if not self.partitions:
+            return
         node, changes = host.node, self.marks[host.name].changes
         assert node is not None
         wall_ms = EPOCH_WALL_MS + host.skew_ms + host.mono // MS
@@ -249,6 +243,7 @@ class Evidence:
         log, deletions = leader.log, partition.deletions
         if log.quarantined:
             return
+        deletions.committed(leader.high_watermark)
         if not log.config.tiered:
             deletions.start = max(deletions.start, log.start)
         if deletions.needs_appends:
@@ -285,6 +280,8 @@ class Evidence:
 
     def _learn(self, image: Image) -> None:
         """Take the newest committed metadata."""
+        self.image = image
+        self.risks.learn(image)
         for (name, index), partition in self.partitions.items():
             topic = image.topics.get(name)
             if topic is None or index >= len(topic.partitions):
@@ -325,9 +322,10 @@ class Evidence:
     def quorum_recovered(self, host: Host, image: Image) -> None:
         """Record that the operator has made `image`, the metadata on this host, that of the cluster. It may be old, and
         then relies on replicas that have fallen behind since."""
+        self.risks.incomplete.has_all = True
         for (name, index), partition in self.partitions.items():
             if name not in image.topics:
-                if len(self.hosts) > 1 or partition.is_at_risk:
+                if len(self.hosts) > 1 or partition.log in self.risks.damaged:
                     partition.forgotten = self.cause("loss of the metadata", host.name)
                 continue
             for node in self.eligible(image.topics[name].partitions[index]):

@@ -1,4 +1,4 @@
-"""This checker accounts for every record that was acknowledged for a topic of the plan.
+"""This checker accounts for every record that was acknowledged for the topics of an `Evidence`.
 
 It reads the Produce, Fetch and DeleteRecords traffic of all clients, so a new workload is covered without more code.
 
@@ -7,12 +7,13 @@ Invariant (AckedSurvives): at the end of a run, each such record is read back at
 """
 
 from collections import Counter
+from collections.abc import Iterator
 from typing import Any, Final
 
 from odradek.core.records.batch import parse
 from odradek.core.wire.fetch import FetchRequest
 from odradek.core.wire.offsets import DeleteRecordsRequest
-from odradek.core.wire.produce import ProduceRequest
+from odradek.core.wire.produce import PartitionProduceResponse, ProduceRequest
 from odradek.sim.checkers.account.copies import Cause
 from odradek.sim.checkers.account.evidence import Evidence, Partition
 from odradek.sim.checkers.account.stored import StoredRecord, intact, records_in
@@ -56,10 +57,14 @@ class Ledger:
     def sent(self, request: Any) -> None:
         """Observe a client's request."""
         if type(request) is DeleteRecordsRequest:
-            for topic in request.topics:
-                for part in topic.partitions:
-                    if partition := self.evidence.partitions.get((topic.name, part.partition_index)):
-                        partition.deletions.requested = max(partition.deletions.requested, part.offset)
+            for partition, offset in self._deletions_in(request):
+                partition.deletions.request(offset)
+
+    def _deletions_in(self, request: DeleteRecordsRequest) -> Iterator[tuple[Partition, int]]:
+        for topic in request.topics:
+            for part in topic.partitions:
+                if partition := self.evidence.partitions.get((topic.name, part.partition_index)):
+                    yield partition, part.offset
 
     def received(self, node: str, request: Any, response: Any, sent_at: int) -> None:
         """Observe a node's response to a request that a client sent at the time `sent_at`."""
@@ -73,7 +78,10 @@ class Ledger:
                         and result.error_code == 0
                     ):
                         leads = partition.leader == node and partition.led_since < sent_at
-                        self._acknowledged(partition, bytes(part.records), result.base_offset, request.acks, leads)
+                        self._acknowledged(partition, bytes(part.records), result, request.acks, leads)
+        elif type(request) is DeleteRecordsRequest:
+            for partition, offset in self._deletions_in(request):
+                partition.deletions.responded(offset)
         elif type(request) is FetchRequest:
             for fetched in response.responses:
                 for data in fetched.partitions:
@@ -88,9 +96,13 @@ class Ledger:
     def _partition(self, topic: str, topic_id: bytes, index: int) -> Partition | None:
         return self.evidence.partitions.get((topic, index)) or self.evidence.by_log.get(f"{topic_id.hex()}-{index}")
 
-    def _acknowledged(self, partition: Partition, batch: bytes, base: int, acks: int, leads: bool) -> None:
-        entries, shift = self.entries[partition.name], base - parse(batch).base_offset
+    def _acknowledged(
+        self, partition: Partition, batch: bytes, result: PartitionProduceResponse, acks: int, leads: bool
+    ) -> None:
+        entries, shift = self.entries[partition.name], result.base_offset - parse(batch).base_offset
         records = [record._replace(offset=record.offset + shift) for record in records_in(batch)]
+        if partition.has_append_time:
+            records = [record._replace(timestamp=result.log_append_time_ms) for record in records]
         entries.acknowledged.update(records)
         if acks == -1:
             entries.committed.update(records)
@@ -116,17 +128,20 @@ class Ledger:
     def close(self, unreadable: dict[NamedPartition, str]) -> None:
         """Count what became of each record. `unreadable` has the partitions that could not be read to their end,
         each with the last error."""
-        world = self.evidence.world
         for name, partition in self.evidence.partitions.items():
-            unread = self.unread(name)
-            world.count(ACCOUNT + READ_BACK, len(self.entries[name].acknowledged) - len(unread))
-            for record in unread:
-                fate, causes = self._fate(partition, record)
-                if causes:
-                    self.losses[f"{_label(partition)}: {', '.join(map(str, causes))}"] += 1
-                world.count(ACCOUNT + fate)
-                if fate == UNACCOUNTED and not self._first_unaccounted:
-                    self._first_unaccounted = self._describe(partition, record, unreadable.get(name, ""))
+            self._close_partition(partition, unreadable.get(name, ""))
+
+    def _close_partition(self, partition: Partition, error: str) -> None:
+        world = self.evidence.world
+        unread = self.unread(partition.name)
+        world.count(ACCOUNT + READ_BACK, len(self.entries[partition.name].acknowledged) - len(unread))
+        for record in unread:
+            fate, causes = self._fate(partition, record)
+            if causes:
+                self.losses[f"{_label(partition)}: {', '.join(map(str, causes))}"] += 1
+            world.count(ACCOUNT + fate)
+            if fate == UNACCOUNTED and not self._first_unaccounted:
+                self._first_unaccounted = self._describe(partition, record, error)
 
     def check(self) -> None:
         """Raise `Violation` if `close` has found a record that is unaccounted for."""
@@ -136,7 +151,9 @@ class Ledger:
 
     def _fate(self, partition: Partition, record: StoredRecord) -> tuple[str, tuple[Cause, ...]]:
         """Return what became of a record that was not read back, and the faults that lost it."""
-        if rule := partition.deletions.rule_for(record, self.evidence.wall_ms, partition.is_at_risk):
+        if rule := partition.deletions.rule_for(
+            record, self.evidence.wall_ms, self.evidence.risks.affect(partition.log)
+        ):
             return f"deleted by {rule}", ()
         entries = self.entries[partition.name]
         if record not in entries.committed:

@@ -11,6 +11,7 @@ from odradek.core.errors import Refused
 from odradek.core.log import journal
 from odradek.core.log.inventory import base_of
 from odradek.core.log.replay import Pictures
+from odradek.core.log.store import partition_of
 from odradek.core.records.batch import parse, scan
 from odradek.core.types import FileName
 from odradek.sim.clients.unpacked import unpacked
@@ -93,11 +94,49 @@ def intact(disk: Disk, log: str) -> Records:
     return frozenset().union(*parts)
 
 
+def written_from(disk: Disk, log: str, first: int) -> Records:
+    """Return the records of a log's batches from the offset `first` on, whether they are intact or not."""
+    written = [batch for _, file in segments(disk, log) for batch in batches(file)]
+    return frozenset().union(*[batch.records for batch in written if batch.base >= first])
+
+
 def is_damaged(disk: Disk, folder: str) -> bool:
     """Return whether a fault has changed a file in this folder, or has made a part of one unreadable."""
     return any(
         log_of(name) == folder for name, file in disk.files.items() if file.corruptions or disk.unreadable.get(name)
     )
+
+
+def damaged_tail(disk: Disk, log: str, misread: FileName = "", trusts_journal: bool = True) -> int | None:
+    """Return the offset of the first damaged batch of a log that the journals do not show to be durable, or None.
+    Recovery truncates the log there. `misread` is a file of which any batch counts as damaged."""
+    offsets = []
+    for name, file in segments(disk, log):
+        if file.corruptions or name == misread:
+            proven = proven_bytes(disk, name) if trusts_journal else 0
+            offsets += [
+                batch.base for batch in batches(file) if batch.end > proven and (name == misread or not batch.is_intact)
+            ]
+    return min(offsets, default=None)
+
+
+def damaged_tails(disk: Disk, misread: FileName = "", trusts_journal: bool = True) -> dict[str, int]:
+    """Return the `damaged_tail` of each log that has one."""
+    logs = {log_of(name) for name, file in disk.files.items() if file.corruptions or name == misread}
+    tails = {log: damaged_tail(disk, log, misread, trusts_journal) for log in sorted(logs) if partition_of(log)}
+    return {log: offset for log, offset in tails.items() if offset is not None}
+
+
+def damaged_last_frames(disk: Disk) -> list[int]:
+    """Return, for each commit journal that has damage after its last intact frame, the end of that frame (0 if there
+    is none). After a power cut, such damage looks like an interrupted write."""
+    ends = []
+    for name, file in disk.files.items():
+        if file.corruptions and (match := journal.JOURNAL_NAME.fullmatch(name)):
+            end = journal.parse(bytes(file.cache or b""), int(match[2], 16)).end
+            if max(file.corruptions) >= end:
+                ends.append(end)
+    return ends
 
 
 def proven_bytes(disk: Disk, segment: FileName) -> int:

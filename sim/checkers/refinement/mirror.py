@@ -13,6 +13,7 @@ Invariant: every batch below a high watermark of either cluster is read from the
 """
 
 from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import lru_cache
 from pathlib import Path
 from time import perf_counter_ns
@@ -30,12 +31,14 @@ from odradek.core.quorum.image import Image
 from odradek.core.records.batch import HEADER_BYTES, Header, parse
 from odradek.core.records.build import Record, records
 from odradek.core.replica.leader import Leader
-from odradek.core.types import TopicPartition
+from odradek.core.types import FileName, TopicPartition
 from odradek.core.wire import mirrors as wire
+from odradek.sim.checkers.account.stored import log_of
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement.tie import Tie
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.world import Violation, World
+from odradek.sim.world.disk import POWER_CUT
 from odradek.sim.world.host import Host
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.values import Fn, Value, boolean
@@ -105,13 +108,15 @@ class CommittedReader:
 class MirroredPartition:
     """This class checks one mirrored partition against the specification."""
 
-    def __init__(self, world: World, partition: NamedPartition, compacts: bool, timely: bool) -> None:
+    def __init__(self, world: World, partition: NamedPartition, compacts: bool, is_synced: bool) -> None:
         values: dict[str, Value] = dict.fromkeys(module().variables, EMPTY)
         values |= dict.fromkeys(("srcStart", "srcEnd", "end", "resets", "copied"), 0)
-        values |= {"compacts": boolean(compacts), "timely": boolean(timely), "late": boolean(False)}
+        values |= {"compacts": boolean(compacts), "timely": boolean(True), "late": boolean(False)}
         state = tuple([(values | {"state": "mirroring"})[name] for name in module().variables])
         self.walk = Walk(module(), f"the copy of {partition}", state, world.count)
-        self.timely = timely
+        self.is_synced = is_synced
+        self.timely = True
+        """Whether no clock of the source can have let a tombstone or a marker expire early."""
         self.source_end = self.end = 0
         self.resets = -1
         self.state = wire.MIRRORING
@@ -184,9 +189,23 @@ class MirroredPartition:
         self.walk.stand({"acked": acked | {described(record, header)}})
 
 
+def _segments(host: Host) -> set[tuple[FileName, bytes]]:
+    files = host.disk.files.items()
+    return {(name, bytes(file.cache)) for name, file in files if name.endswith(".log") and file.cache}
+
+
+def _leads_uncleanly(replica: object, image: Image) -> bool:
+    """Return whether a replica leads a partition that has had an unclean election."""
+    state = image.partition(replica.partition) if isinstance(replica, Leader) else None
+    return state is not None and state.unclean_epoch >= 0
+
+
 class Mirrored(Tie):
-    """This `Tie` observes the hosts of both clusters. `partitions` are those of which neither cluster may lose
-    records."""
+    """This `Tie` observes the hosts of both clusters.
+
+    The specification assumes that neither cluster loses committed records. So a partition without `durability=sync`
+    leaves `partitions` when a replica leads after an unclean election, and a power cut has changed its segments.
+    """
 
     modules = ("Mirror",)
 
@@ -197,6 +216,23 @@ class Mirrored(Tie):
         self.last_bounds: dict[str, dict[object, tuple[int, int]]] = {}
         """By node: the high watermark and log start of each replica of its process, when it was last read."""
         self.applied = -1
+        self._cut: set[str] = set()
+        """The logs whose segments a power cut has changed on some node."""
+
+    @contextmanager
+    def around_fault(self, host: Host, kind: str, file: FileName) -> Iterator[None]:
+        """Compare the segments of a disk before and after a power cut."""
+        before = _segments(host) if kind == POWER_CUT else None
+        yield
+        if before is not None:
+            self._cut.update(log_of(name) for name, _ in before ^ _segments(host))
+
+    def clock_set_back(self) -> None:
+        """Record that one of the source's machines has rebooted, which sets its clock back. Its delete horizons are
+        then early for the other machines."""
+        for mirrored in self.partitions.values():
+            mirrored.timely = False
+            mirrored.walk.stand({"timely": boolean(False)})
 
     def began(self, host: Host) -> None:
         self.last_bounds[host.name] = {}
@@ -222,6 +258,10 @@ class Mirrored(Tie):
             partition, log = (replica.name, replica.partition.partition), replica.log
             mirrored = self.partitions.get(partition)
             if mirrored is None or log.quarantined:
+                continue
+            if not mirrored.is_synced and log.name in self._cut and _leads_uncleanly(replica, broker.metadata.image):
+                host.world.count("copies that a power cut may have shortened")
+                del self.partitions[partition]
                 continue
             resets = broker.metadata.image.mirrors.partition(replica.partition).resets if is_target else 0
             reader = self.readers.get((host.name, partition))

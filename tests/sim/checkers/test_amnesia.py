@@ -4,61 +4,80 @@ from types import SimpleNamespace as Fake
 
 import pytest
 
-from odradek.core.base.machine import Out
-from odradek.core.base.notes import JOURNAL_DAMAGED, TORN_FRAME, TORN_TAIL
 from odradek.core.kernel.lifecycle import Stage
-from odradek.sim.checkers.amnesia import TORN, Amnesia, LastFrame
+from odradek.core.log import journal
+from odradek.core.log.marker import MARKER, open_marker
+from odradek.core.log.segment import log_file
+from odradek.core.records.build import Record, build
+from odradek.sim.checkers.amnesia import Amnesia, LastFrame
+from odradek.sim.world.disk import Disk
+from odradek.sim.world.randomness import stream
+
+LOG, OTHER_LOG = ("a" * 32 + "-0", "b" * 32 + "-0")
+JOURNAL_FILE = journal.journal_file(1, 9)
+FRAMES = [b"".join(journal.frame(9, number, []).chunks) for number in (1, 2)]
+POSITIONS = {
+    "log": (log_file(LOG, 0), 62),
+    "other log": (log_file(OTHER_LOG, 0), 62),
+    "first frame": (JOURNAL_FILE, 0),
+    "last frame": (JOURNAL_FILE, len(FRAMES[0])),
+}
+
+
+def host_with(damage, **fields):
+    """Return a host with this damage, whose log had one durable record, and has none after its recovery."""
+    disk = Disk(stream("disk"))
+    disk.append(JOURNAL_FILE, b"".join(FRAMES))
+    for name in (LOG, OTHER_LOG):
+        disk.append(log_file(name, 0), bytes(build([Record(0, 0, None, b"value")])))
+    for position in damage:
+        disk.flip(*POSITIONS[position], 0)
+    log = Fake(**{"durable": 1, "start": 0, "end": 0, "segments": [0], "quarantined": ""} | fields)
+    node = Fake(life=Fake(stage=Stage.SERVING), store=Fake(logs={LOG: log}))
+    return Fake(name="n1", node=node, disk=disk, boot_id="boot 2", timed_disk=Fake(failed=False))
 
 
 @pytest.mark.parametrize(
-    ("change", "happened"),
+    ("damage", "fields", "is_excused"),
     [
-        ({}, True),
-        ({"scars": {}}, False),
-        ({"note": "recovering after an unclean stop"}, False),
-        ({"note": JOURNAL_DAMAGED}, False),
-        ({"note": JOURNAL_DAMAGED, "segments": []}, True),
-        ({"end": 7}, False),
-        ({"quarantined": "damaged"}, False),
+        (["log"], {}, True),
+        (["last frame"], {}, True),
+        (["first frame"], {"segments": []}, True),
+        ([], {}, False),
+        (["other log"], {}, False),
+        (["first frame"], {}, False),
+        (["log"], {"end": 1}, False),
+        (["log"], {"quarantined": "damaged"}, False),
     ],
 )
-def test_all_conditions_must_meet(change, happened):
-    case = Fake(**{"scars": {3: (0, 0)}, "note": min(TORN), "segments": [0], "end": 5, "quarantined": ""} | change)
-    log = Fake(durable=7, end=9, segments=case.segments, quarantined="")
-    node = Fake(life=Fake(stage=Stage.SERVING), store=Fake(logs={"t-0": log}))
-    host, amnesia, out = (
-        Fake(name="n1", node=node, disk=Fake(unreadable={}, files={"f": Fake(corruptions=case.scars)})),
-        Amnesia(),
-        Out(),
-    )
+def test_a_shorter_log_is_excused_only_by_damage_that_explains_it(damage, fields, is_excused):
+    host, amnesia = host_with(damage, **fields), Amnesia()
     amnesia.dies(host)
     amnesia.began(host)
-    log.end, log.quarantined = case.end, case.quarantined
-    out.note(case.note)
 
     if host.name in amnesia.recovering:
-        amnesia.stepped(host, out.effects)
+        amnesia.stepped(host)
 
-    assert (amnesia.shortened, amnesia.recovering) == ({"t-0"} if happened else set(), {})
+    assert (amnesia.shortened, amnesia.recovering) == ({LOG} if is_excused else set(), {})
     assert not amnesia.happened, "only a loss of metadata ends the comparison of nodes"
 
 
 @pytest.mark.parametrize(
-    ("at", "in_journal", "in_log", "excused"),
-    [(50, [60], [1], True), (0, [60], [1], False), (50, [], [1], False), (50, [60], [], False)],
-    ids=["both are damaged", "the first frame", "a frame that is only torn", "a log that is only torn"],
+    ("damage", "last_boot", "is_excused"),
+    [
+        (["log", "last frame"], "boot 1", True),
+        (["log", "last frame"], "boot 2", False),
+        (["log", "first frame", "last frame"], "boot 1", False),
+        (["log"], "boot 1", False),
+        (["last frame"], "boot 1", False),
+    ],
 )
-def test_a_single_node_is_excused_for_a_damaged_log_behind_a_damaged_last_frame(at, in_journal, in_log, excused):
-    files = {
-        "journal/1": Fake(corruptions=dict.fromkeys(in_journal)),
-        "t-0/0.log": Fake(corruptions=dict.fromkeys(in_log)),
-    }
-    host, told, out = Fake(ready=False, disk=Fake(unreadable={}, files=files)), [], Out()
-    watcher = LastFrame(lambda: told.append(True))
+def test_a_single_node_is_excused_for_a_damaged_log_behind_a_damaged_last_frame(damage, last_boot, is_excused):
+    host, losses = host_with(damage), []
+    host.disk.replace(MARKER, open_marker(last_boot))
+    watcher = LastFrame(lambda: losses.append(True))
     watcher.began(host)
-    out.note(TORN_FRAME, file="journal/1", at=at)
-    out.note(TORN_TAIL, log="t-0")
 
-    watcher.stepped(host, None, out.effects)
+    watcher.stepped(host, None, [])
 
-    assert bool(told) == excused
+    assert bool(losses) == is_excused

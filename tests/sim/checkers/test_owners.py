@@ -136,3 +136,15 @@ def test_a_crash_may_not_lose_stored_generations(beyond):
     owners.crashed()
 
     assert owners.incarnations == {}
+
+
+def test_only_the_groups_of_a_partition_that_lost_records_may_repeat_a_generation(owners):
+    owners.offsets_partition = {"lost": 0, "kept": 1}.get
+    owners.records_lost(("__consumer_offsets", 0))
+    owners.records_lost(("t", 1))
+    for group in ("lost", "kept"):
+        owners.given(group, 1, "a", [T0])
+
+    owners.given("lost", 1, "b", [T0])
+    with pytest.raises(Violation, match=r"^NoDoubleOwnership"):
+        owners.given("kept", 1, "b", [T0])
