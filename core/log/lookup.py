@@ -8,7 +8,7 @@ Invariant: every result lies in [log start, upto). Records are used only if thei
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.base.work import Sliced
@@ -21,6 +21,8 @@ from odradek.core.types import NO_TIMESTAMP, Now, Offset, WallMs
 
 if TYPE_CHECKING:
     from odradek.core.log.log import Log
+
+BEYOND_ANY_FILE: Final = 1 << 62
 
 
 class FoundRecord(NamedTuple):
@@ -130,14 +132,15 @@ class TimeLookup:
         if probe.generation != self._log.generation or self._is_replaced():
             self._base = -1  # The log changed during the read: search what is left from its start.
             return
+        file_end = self._file_end(probe, data)
         at = 0
         while at + HEADER_BYTES <= len(data):
             header = parse(data, at)
-            if header.length < LENGTH_MIN or header.magic != MAGIC:
+            if header.length < LENGTH_MIN or header.magic != MAGIC or probe.at + at + header.size > file_end:
                 self._quarantine(probe.file, out)
                 return
             if header.base_offset >= self.upto:
-                self._at = 1 << 62
+                self._at = BEYOND_ANY_FILE
                 return
             if self._seeks_max_timestamp:
                 self._max_timestamp = max(self._max_timestamp, header.max_timestamp if header.count else NO_TIMESTAMP)
@@ -156,6 +159,13 @@ class TimeLookup:
             self._batch_bytes = 0
         if at == 0:
             self._quarantine(probe.file, out)
+
+    def _file_end(self, probe: Probe, data: bytes) -> int:
+        """Return the position beyond which no batch of the probed file can reach, unless its length is damaged."""
+        segment = self._log.segment_at(probe.base)
+        if segment is None:  # It was deleted during the read.
+            return BEYOND_ANY_FILE
+        return segment.written.position if len(data) >= probe.size else probe.at + len(data)
 
     def searched(self, found: FoundRecord | None) -> None:
         """Receive the result of searching the candidate batch. `found` is None if no record matched, or if the records

@@ -210,6 +210,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "time-lookup-across-a-cut": _without(
         "core.log.lookup", "self._base = -1  # The log changed during the read", "self._end(None)  #", "TimeLookup"
     ),
+    "time-lookup-at-a-flipped-length": _without(
+        "core.log.lookup", " or probe.at + at + header.size > file_end:", ":", "LoopsProgress"
+    ),
     "torn-taken-for-damaged": _without(
         "core.log.store", "self.committer.recorder.synced == 0", "False", "DamageIsReal"
     ),

@@ -1,5 +1,7 @@
 """Which record a timestamp means."""
 
+import pytest
+
 from odradek.core.base.machine import Out
 from odradek.core.log.lookup import FoundRecord
 from tests.core.log.log_world import World, batch, filled
@@ -68,6 +70,14 @@ def test_rot_under_a_lookup_quarantines_the_log() -> None:
     world = filled(20)
     world.disk.flip("t/00000000000000000000.log", 70)
     assert found(world, 1000) is None
+    assert "is damaged" in world.log("t").quarantined
+
+
+@pytest.mark.parametrize("timestamp", [1000, 1010], ids=["in the damaged batch", "after it"])
+def test_a_length_that_reaches_beyond_its_file_quarantines_the_log(timestamp) -> None:
+    world = filled(20, index_interval_bytes=4096)
+    world.disk.flip("t/00000000000000000000.log", 9)
+    assert found(world, timestamp) is None
     assert "is damaged" in world.log("t").quarantined
 
 
