@@ -4,10 +4,14 @@ from types import SimpleNamespace
 
 import pytest
 
+from odradek.core.features.mirroring.client.comparison import Difference, DifferenceKind
 from odradek.core.log.segment import log_file
 from odradek.sim.checkers.model import Payload
-from odradek.sim.checkers.refinement.mirror import CommittedReader, MirroredPartition
+from odradek.sim.checkers.refinement.mirror import CommittedReader, Mirrored, MirroredPartition
 from odradek.sim.clients import messages
+from odradek.sim.clients.moving import Move
+from odradek.sim.plans.plan import TopicPlan
+from odradek.sim.world import Violation, World
 
 
 @pytest.mark.parametrize("base", [0, 1], ids=["its segment stays", "its segment is deleted"])
@@ -32,3 +36,29 @@ def test_a_copy_may_begin_later_than_its_source_only_where_the_source_has_begun_
         partition.source_starts_at(start)
 
     assert [start for start in range(8) if partition.source_moved_back_from(start)] == excused
+
+
+def promoted_beside_a_slow_topic(policy):
+    """Return the partitions that get a planned promotion, if a topic with this policy cannot be copied in time."""
+    world = World("1")
+    topics = tuple(TopicPlan(name=name, partitions=1, config={"cleanup.policy": policy}) for name in ("slow", "fast"))
+    partitions = {(topic.name, 0): MirroredPartition(world, (topic.name, 0), False, True) for topic in topics}
+    move = Move(topics, {}, Mirrored(partitions, ()))
+    obstacle = Difference(DifferenceKind.BEHIND, "slow-0", "it cannot be copied within delete.retention.ms")
+
+    def promoted(client, plan):
+        yield
+        return SimpleNamespace(obstacle=obstacle, failure=obstacle.text if plan.topics.has("slow") else "")
+
+    move._promoted = promoted
+    list(move.promoter(SimpleNamespace(world=world, advances=0)))
+    return move.planned
+
+
+def test_an_obstacle_of_one_topic_does_not_excuse_the_others():
+    assert promoted_beside_a_slow_topic("compact") == [("fast", 0)]
+
+
+def test_the_retention_of_tombstones_is_no_excuse_without_compaction():
+    with pytest.raises(Violation, match=r"^MirrorCatchesUp"):
+        promoted_beside_a_slow_topic("delete")
