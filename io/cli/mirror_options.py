@@ -9,6 +9,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
+from odradek.core.config.schemas import REGISTRY_TOPIC
 from odradek.core.features.mirroring.client.state import NameChoice
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.properties import BadProperties, read_properties
@@ -23,7 +24,6 @@ if TYPE_CHECKING:
     from odradek.io.web.registry.importing import SchemaCopier
 
 VARIABLES = "ODRADEK_FROM_"
-SCHEMAS_TOPIC = "_schemas"
 ONCE = "leftovers"
 """The name, in a `Rounds` dict of periodic copy functions, of the one function that runs only once. It copies nothing,
 and returns warnings about what the mirror does not copy."""
@@ -50,7 +50,7 @@ def choice_options(parser: Parser, *nouns: str) -> None:
 def topics_of(args: argparse.Namespace) -> NameChoice:
     """Return the selection of topics in the options. With `--from-registry` the topic `_schemas` is excluded, because
     the schemas are imported through the registries."""
-    imported = [SCHEMAS_TOPIC] if getattr(args, "from_registry", None) else []
+    imported = [REGISTRY_TOPIC] if getattr(args, "from_registry", None) else []
     return NameChoice(args.topic, [*args.exclude_topic, *imported])
 
 
