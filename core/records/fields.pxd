@@ -97,3 +97,6 @@ cpdef encode(rows, base_offset, base_timestamp)
 
 @cython.locals(parts=list)
 cdef _encode_headers(headers)
+
+@cython.locals(scale=u64, mask=u64, size=i64, digest=u64, word=u64, mixed=u64)
+cpdef murmur2(data)

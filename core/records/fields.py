@@ -20,6 +20,7 @@ integers.  Every index is checked in the compiled code too, so a read beyond the
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from struct import unpack_from
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.records.varint import VARINTS
@@ -575,3 +576,21 @@ def _encode_headers(headers: Sequence[tuple[bytes, bytes | None]]) -> bytes:
         for field in header:
             parts.append(b"\1" if field is None else VARINTS[len(field)] + field)
     return b"".join(parts)
+
+
+def murmur2(data: Buffer) -> int:
+    """Return Kafka's hash of a key, as an unsigned 32-bit number.  With it, a key goes to the same partition as with
+    Java's producer."""
+    scale = 0x5BD1E995
+    mask = 0xFFFFFFFF
+    size = len(data)
+    digest = 0x9747B28C ^ size
+    for word in unpack_from(f"<{size >> 2}I", data):
+        mixed = word * scale & mask
+        mixed = (mixed ^ mixed >> 24) * scale & mask
+        digest = digest * scale & mask ^ mixed
+    if size & 3:
+        word = int.from_bytes(data[size & ~3 :], "little")
+        digest = (digest ^ word) * scale & mask
+    digest = (digest ^ digest >> 13) * scale & mask
+    return digest ^ digest >> 15

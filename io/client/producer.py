@@ -10,11 +10,11 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from itertools import accumulate
 from random import randrange
-from struct import unpack_from
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.core.records.batch import NONE, SEQUENCES
+from odradek.core.records.fields import murmur2
 from odradek.core.records.read import Record, RecordHeader
 from odradek.core.types import NO_EPOCH, NO_PRODUCER, NO_SEQUENCE, NO_TOPIC_ID
 from odradek.core.wire.produce import (
@@ -377,19 +377,3 @@ def _details(response: PartitionProduceResponse) -> str | None:
     if len(parts) > 1 and parts[-1] in parts[0]:
         parts.pop()
     return "; ".join([part for part in parts if part]) or None
-
-
-def murmur2(data: bytes) -> int:
-    """Kafka's hash of a key, as an unsigned 32-bit number: a key goes to the same partition as with Java's producer."""
-    scale = 0x5BD1E995
-    size = len(data)
-    digest = 0x9747B28C ^ size
-    whole = size & ~3
-    for word in unpack_from(f"<{size >> 2}I", data):
-        k = word * scale & 0xFFFFFFFF
-        k = (k ^ k >> 24) * scale & 0xFFFFFFFF
-        digest = digest * scale & 0xFFFFFFFF ^ k
-    if size > whole:
-        digest = (digest ^ int.from_bytes(data[whole:], "little")) * scale & 0xFFFFFFFF
-    digest = (digest ^ digest >> 13) * scale & 0xFFFFFFFF
-    return digest ^ digest >> 15

@@ -70,6 +70,7 @@ def readings(kernel, body, count):
         "headers": outcome(kernel.decode_headers, body),
         "keys": outcome(kernel.record_keys, body, count),
         "kept": outcome(kernel.kept_records, body, [index % 3 for index in range(1, count + 1)], 1 << 63),
+        "hash": kernel.murmur2(body),
         "schemas": (outcome(scan.advance, 100), scan.prefixes),
     }
 
