@@ -27,6 +27,11 @@ JOIN_BYTES_MAX = 64 * 1024
 SENDFILE_BYTES_MIN = 32 * 1024
 """From this size on, `system.send_file` is cheaper than reading and sending the slice."""
 
+ONE_SEND_BYTES_MAX = 128 * 1024
+"""A queue of up to this size is sent in one system call, also if it has slices that must be read for that. A fetch
+response has buffers before and after each slice. With `system.send_file`, each of these parts would take a call and a
+packet of its own, and could wake the peer."""
+
 GATHER_BYTES_MAX = 1 << 20
 IOV_MAX = 1024
 
@@ -118,12 +123,14 @@ class Outbox:
                     self.size = self.memory = 0
                 else:
                     self._drop(sent)
+            elif queue and self.size <= ONE_SEND_BYTES_MAX:
+                budget -= self._send_gathered(sock, disk, ONE_SEND_BYTES_MAX)
             while queue and budget > 0:
                 head = queue[0]
                 if type(head) is Held and head.size >= SENDFILE_BYTES_MIN:
                     budget -= self._send_slice(sock, head, disk, budget)
                 else:
-                    budget -= self._send_gathered(sock, disk)
+                    budget -= self._send_gathered(sock, disk, SENDFILE_BYTES_MIN - 1)
         except BlockingIOError:
             return False
         if self.lost and not queue:
@@ -163,16 +170,16 @@ class Outbox:
             self.queue[0] = Held(head.file, head.at + sent, head.size - sent)
         return sent
 
-    def _send_gathered(self, sock: Stream, disk: Shelf) -> int:
-        """Send the buffers at the front of the queue in one system call. Small file slices between them are read into
-        memory and sent in the same call."""
+    def _send_gathered(self, sock: Stream, disk: Shelf, slice_bytes_max: int) -> int:
+        """Send the buffers at the front of the queue in one system call. File slices of up to `slice_bytes_max` bytes
+        between them are read into memory and sent in the same call."""
         buffers: list[Buffer] = []
         total = 0
         queue = self.queue
         for i in range(min(len(queue), IOV_MAX)):
             chunk = queue[i]
             if isinstance(chunk, Held):
-                if chunk.size >= SENDFILE_BYTES_MIN:
+                if chunk.size > slice_bytes_max:
                     break
                 chunk = queue[i] = self._read(chunk, disk)
             buffers.append(chunk)
@@ -211,6 +218,9 @@ class Outbox:
         queue = self.queue
         self.size -= sent
         self.memory -= sent
+        if not self.size:
+            queue.clear()
+            return
         while sent or (queue and queue[0] == b""):
             head = queue[0]
             assert not isinstance(head, Held)

@@ -211,7 +211,7 @@ def test_one_connection_of_a_host_too_many_is_closed_at_once(serve):
     assert hub.client().request("echo") == b"echo    "
 
 
-@pytest.mark.parametrize("size", [5, 40_000, 3 * MIB])
+@pytest.mark.parametrize("size", [5, 40_000, 140_000, 3 * MIB])
 def test_a_slice_of_a_file_is_sent(serve, size):
     hub = serve()
     client = hub.client()

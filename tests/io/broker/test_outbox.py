@@ -1,0 +1,93 @@
+"""The send queue of a connection, with responses that alternate between buffers and slices of a file."""
+
+import os
+from random import Random
+from types import SimpleNamespace
+
+import pytest
+
+from odradek.core.effects import FileSlice
+from odradek.io.broker.outbox import Outbox
+
+DATA = Random(1).randbytes(200_000)
+
+
+class OneFile:
+    """This shelf has one file, and counts the slices that keep it open."""
+
+    def __init__(self, fd):
+        self.file = SimpleNamespace(fd=fd, name="log", cut=len(DATA))
+        self.pins = 0
+
+    def pin(self, name):
+        self.pins += 1
+        return self.file
+
+    def unpin(self, file):
+        self.pins -= 1
+
+    def scarce(self, file):
+        return False
+
+
+class RecordingStream:
+    """This stream records the bytes of each call, and blocks when `free_bytes` are used up."""
+
+    def __init__(self, free_bytes):
+        self.free_bytes = free_bytes
+        self.sends = []
+
+    def send(self, data):
+        if not self.free_bytes:
+            raise BlockingIOError
+        accepted = bytes(data[: self.free_bytes])
+        self.sends.append(accepted)
+        self.free_bytes -= len(accepted)
+        return len(accepted)
+
+    def sendmsg(self, buffers):
+        return self.send(b"".join(buffers))
+
+    def send_file(self, fd, at, size):
+        return self.send(os.pread(fd, size, at))
+
+
+@pytest.fixture
+def shelf(tmp_path):
+    (tmp_path / "log").write_bytes(DATA)
+    with open(tmp_path / "log", "rb") as file:
+        yield OneFile(file.fileno())
+
+
+def put_response(outbox, shelf, size):
+    """Queue a response with two slices of this size, and return its bytes."""
+    outbox.put((b"head", FileSlice("log", 0, size), b"between", FileSlice("log", 7, size), b"tail"), shelf)
+    return b"head" + DATA[:size] + b"between" + DATA[7 : 7 + size] + b"tail"
+
+
+@pytest.mark.parametrize(("size", "calls"), [(100, 1), (60_000, 1), (100_000, 5)])
+def test_only_a_large_response_takes_a_call_for_each_part(shelf, size, calls):
+    outbox = Outbox()
+    stream = RecordingStream(1 << 20)
+    expected = put_response(outbox, shelf, size)
+
+    assert outbox.flush(stream, shelf, 1 << 20)
+
+    assert b"".join(stream.sends) == expected
+    assert len(stream.sends) == calls
+
+
+def test_a_slow_peer_gets_each_byte_once_and_in_order(shelf):
+    random = Random(2)
+    for _ in range(100):
+        outbox = Outbox()
+        stream = RecordingStream(0)
+        expected = b""
+        for turn in range(100):
+            if turn < 3:
+                expected += put_response(outbox, shelf, random.randrange(100_000))
+            stream.free_bytes = random.choice((0, 3, 20_000, 150_000))
+            outbox.flush(stream, shelf, random.choice((1, 1 << 20)))
+
+        assert b"".join(stream.sends) == expected
+        assert (outbox.size, outbox.memory, outbox.slices, shelf.pins) == (0, 0, 0, 0)
