@@ -30,7 +30,7 @@
 
    Not modelled.  Time: a timeout may expire whenever it is armed.  The choice of the protocol.  Member ids that were
    handed out and not used yet (KIP-394): they only delay a generation.  Two coordinators at once: replication ensures
-   that only one can write to the log. *)
+   that only one can write to the log.  What readers of stable offsets get during a transaction: see TxnOffsets. *)
 EXTENDS Integers, Sequences, FiniteSets
 
 CONSTANTS
@@ -50,8 +50,8 @@ VARIABLES
     gen,        \* volatile: generation
     leader,     \* volatile: member id, or NoOne
     members,    \* volatile: id -> [instance, joined, waiting, assigned]
-    ledger,     \* volatile: [group, offsets], what the log adds up to
-    base,       \* durable: [group, offsets], what the committed records add up to
+    ledger,     \* volatile: [group, offsets, pending], what the log adds up to
+    base,       \* durable: [group, offsets, pending], what the committed records add up to
     tail,       \* records that are not committed
     syncs,      \* volatile: answers to SyncGroup, [to, gen, parts, upto]
     commits,    \* volatile: answers to OffsetCommit, [by, part, offset, upto]
@@ -70,7 +70,7 @@ vars     == <<volatile, base, tail, ghosts>>
 In        == DOMAIN members
 NoRecord  == [gen |-> 0, leader |-> NoOne, assigned |-> <<>>]
 NoMembers == [m \in {} |-> <<>>]
-Nothing   == [group |-> NoRecord, offsets |-> [p \in {} |-> 0]]
+Nothing   == [group |-> NoRecord, offsets |-> [p \in {} |-> 0], pending |-> [p \in {} |-> <<>>]]
 Static(m) == members[m].instance # NoOne
 InstancesIn == {members[m].instance : m \in In} \ {NoOne}
 
@@ -78,16 +78,36 @@ InstancesIn == {members[m].instance : m \in In} \ {NoOne}
 
 GroupRecord(g, l, f) == [kind |-> "group", gen |-> g, leader |-> l, assigned |-> f]
 OffsetRecord(p, o, m, g) == [kind |-> "offset", part |-> p, offset |-> o, by |-> m, gen |-> g]
+PendingRecord(p, o, pid) == [kind |-> "pending", part |-> p, offset |-> o, pid |-> pid]
+MarkerRecord(pid, commit) == [kind |-> "marker", pid |-> pid, commit |-> commit]
 ForgetOffset(p) == [kind |-> "forget offset", part |-> p]
 ForgetGroup == [kind |-> "forget group"]
 
 Without(f, S) == [x \in DOMAIN f \ S |-> f[x]]
 With(f, x, y) == [z \in DOMAIN f \union {x} |-> IF z = x THEN y ELSE f[z]]
 
+(* The offsets of open transactions are pending: partition -> sequence of [pid, offset], in the order of the log.  The
+   last record wins, so an offset that takes effect removes the pending offsets before it. *)
+OfOthers(q, pid) == SelectSeq(q, LAMBDA x : x.pid # pid)
+
+AfterPending(image, r) ==
+    LET others == IF r.part \in DOMAIN image.pending THEN OfOthers(image.pending[r.part], r.pid) ELSE <<>>
+    IN  [image EXCEPT !.pending = With(@, r.part, Append(others, [pid |-> r.pid, offset |-> r.offset]))]
+
+AfterMarker(image, r) ==
+    LET old   == image.pending
+        taken == {p \in DOMAIN old : r.commit /\ OfOthers(old[p], r.pid) # old[p]}
+        index == [p \in taken |-> CHOOSE i \in DOMAIN old[p] : old[p][i].pid = r.pid]
+        left  == [p \in DOMAIN old |-> IF p \in taken THEN SubSeq(old[p], index[p] + 1, Len(old[p])) ELSE OfOthers(old[p], r.pid)]
+        new   == [p \in DOMAIN image.offsets \union taken |-> IF p \in taken THEN old[p][index[p]].offset ELSE image.offsets[p]]
+    IN  [image EXCEPT !.offsets = new, !.pending = Without(left, {p \in DOMAIN left : left[p] = <<>>})]
+
 Plus(image, r) ==
     CASE r.kind = "group"  -> [image EXCEPT !.group = [gen |-> r.gen, leader |-> r.leader, assigned |-> r.assigned]]
-      [] r.kind = "offset" -> [image EXCEPT !.offsets = With(@, r.part, r.offset)]
-      [] r.kind = "forget offset" -> [image EXCEPT !.offsets = Without(@, {r.part})]
+      [] r.kind = "offset" -> [image EXCEPT !.offsets = With(@, r.part, r.offset), !.pending = Without(@, {r.part})]
+      [] r.kind = "pending" -> AfterPending(image, r)
+      [] r.kind = "marker"  -> AfterMarker(image, r)
+      [] r.kind = "forget offset" -> [image EXCEPT !.offsets = Without(@, {r.part}), !.pending = Without(@, {r.part})]
       [] r.kind = "forget group"  -> [image EXCEPT !.group = NoRecord]
 
 RECURSIVE Fold(_, _)
@@ -318,6 +338,20 @@ CommitOffset(m, g, p, o) ==
     /\ nextOffset' = o + 1
     /\ UNCHANGED <<serving, state, gen, leader, members, base, syncs, reads, owns, ackedOffset, readOffset>>
 
+(* Producer pid writes an offset in its transaction, for member m of generation g (KIP-447) or with generation -1. *)
+TxnCommit(m, g, p, o, pid) ==
+    /\ serving
+    /\ g # -1 => m \in In /\ g = gen
+    /\ Write(<<PendingRecord(p, o, pid)>>)
+    /\ nextOffset' = o + 1
+    /\ UNCHANGED <<serving, state, gen, leader, members, base, outbox, owns, ackedOffset, readOffset>>
+
+(* A marker commits or aborts the pending offsets of producer pid. *)
+Marker(pid, commit) ==
+    /\ serving
+    /\ Write(<<MarkerRecord(pid, commit)>>)
+    /\ UNCHANGED <<serving, state, gen, leader, members, base, outbox, ghosts>>
+
 OffsetIn(f, p) == IF p \in DOMAIN f THEN f[p] ELSE 0
 
 FetchOffset(p) ==
@@ -332,7 +366,7 @@ Expire(S) ==
     /\ serving     \* defensive: no offset is known before the log is read
     /\ state \in {"Empty", "Stable"}     \* defensive: what members will have is not known yet
     /\ S # {}     \* defensive: else nothing changes
-    /\ S \subseteq DOMAIN ledger.offsets     \* defensive: it would only waste a record
+    /\ S \subseteq DOMAIN ledger.offsets \union DOMAIN ledger.pending     \* defensive: it would only waste a record
     /\ S \intersect InUse = {}
     /\ Cardinality(S) = 1     \* defensive: one record is written
     /\ Write(<<ForgetOffset(CHOOSE p \in S : TRUE)>>)
@@ -486,6 +520,13 @@ NextReceive == (\E a \in syncs : ReceiveSync(a)) \/ (\E a \in commits : ReceiveC
 
 Next == NextJoin \/ NextBegin \/ NextSync \/ NextGo \/ NextOffsets \/ NextLog \/ NextReceive
 
+(* The transactions of two producers, in a group whose members do not change. *)
+NextInTxns ==
+    \/ \E pid \in 1 .. 2 : \/ \E m \in Ids, g \in Gens, p \in Partitions : TxnCommit(m, g, p, nextOffset, pid)
+                           \/ \E commit \in BOOLEAN : Marker(pid, commit)
+    \/ \E m \in Ids, g \in Gens, p \in Partitions : CommitOffset(m, g, p, nextOffset)
+    \/ NextLog \/ NextReceive
+
 Spec == Init /\ [][Next]_vars
 
 Bounded == gen <= MaxGen /\ Len(tail) <= MaxTail /\ nextOffset <= MaxOffset + 1 /\ Cardinality(syncs) <= Cardinality(Ids) /\ Cardinality(commits) + Cardinality(reads) <= 2
@@ -567,4 +608,7 @@ OldAssignmentHeld  == \E m \in DOMAIN owns : owns[m].gen < gen
 GenerationLost     == gen' < gen
 OffsetAcknowledged == DOMAIN ackedOffset # {}
 StaticReturns      == \E m \in In \ In', n \in In' \ In : Static(m) /\ members'[n].instance = members[m].instance
+
+PendingOffsetCommitted == \E i \in DOMAIN tail : tail[i].kind = "marker" /\ ledger.offsets # base.offsets
+PendingOffsetOvertaken == \E i \in DOMAIN tail : tail[i].kind = "offset" /\ ledger.pending # base.pending
 =============================================================================

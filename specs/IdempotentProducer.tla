@@ -33,8 +33,11 @@
    KAFKA-5494 (five batches in flight, five remembered), KAFKA-7190 (producers outlive the deletion of their
    records), KAFKA-9892 (a snapshot is synced before it is relied on), KAFKA-6683.
 
-   Not modelled.  Transactions.  Replication: a new leader is modelled as one that crashed, lost what was not committed,
-   and replays the rest. *)
+   Transactions.  The same rules hold for the batches of a transaction.  Its marker has no sequence number; a marker with
+   a newer epoch fences the older one, and the next batch must begin at 0.  NextInTxns explores these actions.
+
+   Not modelled.  Which transactions are open or aborted (see TxnPartition).  Replication: a new leader is modelled as one
+   that crashed, lost what was not committed, and replays the rest. *)
 EXTENDS Integers, Sequences, FiniteSets
 
 CONSTANTS
@@ -52,7 +55,7 @@ CONSTANTS
 
 VARIABLES
     up,         \* whether the leader serves
-    log,        \* sequence of [pid, epoch, first, last, k, fresh, base, next]: the batches of producers
+    log,        \* sequence of [pid, epoch, first, last, k, fresh, base, next]: the batches of producers, and markers
     end,        \* offset after all batches, also those that name no producer
     hw,         \* high watermark: what lies below it survives
     files,      \* offset where the files begin: batches below it cannot be replayed
@@ -82,10 +85,15 @@ LastSeq(m) == (m.k + m.n - 1) % Sequences
 (* What arrives, as the leader sees it. *)
 Seen(b) == [first |-> b.first, last |-> b.last, offset |-> b.next - 1]
 
+(* The batches of q that are not transaction markers. *)
+NoSequence == -1
+Data(q)    == SelectSeq(q, LAMBDA b : b.first # NoSequence)
+
 (* The producer state after batch b. *)
 After(state, b) ==
     LET before == IF b.pid \in DOMAIN state /\ state[b.pid].epoch = b.epoch THEN state[b.pid].batches ELSE <<>>
-    IN  With(state, b.pid, [epoch |-> b.epoch, batches |-> LastOf(Append(before, Seen(b)), Kept)])
+        after  == IF b.first = NoSequence THEN before ELSE LastOf(Append(before, Seen(b)), Kept)
+    IN  With(state, b.pid, [epoch |-> b.epoch, batches |-> after])
 
 (* The producer state after all batches of q, in order. *)
 RECURSIVE Replay(_, _)
@@ -147,6 +155,12 @@ BumpEpoch(p) ==
     /\ client' = [client EXCEPT ![p] = [epoch |-> @.epoch + 1, next |-> 0, fresh |-> TRUE, pending |-> {}]]
     /\ UNCHANGED <<up, log, end, hw, files, prodState, snapshot, sent, answers, acked, forgotten>>
 
+(* A transactional producer sends m.  Several instances may share its id, and a fenced one keeps its old epoch. *)
+SendInTxn(m) ==
+    /\ m.pid \in DOMAIN client
+    /\ sent' = sent \union {m}
+    /\ UNCHANGED <<up, log, end, hw, files, prodState, snapshot, client, answers, acked, forgotten>>
+
 (* A message may still arrive. *)
 Arrives(m) ==
     /\ m \in sent
@@ -176,6 +190,17 @@ Take(m, o) ==
     /\ end' = o + m.n
     /\ prodState' = After(prodState, Batch(m, o))
     /\ UNCHANGED <<hw, files, snapshot, client, sent, answers, acked, forgotten, up>>
+
+(* The marker that ends a transaction of producer p is stored with epoch e. *)
+Marker(p, e) ==
+    LET b == [pid |-> p, epoch |-> e, first |-> NoSequence, last |-> NoSequence, k |-> NoSequence, fresh |-> FALSE,
+              base |-> end, next |-> end + 1]
+    IN  /\ up
+        /\ p \in Known => e >= prodState[p].epoch
+        /\ log' = Append(log, b)
+        /\ end' = end + 1
+        /\ prodState' = After(prodState, b)
+        /\ UNCHANGED <<up, hw, files, snapshot, client, sent, answers, acked, forgotten>>
 
 (* n records without a producer id are written. *)
 Other(n) ==
@@ -326,6 +351,12 @@ Next ==
     \/ NextBegin \/ NextSend \/ NextBump \/ NextTake \/ NextOther \/ NextRetry \/ NextAnswer \/ NextHw
     \/ NextUndo \/ NextDelete \/ NextExpire \/ NextCrash \/ Rebuild
 
+NextInTxns ==
+    \/ \E p \in Pids, e \in 0 .. MaxEpoch :
+           \/ Marker(p, e)
+           \/ \E k \in 0 .. MaxSent - 1 : SendInTxn([pid |-> p, epoch |-> e, k |-> k, n |-> 1, fresh |-> k = 0])
+    \/ NextBegin \/ NextTake \/ NextRetry \/ NextAnswer \/ NextHw \/ NextUndo \/ NextCrash \/ Rebuild
+
 Spec == Init /\ [][Next]_vars
 
 Bounded ==
@@ -339,11 +370,11 @@ Bounded ==
 (* The batches of each producer, as they stand in the log. *)
 ByPid(q) == [p \in {b.pid : b \in Range(q)} |-> SelectSeq(q, LAMBDA b : b.pid = p)]
 
-NoDuplicate == Cardinality(Marks(log)) = Len(log)
+NoDuplicate == Cardinality(Marks(Data(log))) = Len(Data(log))
 
 (* Of one epoch nothing is skipped, and each epoch begins with its first record. *)
 NoGap ==
-    LET of == ByPid(log) IN
+    LET of == ByPid(Data(log)) IN
     \A p \in DOMAIN of \ forgotten : LET q == of[p] IN
         /\ q[1].fresh
         /\ \A i \in 1 .. Len(q) - 1 : IF q[i].epoch = q[i + 1].epoch
@@ -352,7 +383,7 @@ NoGap ==
 
 (* Within an epoch numbers rise; no older epoch follows a newer one. *)
 InOrderPerPid ==
-    LET of == ByPid(log) IN
+    LET of == ByPid(Data(log)) IN
     \A p \in DOMAIN of : LET q == of[p] IN
         \A i \in 1 .. Len(q) - 1 : q[i].epoch = q[i + 1].epoch => q[i].k < q[i + 1].k
 
@@ -411,5 +442,6 @@ TwoEpochsRebuilt  == ~up /\ up' /\ \E i, j \in DOMAIN log : log[i].epoch # log[j
 DeletedRemembered == ~up /\ up' /\ files = end /\ DOMAIN prodState' # {}
 ProducerForgotten == forgotten # {}
 ThreeProducers    == Cardinality({m.pid : m \in sent}) = 3 /\ Cardinality(DOMAIN prodState) > 1
+FencedByMarker    == \E b \in Range(Data(log)) : up /\ prodState[b.pid].batches = <<>>
 BatchWraps        == \E i \in DOMAIN log : log[i].last < log[i].first
 =============================================================================

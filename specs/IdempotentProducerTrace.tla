@@ -60,6 +60,8 @@ TraceAllows(k) ==
         \/ name = "Send"      /\ Send(w(1), w(2))
         \/ name = "BumpEpoch" /\ BumpEpoch(w(1))
         \/ name = "Take"      /\ Take(w(1), w(2))
+        \/ name = "SendInTxn" /\ SendInTxn(w(1))
+        \/ name = "Marker"    /\ Marker(w(1), w(2))
         \/ name = "Other"     /\ Other(w(1))
         \/ name = "Refuse"    /\ Refuse(w(1), w(2), w(3), w(4))
         \/ name = "Recognise" /\ Recognise(w(1), w(2))

@@ -13,6 +13,7 @@ from typing import Final, Protocol
 import attrs
 
 from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.checkers.model import Witness as BatchWitness
 from odradek.sim.world import Violation, World
 
 INPUT: Final = "txn-in"
@@ -80,6 +81,7 @@ class Atomicity:
         self.in_history = not beyond
         """Whether clients write entries for the history checker."""
         self.witness: Witness | None = None
+        self.batch_witness: BatchWitness | None = None
         self.txns: list[Txn] = []
         self.writers: dict[tuple[NamedPartition, str], Txn] = {}
         self.sessions: dict[str, int] = {}

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple, Protocol
 
 import attrs
 
+from odradek.core.records.batch import Header
 from odradek.core.types import made
 from odradek.sim.world import Violation, World
 
@@ -113,13 +114,19 @@ class Moment(NamedTuple):
 
 
 class Witness(Protocol):
-    """Observes the batches of idempotent producers, and the responses."""
+    """Observes the batches of idempotent and transactional producers, and the responses."""
 
     def sends(self, partition: NamedPartition, producer_id: int, epoch: int, sequence: int, count: int) -> None:
         """Observe a batch that a producer sends for the first time."""
 
     def acknowledged(self, partition: NamedPartition, producer_id: int, epoch: int, sequence: int, base: int) -> None:
         """A client received the base offset of its batch."""
+
+    def sends_in_transaction(self, partition: NamedPartition, header: Header) -> None:
+        """Observe a batch that a transactional producer sends for the first time."""
+
+    def acknowledged_in_transaction(self, partition: NamedPartition, header: Header, base: int) -> None:
+        """A transactional producer received the base offset of its batch."""
 
 
 class Model:

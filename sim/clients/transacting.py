@@ -17,6 +17,7 @@ from collections.abc import Generator
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
+from odradek.core.records.batch import parse
 from odradek.core.types import MS
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.transactions import AddOffsetsToTxnRequest, EndTxnRequest
@@ -148,12 +149,17 @@ class Transacting:
         )
         request = messages.produce(partition, batch, -1)
         request.transactional_id = self.identity.transactional_id
+        witness = self.atomicity.batch_witness
+        if witness is not None:
+            witness.sends_in_transaction(partition, parse(batch))
         response = yield from self._request(partition, request, self.dialect.produce, gives_up=True)
-        if response is not None:
-            txn.acked |= {
-                (partition, text): at for at, text in enumerate(texts, messages.produced(response).base_offset)
-            }
-        return response is not None
+        if response is None:
+            return False
+        base_offset = messages.produced(response).base_offset
+        txn.acked |= {(partition, text): at for at, text in enumerate(texts, base_offset)}
+        if witness is not None:
+            witness.acknowledged_in_transaction(partition, parse(batch), base_offset)
+        return True
 
     def _commit(self, txn: Txn) -> Generator[ClientOperation, Any, None]:
         yield from self._stall()

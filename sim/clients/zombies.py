@@ -9,12 +9,13 @@ from collections.abc import Generator, Iterable
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
+from odradek.core.records.batch import parse
 from odradek.core.types import MS
 from odradek.core.wire import membership
 from odradek.core.wire.consumer_groups import ConsumerGroupHeartbeatRequest
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.transactions import AddOffsetsToTxnRequest, EndTxnRequest
-from odradek.sim.checkers.model import NamedPartition, Payload
+from odradek.sim.checkers.model import NamedPartition, Payload, Witness
 from odradek.sim.checkers.refinement.txn_ids import IdWalks
 from odradek.sim.clients import messages, txn_messages
 from odradek.sim.clients.client import COORDINATOR_MOVED, Client, ClientOperation, Program
@@ -46,9 +47,10 @@ class Actor:
     """This is the base class of clients that play scripted scenes. It sends requests with retries, and runs
     transactions."""
 
-    def __init__(self, client: Client, witness: IdWalks | None) -> None:
+    def __init__(self, client: Client, witness: IdWalks | None, batch_witness: Witness | None = None) -> None:
         self.client = client
         self.witness = witness
+        self.batch_witness = batch_witness
         self.dialect: Dialect = DIALECTS["v2"]
         self.node = ""
         """The node to which the last request was sent."""
@@ -297,6 +299,8 @@ class Zombie(Actor):
             "base_sequence": sequence,
         }
         batch = messages.batch([Payload("z", 0)], [now_ms], b"", transactional=transactional, **numbers)
+        if self.batch_witness is not None:
+            self.batch_witness.sends_in_transaction(PARTITION, parse(batch))
         request = messages.produce(PARTITION, batch, -1)
         request.transactional_id = identity.transactional_id if transactional else None
         return request

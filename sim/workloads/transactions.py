@@ -147,4 +147,5 @@ def attach(run: "Run") -> None:
         epoch_max = plan.nodes[0].lives[0].limits.get("producer_epoch_max", Limits().producer_epoch_max)
         tie = Transactions(run.world, topics, epoch_max, run.ties.damage)
         atomicity.witness = tie.ids
+        atomicity.batch_witness = run.model.witness
         run.ties.add(tie)

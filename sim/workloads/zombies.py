@@ -40,6 +40,6 @@ def attach(run: "Run") -> None:
     run.model.partitions.pop(PARTITION, None)
     witness = next((tie.ids for tie in run.ties if isinstance(tie, Transactions)), None)
     finished: list[Round] = []
-    run.programs["zombie"] = lambda client: Zombie(client, witness).play()
+    run.programs["zombie"] = lambda client: Zombie(client, witness, run.model.witness).play()
     run.programs["interleaver"] = lambda client: Interleaver(client, witness).play(finished)
     run.final_programs["interleaver-last"] = lambda client: Interleaver(client, witness).audit(finished)

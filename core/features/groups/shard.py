@@ -601,7 +601,9 @@ class Shard:
         for ticket, body in appended.replies:
             out.reply(ticket, responses.failed(body, code))
         out.note("records refused", partition=self.partition, code=code.name, records=len(appended.records))
-        for group_id, count in Counter([name.group for name, _ in appended.undo]).items():
+        # Outside a transaction, an entry about pending offsets stands beside the entry of its record.
+        keys = [name for name, _ in appended.undo if appended.producer is not None or not isinstance(name, OffersKey)]
+        for group_id, count in Counter([name.group for name in keys]).items():
             ctx.label(group_id, "Refused", count)
             if group_id in self.deleting:
                 self._stop_deleting(ctx, group_id, code)

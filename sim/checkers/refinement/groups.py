@@ -40,10 +40,10 @@ STATES: Final = {
     GroupState.STABLE: "Stable",
 }
 
-WRITES: Final = ("Assign", "CompleteEmpty", "StaticReplace", "CommitOffset", "Expire", "ExpireGroup")
-"""Actions that write one record."""
+WRITES: Final = ("Assign", "CompleteEmpty", "StaticReplace", "CommitOffset", "TxnCommit", "Expire", "ExpireGroup")
+"""Actions that write one record of one group."""
 
-NOT_MODELLED: Final = ("TopicDeleted", "TxnCommit", "Marker", "Row", "Consumer")
+NOT_MODELLED: Final = ("TopicDeleted", "Row", "Consumer")
 """The actions that the group coordinator reports and the specification GroupClassic does not describe. After one of
 them, the group is no longer checked."""
 
@@ -97,7 +97,11 @@ def ledger(shard: Shard, group: str) -> Value:
         }
         generation = Fn(gen=stored.generation, leader=stored.leader or NO_ONE, assigned=function(assigned))
     offsets = {tuple(where): value.offset for where, value in shard.ledger.offsets_of(group).items()}
-    return Fn(group=generation, offsets=function(offsets))
+    pending = {
+        partition: tuple([Fn(pid=producer_id, offset=value.offset) for producer_id, value in offers])
+        for partition, offers in shard.ledger.pending_of(group).items()
+    }
+    return Fn(group=generation, offsets=function(offsets), pending=function(pending))
 
 
 def actions(label: GroupLabel) -> list[Label]:
@@ -109,11 +113,11 @@ def actions(label: GroupLabel) -> list[Label]:
     if name == "Assign":
         leader, generation, brought = given
         return [("Assign", (leader, generation, {member: parts(what) for member, what in brought.items()}))]
-    if name == "CommitOffset":
-        member, generation, changes = given
+    if name in ("CommitOffset", "TxnCommit"):
+        member, generation, changes, *producer_id = given
         epoch = max(generation, -1)
         return [
-            ("CommitOffset", (member, epoch, (change.name.topic, change.name.partition), change.value.offset))
+            (name, (member, epoch, (change.name.topic, change.name.partition), change.value.offset, *producer_id))
             for change in changes
         ]
     if name == "Expire":
@@ -170,7 +174,7 @@ class GroupWalk:
             labels = [*labels, ("CommitTail", (done,))]
         if any(action in ("Expire", "ExpireGroup") for action, _ in labels):
             self._outlive(len(self.walk["tail"]))
-        self._go_back([given for action, given in labels if action == "CommitOffset"])
+        self._go_back([given for action, given in labels if action in ("CommitOffset", "TxnCommit")])
         self.walk.take(self._with_drops(labels, shard), self._seen(shard))
 
     def _go_back(self, commits: list[Any]) -> None:
@@ -181,15 +185,21 @@ class GroupWalk:
         abandoned request that arrives late.
         """
         responses = [Fn({**response, "upto": 0}) for response in self.walk["commits"]] if commits else []
-        for member, _, partition, offset in commits:
+        for member, _, partition, offset, *in_transaction in commits:
             self.overwritten.update(
                 [response for response in responses if response["part"] == partition and response["offset"] > offset]
             )
-            responses.append(from_python({"by": member, "part": partition, "offset": offset, "upto": 0}))
-            self.overwritten.discard(responses[-1])
+            if not in_transaction:
+                responses.append(from_python({"by": member, "part": partition, "offset": offset, "upto": 0}))
+                self.overwritten.discard(responses[-1])
             acked = dict(self.walk["ackedOffset"])
             if acked.get(partition, 0) > offset:
                 self.walk.stand({"ackedOffset": function(acked | {partition: offset})})
+
+    def has_pending_offsets(self, producer_id: int) -> bool:
+        """Return whether the specification holds offsets of this producer's open transaction."""
+        pending = dict(self.walk["ledger"]["pending"])
+        return any(offset["pid"] == producer_id for offsets in pending.values() for offset in offsets)
 
     def undone(self, to: int) -> None:
         """A full disk has undone the records from offset `to` on. Responses that wait for earlier records are still
@@ -328,8 +338,13 @@ class ShardWalk:
         ends: dict[str, list[int]] = {}
         end = self.end
         for label in shard.labels:
-            if label.action in ("TxnCommit", "Marker", "Row"):
-                end += len(label.witnesses[2]) if label.action == "TxnCommit" else 1
+            if label.action in ("Marker", "Row"):
+                end += 1
+            if label.action == "Marker":
+                for group in self._groups_in_transaction(label.witnesses[0], taken):
+                    taken.setdefault(group, []).extend(actions(label))
+                    ends.setdefault(group, []).append(end)
+                continue
             if label.action in NOT_MODELLED or label.group in shard.ledger.records:
                 self.left_alone[label.group] = None
                 self.groups.pop(label.group, None)
@@ -347,6 +362,15 @@ class ShardWalk:
                 self.compared_once[group] = None
             walk.go(labels, ends.get(group, []), host.leader.high_watermark, shard)
         self._committed(shard, host.leader.high_watermark)
+
+    def _groups_in_transaction(self, producer_id: int, taken: dict[str, list[Label]]) -> list[str]:
+        """Return the groups for which a producer has pending offsets. `taken` holds the earlier actions of the current
+        step, which the specification has not seen yet."""
+        groups = [group for group, walk in self.groups.items() if walk.has_pending_offsets(producer_id)]
+        for group, labels in taken.items():
+            if any(action == "TxnCommit" and given[-1] == producer_id for action, given in labels):
+                groups.append(group)
+        return list(dict.fromkeys(groups))
 
     def _committed(self, shard: Shard, high_watermark: int) -> None:
         for walk in self.groups.values():

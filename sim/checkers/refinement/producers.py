@@ -1,6 +1,6 @@
 """This module maps a partition and its producers to the specification IdempotentProducer.
 
-    log, end          the batches of `Append` effects; a batch without a producer only moves `end`
+    log, end          the batches and markers of `Append` effects; a batch without a producer only moves `end`
     prodState         `Producers.by_id`: the epoch, and for each batch its first and last sequence and its last offset
     hw                the largest high watermark (`Leader.high_watermark`) so far
     files, snapshot   not observable: the removal of a segment implies that its producer state was durable elsewhere
@@ -27,7 +27,7 @@ from odradek.sim.checkers.refinement.walk_trace import Label
 from odradek.specs.checker.spec import Spec
 from odradek.specs.tla.values import Fn, Value, apply, boolean, function
 
-BATCHES_MAX: Final = 120
+BATCHES_MAX: Final = 300
 """A partition is no longer checked once its producers have stored more than this number of batches."""
 
 Key = tuple[int, int, int]
@@ -54,6 +54,7 @@ class ProducerWalk:
         self.count = count
         self.walk: Walk | None = Walk(spec, title, spec.initial()[0], count)
         self.messages: dict[Key, Value] = {}
+        self.transactional_messages: set[Value] = set()
         self.known: dict[int, tuple[Producer, Value]] = {}
         self.mapped: Value = ()
         self.table: dict[int, Producer] = {}
@@ -95,6 +96,22 @@ class ProducerWalk:
         if self.walk is not None and message is not None and message not in self.lost:
             self.walk.take([("Answer", (message, base + message["n"] - 1))], {})
 
+    def sends_in_transaction(self, header: Header) -> None:
+        """Take the actions for a batch that a transactional producer sends for the first time."""
+        if self.walk is None:
+            return
+        if header.producer_id not in _domain(self.walk["client"]):
+            self.walk.take([("Begin", (header.producer_id, 0))], {})
+        message = _transactional_message(header)
+        self.transactional_messages.add(message)
+        self.walk.take([("SendInTxn", (message,))], {})
+
+    def acknowledged_in_transaction(self, header: Header, base: int) -> None:
+        """A transactional producer has received the base offset of its batch in a produce response."""
+        message = _transactional_message(header)
+        if self.walk is not None and message not in self.lost:
+            self.walk.take([("Answer", (message, base + header.last_offset_delta))], {})
+
     # What the leader did ---------------------------------------------------------------------------------------------
 
     def stepped(self, log: Log, high_watermark: int, new: list[Header], removed: list[int]) -> None:
@@ -104,10 +121,6 @@ class ProducerWalk:
         assert walk is not None
         if len(walk["log"]) > BATCHES_MAX:
             self.count("spec producers left alone: too many batches")
-            self.walk = None
-            return
-        if new and any(header.is_transactional for header in new):
-            self.count("spec producers left alone: transactions")
             self.walk = None
             return
         producers = log.producers
@@ -143,20 +156,16 @@ class ProducerWalk:
             labels.append(("Truncate", (end,)))
         if ended:
             labels.append(("Reread", ()))
-        for header, duplicate in verdicts:
-            key = (header.producer_id, header.producer_epoch, header.base_sequence)
-            last = (header.base_sequence + header.last_offset_delta) % SEQUENCES
-            if duplicate is None:
-                labels.append(("Refuse", (*key, last)))
-            else:
-                seen = {"first": header.base_sequence, "last": last, "offset": duplicate.last}
-                labels.append(("Recognise", (self._message(key), seen)))
-        for header in new:
-            if header.producer_id < 0:
-                labels.append(("Other", (header.last_offset_delta + 1,)))
-            else:
-                key = (header.producer_id, header.producer_epoch, header.base_sequence)
-                labels.append(("Take", (self._message(key), header.base_offset)))
+        appends = [self._append_label(header) for header in new]
+        for verdict in verdicts:
+            if not verdict.header.is_transactional and self._has_transactional_sender(verdict.header):
+                continue  # The verdict depends on whether a transaction is open; `TxnHoldsItsBatches` checks it.
+            # One step may handle a batch and its retry, so a verdict may depend on the appends of its own step.
+            label = self._verdict_label(verdict)
+            while appends and not walk.spec.run_labels(walk.state, [*labels, label]):
+                labels.append(appends.pop(0))
+            labels.append(label)
+        labels += appends
         if high_watermark > walk["hw"]:
             labels.append(("AdvanceHw", (high_watermark,)))
         if removed and log.start > walk["files"]:
@@ -170,9 +179,30 @@ class ProducerWalk:
             labels += [("Expire", (producer_id,)) for producer_id in gone if producer_id in kept and end >= walk["end"]]
         return labels
 
-    def _message(self, key: Key) -> Any:
+    def _append_label(self, header: Header) -> Label:
+        if header.producer_id < 0:
+            return "Other", (header.last_offset_delta + 1,)
+        if header.is_control:
+            return "Marker", (header.producer_id, header.producer_epoch)
+        return "Take", (self._message(header), header.base_offset)
+
+    def _verdict_label(self, verdict: Verdict) -> Label:
+        header = verdict.header
+        last = (header.base_sequence + header.last_offset_delta) % SEQUENCES
+        if verdict.duplicate is None:
+            return "Refuse", (header.producer_id, header.producer_epoch, header.base_sequence, last)
+        seen = {"first": header.base_sequence, "last": last, "offset": verdict.duplicate.last}
+        return "Recognise", (self._message(header), seen)
+
+    def _has_transactional_sender(self, header: Header) -> bool:
+        return _transactional_message(header) in self.transactional_messages
+
+    def _message(self, header: Header) -> Any:
         """Returns the message that the client sent. For an unknown batch, returns a message that the specification will
         reject."""
+        if self._has_transactional_sender(header):
+            return _transactional_message(header)
+        key = (header.producer_id, header.producer_epoch, header.base_sequence)
         never = {"pid": key[0], "epoch": key[1], "k": key[2], "n": 0, "fresh": False}
         return self.messages.get(key, never)
 
@@ -238,7 +268,8 @@ class ProducerWalk:
     def _give_up_after(self, walk: Walk, end: int) -> None:
         """Treat the batches from the offset `end` on as never committed, because the faults allow their loss."""
         lost = [batch for batch in walk["log"] if batch["next"] > end]
-        self.lost.update([self.messages[batch["pid"], batch["epoch"], batch["first"]] for batch in lost])
+        marks = {(batch["pid"], batch["epoch"], batch["k"]) for batch in lost}
+        self.lost.update([sent for sent in walk["sent"] if (sent["pid"], sent["epoch"], sent["k"]) in marks])
         still_known = {batch["pid"] for batch in walk["log"] if batch["next"] <= end}
         self.erased |= {batch["pid"] for batch in lost} - still_known
         clients = {}
@@ -251,9 +282,20 @@ class ProducerWalk:
     def _forgot(self, walk: Walk) -> None:
         """Stop checking this partition if it has lost the state of some producers together with their segment files.
         The specification assumes that such producers send nothing more, which is not true of the simulated clients."""
-        if walk["forgotten"] - self.erased or len(walk["sent"]) < len(self.messages):
+        if walk["forgotten"] - self.erased or len(walk["sent"]) < len(self.messages) + len(self.transactional_messages):
             self.count("spec producers left alone: some were forgotten with their files")
             self.walk = None
+
+
+def _transactional_message(header: Header) -> Value:
+    """Return the message for a batch of a transaction. Its producer begins each epoch at 0, and never wraps."""
+    return Fn(
+        pid=header.producer_id,
+        epoch=header.producer_epoch,
+        k=header.base_sequence,
+        n=header.last_offset_delta + 1,
+        fresh=boolean(header.base_sequence == 0),
+    )
 
 
 def _domain(value: Value) -> Any:

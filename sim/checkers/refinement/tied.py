@@ -14,6 +14,7 @@ from odradek.core.features.groups.feature import GROUPS
 from odradek.core.log.log import Log
 from odradek.core.log.tokens import Appended
 from odradek.core.metadata.metadata_log import METADATA_LOG
+from odradek.core.records.batch import Header
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.sim.checkers.model import NamedPartition
@@ -212,6 +213,18 @@ class Tied(Tie):
         walk = self.producers_by_partition.get(partition)
         if walk is not None and not self.stopped:
             walk.sends(producer_id, epoch, sequence, count)
+
+    @clocked
+    def sends_in_transaction(self, partition: NamedPartition, header: Header) -> None:
+        walk = self.producers_by_partition.get(partition)
+        if walk is not None and not self.stopped:
+            walk.sends_in_transaction(header)
+
+    @clocked
+    def acknowledged_in_transaction(self, partition: NamedPartition, header: Header, base: int) -> None:
+        walk = self.producers_by_partition.get(partition)
+        if walk is not None and not self.stopped:
+            walk.acknowledged_in_transaction(header, base)
 
     def _group(self, name: str) -> GroupWalk | None:
         """Return the checker that compares the consumer group `name` with its specification, or None if this group is

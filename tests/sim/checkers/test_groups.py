@@ -21,7 +21,7 @@ def shard(generation=None, stored=None):
     group = Group("g", 0, 0, CoordinatorMemory(0))
     group.generation = generation
     record = SimpleNamespace(generation=stored, leader=None, members=())
-    ledger = SimpleNamespace(metadata={"g": record} if stored else {}, offsets_of=lambda _: {})
+    ledger = SimpleNamespace(metadata={"g": record} if stored else {}, offsets_of=lambda _: {}, pending_of=lambda _: {})
     return SimpleNamespace(serving=True, groups={"g": group} if generation else {}, ledger=ledger)
 
 
@@ -99,3 +99,21 @@ def test_the_answer_to_an_overwritten_commit_still_waits_for_the_log(group):
 
     with pytest.raises(Violation, match="ReceiveCommit"):
         group.committed("", {PLACE: 13})
+
+
+@pytest.mark.parametrize(("commits", "offsets"), [(True, {PLACE: 13}), (False, {})])
+def test_an_offset_of_a_transaction_is_pending_until_its_marker(group, commits, offsets):
+    group.walk.take([("TxnCommit", ("", -1, PLACE, 13, 7))], {})
+    assert group.has_pending_offsets(7)
+
+    group.walk.take([("Marker", (7, commits))], {})
+
+    assert not group.has_pending_offsets(7)
+    assert dict(group.walk["ledger"]["offsets"]) == offsets
+
+
+def test_a_marker_that_overwrites_a_later_commit_is_found(group):
+    labels = [("TxnCommit", ("", -1, PLACE, 12, 7)), commit(13), ("Marker", (7, True))]
+
+    with pytest.raises(Violation, match="ledger is"):
+        group.go(labels, [1, 2, 3], 3, holding(12))

@@ -1,6 +1,8 @@
 """The tie between simulated nodes and their specifications: a run walks with it, and a step that the specification
 does not allow is reported with the conjunct that says so."""
 
+from types import SimpleNamespace
+
 import attrs
 import pytest
 
@@ -210,3 +212,15 @@ def test_a_memory_that_is_not_what_the_log_says_is_found():
 
     with pytest.raises(Violation, match="prodState is"):
         walk.stepped(shown(2, {}), 0, [header(0, 2)], [])
+
+
+def test_a_batch_of_an_epoch_that_a_marker_has_fenced_is_found():
+    partition = producers.ProducerWalk("a partition", lambda what: None)
+    partition.sends_in_transaction(
+        SimpleNamespace(producer_id=7, producer_epoch=0, base_sequence=0, last_offset_delta=0)
+    )
+    (message,) = partition.transactional_messages
+    assert partition.walk.could("Take", (message, 0))
+
+    with pytest.raises(Violation, match=r"Take.* is not allowed.*Verdict"):
+        partition.walk.take([("Marker", (7, 1)), ("Take", (message, 1))], {})
