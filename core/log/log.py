@@ -108,6 +108,7 @@ class Log:
         "start",
         "tier",
         "traffic",
+        "undone_epoch",
         "windows",
         "written",
     )
@@ -169,6 +170,8 @@ class Log:
         self.staged_crc = 0
         self.cutting = 0
         """Number of truncations that wait for the journal; appends are refused meanwhile."""
+        self.undone_epoch: int | None = None
+        """The last leader epoch in which a full disk has undone appends."""
         self.lagging = False
         """Whether an append to a segment that has since been closed is still in flight."""
         self.jitter_ms = 0
@@ -219,7 +222,8 @@ class Log:
         true again.
 
         While it is false, a follower's appends are refused.  A leader's appends are refused while the truncation waits
-        for the journal or the producer state is read again; after that, only those that need a new segment.
+        for the journal or the producer state is read again; after that, only those that need a new segment, and those
+        of `undone_epoch`.
         """
         return not self.cutting and self.rebuild is None and (self.active is None or not self.active.stale)
 
@@ -261,6 +265,7 @@ class Log:
             or self.cutting
             or self.rebuild is not None
             or (directory.fullness.full and not config.system)
+            or (epoch == self.undone_epoch and not self.steady)
         ):
             raise self.refusal()
         if self.mirrored is not None:
@@ -479,10 +484,16 @@ class Log:
             out.facts.append(made(LogMoved, (self.name,)))
 
     def refused(self, token: Appended, now: Now, out: Out) -> None:
-        """Undo an append that failed with ENOSPC, and all later ones."""
+        """Undo an append that failed with ENOSPC, and all later ones.
+
+        Whole batches may have reached the file, and a power cut can restore them until the truncation is durable. So
+        their epoch appends nothing until then. Otherwise followers could hold other batches with the same offsets and
+        the same epoch, and no fetch would detect that the logs differ.
+        """
         if token.generation != self.generation:
             return
         to = self.written
+        self.undone_epoch = self.epochs.latest
         self.truncate(to, now, out)
         segment = self.segment_at(token.base)
         if segment is not None:

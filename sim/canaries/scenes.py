@@ -311,6 +311,25 @@ def _torn_and_then_full(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _power_cut_behind_a_full_disk(plan: Plan) -> Plan:
+    """Return a plan in which a leader's disk has room for only the first of several batches, and the kernel writes that
+    one back before it is truncated. The leader gets further batches, and loses power during the next sync."""
+    scene = Scene(plan.seed, 3, 6000, topic={"durability": "replicated"})
+    scene.change(disk={"sector": 512, "append_us_max": 5, "sync_us_max": 20_000})
+    scene.configure(full_retry_ms=10, disk_reserve_bytes=4096)
+    for _ in range(4):
+        scene.client("plain", 10, ops=40, start_ms=2900, records_max=1, pad_max=0)
+    for name in scene.names:
+        scene.fault(3000, "hang", name, ms=40)
+        scene.fault(3039, "full", name, ms=2, room=150)
+        scene.fault(3039, "slow", name, ms=300, factor=200)
+    undone = "appends undone, the disk is full"
+    for _ in range(4):
+        scene.aimed(3000, undone, 0, "write_back")
+    scene.aimed(3000, undone, 100_000, "power", mood=1)
+    return scene.plan
+
+
 def _full_behind_a_deletion(plan: Plan) -> Plan:
     """Return a plan in which a follower restarts after the leader's log start offset has moved into the middle of a
     batch, and the follower's disk has no space for that batch."""
@@ -632,6 +651,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "torn-taken-for-damaged": _torn_and_then_full,
     "fenced-within-its-session": partial(_coordinator_cut_off, moves=False),
     "replaced-by-new-replicas": partial(_coordinator_cut_off, moves=True),
+    "undone-and-back": _power_cut_behind_a_full_disk,
     "undone-below-the-start": _full_behind_a_deletion,
     "unfenced-before-it-knew": _unfenced_behind_old_metadata,
     "woken-again-and-again": _removals_on_a_slow_disk,

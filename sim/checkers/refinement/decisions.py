@@ -174,7 +174,9 @@ class Decisions(Tie):
         """Record how a process ended, and notify the checker of each partition. The metadata that the process had
         applied is committed, and so is not lost."""
         broker, log = self.hosts[host.name], self.logs.get(host.name)
-        if log is not None:  # The truncation may not have reached the file, so undone decisions can come back.
+        if log is not None:
+            # The truncation may not be durable, so undone decisions can come back, like any uncommitted ones. That is
+            # allowed only while no other decision has taken their offsets (see `Log.refused`).
             self.written |= self.refused.pop((log, log.end), {})
         if broker not in self.joined and self.brokers[broker].end is End.STOPPED:
             return  # All that it had is on its disk, which may still say that it has stopped.

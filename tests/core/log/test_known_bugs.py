@@ -270,6 +270,23 @@ def test_a_full_disk_refuses_until_space_is_back_but_not_the_system() -> None:
     assert world.log("t").durable == 2
 
 
+def test_the_offsets_of_undone_appends_are_not_reused_before_the_truncation_is_durable() -> None:
+    world = world_with(system=True)
+    world.append("t", batch())
+    world.run()
+    world.disk.capacity = world.disk.used
+    world.append("t", batch())
+    assert any(world.step() and world.log("t").end == 1 for _ in range(20))
+    world.disk.capacity = 1 << 40
+
+    with pytest.raises(Refused, match="a truncation is in progress"):
+        world.append("t", batch())
+
+    world.run()
+    world.append("t", batch())
+    assert world.log("t").end == 2
+
+
 def test_a_read_never_ends_inside_a_batch_and_returns_one_at_least() -> None:
     world = filled(6)
     data, after = world.read("t", 3, max_bytes=1)
