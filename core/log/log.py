@@ -486,9 +486,8 @@ class Log:
     def refused(self, token: Appended, now: Now, out: Out) -> None:
         """Undo an append that failed with ENOSPC, and all later ones.
 
-        Whole batches may have reached the file, and a power cut can restore them until the truncation is durable. So
-        their epoch appends nothing until then. Otherwise followers could hold other batches with the same offsets and
-        the same epoch, and no fetch would detect that the logs differ.
+        A power cut can restore these batches until the truncation is durable, so their epoch appends nothing before
+        that. If followers held other batches with the same offsets and epoch, no fetch would detect the difference.
         """
         if token.generation != self.generation:
             return
