@@ -415,7 +415,9 @@ class Raft:
             leading.begin(self, leader, granting, now, out)
         except Refused as refused:
             out.note("cannot lead the quorum, the log refuses appends", why=str(refused))
-            self.become_resigned(now, out)
+            # Without the pause, the only voter would begin one epoch after another until the log accepts appends.
+            retry_at = now.mono + self.config.retry_backoff_ms * MS
+            self.become_resigned(now, out, max(retry_at, self.election_deadline(now)))
 
     def become_resigned(self, now: Now, out: Out, until: Instant | None = None) -> None:
         """Resign, so that the replica with the longest log can take over.

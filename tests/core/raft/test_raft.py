@@ -1,5 +1,6 @@
 """The quorum's machine: seeded runs under all kinds of faults, and the behaviour of a cluster without faults."""
 
+import attrs
 import pytest
 
 from odradek.core.base.machine import Out
@@ -8,7 +9,7 @@ from odradek.core.raft.leader import RaftLeader
 from odradek.core.raft.ports import LeaderKnown, LeadingEnded, SendRequest
 from odradek.core.raft.roles import MAY_BECOME, Candidate, RaftFollower, Resigned, Unattached
 from odradek.core.records.build import Record, build
-from odradek.core.types import Now
+from odradek.core.types import MS, Now
 from tests.core.raft.raft_world import Plan, World, drawn
 
 CALM = dict.fromkeys(("drop", "double", "crashes", "partitions", "snapshots", "resigns"), 0)
@@ -70,6 +71,18 @@ def test_a_leader_is_told_again_when_its_address_becomes_known():
 def test_a_single_voter_leads_by_itself():
     world = calm(nodes=1, observers=0)
     assert leader_of(world).raft.epoch == 1
+
+
+def test_a_single_voter_whose_log_refuses_appends_pauses_before_the_next_election():
+    world = calm(nodes=1, observers=0)
+    raft = leader_of(world).raft
+    raft.resign(raft.epoch, world.now, Out())
+    world.plan = attrs.evolve(world.plan, refuse=1)
+
+    raft.lead((raft.key,), world.now, Out())
+
+    assert isinstance(raft.role, Resigned)
+    assert raft.role.deadline == world.now.mono + raft.config.retry_backoff_ms * MS
 
 
 def test_messages_pass_through_their_bytes():
