@@ -19,10 +19,11 @@ from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
 from odradek.sim.checkers.atomicity import GROUP
 from odradek.sim.checkers.id_changes import IdChanges
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement import txn_ids, txn_leaders
 from odradek.sim.checkers.refinement.branches import Branches
 from odradek.sim.checkers.refinement.damage import Damage
-from odradek.sim.checkers.refinement.tie import Tie
+from odradek.sim.checkers.refinement.tie import Compared, Tie
 from odradek.sim.checkers.refinement.txn_ids import IdWalks
 from odradek.sim.checkers.refinement.txn_leaders import ImageWalk
 from odradek.sim.checkers.refinement.txn_logs import Tree, appended
@@ -116,13 +117,15 @@ class Transactions(Tie):
     """This class runs the refinement checks of transactions for one run. `topics` says for each topic that clients
     write whether it is compacted."""
 
-    modules = ("TxnCoordinator", "TxnOffsets", "TxnPartition")
-
     def __init__(self, world: World, topics: dict[str, bool], epoch_max: int, damage: Damage) -> None:
         self.damage = damage
         self.world = world
         self.topics = {**topics, OFFSETS_TOPIC: True, TRANSACTIONS_TOPIC: True}
-        self.ids = IdWalks(epoch_max, world.count, lambda: self.stopped)
+        self.ids = IdWalks(epoch_max, world.count, lambda: self.stopped or self._has_left(TRANSACTIONS_TOPIC))
+        self.partitions: dict[str, NamedPartition] = {}
+        """The partition of each log that has had a leader."""
+        self.left_alone: set[str] = set()
+        """The logs that are no longer compared, because they have lost committed records or were repaired."""
         self.trees: dict[str, Tree] = {}
         self.terms: dict[str, dict[str, Term]] = {}
         """The term of each leader, by machine and log."""
@@ -134,6 +137,15 @@ class Transactions(Tie):
         """At the end of the run, add the branches of the specifications that it passed to the run's counters."""
         for name, count in self.branches.passed().items():
             self.world.count(name, count)
+
+    def compared(self) -> Compared:
+        """Return whether the coordinators, the offsets and each partition are being compared."""
+        logs = [log for log, (topic, _) in self.partitions.items() if topic != TRANSACTIONS_TOPIC]
+        return {
+            "TxnCoordinator": [not self._has_left(TRANSACTIONS_TOPIC)],
+            "TxnOffsets": [not self._has_left(OFFSETS_TOPIC)],
+            "TxnPartition": [log not in self.left_alone for log in logs],
+        }
 
     def began(self, host: Host) -> None:
         """Forget the leaders and replicas of the node's previous process, because a new one has started."""
@@ -151,8 +163,7 @@ class Transactions(Tie):
         if broker.replicas.by_log != self.replicas[host.name]:
             self._roles_changed(host, broker, effects)
         for term in self.terms[host.name].values():
-            if not self.stopped:
-                term.stepped(broker, effects, leads=True)
+            term.stepped(broker, effects, leads=True)
         self.spent_ns += perf_counter_ns() - began
 
     def _roles_changed(self, host: Host, broker: Broker, effects: list[ef.Effect]) -> None:
@@ -164,10 +175,11 @@ class Transactions(Tie):
             if name not in terms and type(leader) is Leader and self._followed(broker, leader):
                 title = f"{host.name} {leader.name}-{leader.partition.partition} in epoch {leader.epoch}"
                 tree = self.trees.setdefault(name, Tree())
+                self.partitions[name] = (leader.name, leader.partition.partition)
                 if self._has_lost(host, broker, leader, tree):
-                    self.world.count("spec transactions left alone: committed records were lost")
-                    self.stopped = True
-                terms[name] = Term(title, leader, tree, self.ids, self.topics[leader.name])
+                    self._leave(name, "committed records were lost")
+                else:
+                    terms[name] = Term(title, leader, tree, self.ids, self.topics[leader.name])
 
     def _has_lost(self, host: Host, broker: Broker, leader: Leader, tree: Tree) -> bool:
         """Return whether a new leader lacks committed records because of damage or an unclean election. The
@@ -182,10 +194,25 @@ class Transactions(Tie):
         return is_unclean or self.damage.affects(host, log.name)
 
     def repaired(self, host: Host, log: str) -> None:
-        """Stop if a log of the transactions was repaired, because that drops committed records and adds markers."""
-        self.stopped |= log in self.trees
+        """Stop comparing a log that was repaired, because that drops committed records and adds markers."""
+        if log in self.trees:
+            self._leave(log, "a replica was repaired offline")
+
+    def _leave(self, log: str, why: str) -> None:
+        """Stop comparing one log, on all nodes."""
+        self.world.count(f"spec transactions left alone: {why}")
+        self.left_alone.add(log)
+        self.ids.forget_partition(self.partitions[log])
+        for terms in self.terms.values():
+            terms.pop(log, None)
+
+    def _has_left(self, topic: str) -> bool:
+        """Return whether some log of this topic is no longer compared."""
+        return any(self.partitions[log][0] == topic for log in self.left_alone)
 
     def _followed(self, broker: Broker, leader: Leader) -> bool:
+        if leader.log.name in self.left_alone:
+            return False
         if leader.name == OFFSETS_TOPIC:
             return leader.partition.partition == shard_of(GROUP, len(broker.topics[OFFSETS_TOPIC].leaders))
         return leader.name in self.topics

@@ -118,6 +118,8 @@ class IdWalks:
 
     def committed(self, partition: NamedPartition, link: Link) -> None:
         """Take the actions for a batch that is now committed, in any partition."""
+        if self.is_stopped():
+            return
         for name, label, entry in self.steps.pop(link, ()):
             walk = self._walk(name)
             walk.take([label], {"entry": entry})
@@ -133,6 +135,11 @@ class IdWalks:
             walk.take([("Store", (partition, producer))], {})
         elif link.before.data and any(pid == producer[0] for pid, _ in link.before.notes["TxnPartition"][0]["open"]):
             walk.take([("Marker", (partition, link.kind == "commit"))], {})
+
+    def forget_partition(self, partition: NamedPartition) -> None:
+        """Stop expecting markers in a partition whose batches are no longer observed."""
+        for walk in self.walks.values():
+            walk.stand({"open": walk["open"] - {partition}})
 
     def _walk(self, name: str) -> Walk:
         if name not in self.walks:

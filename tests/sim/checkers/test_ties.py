@@ -9,6 +9,7 @@ from odradek.core.replica.follower import Follower
 from odradek.core.types import MS
 from odradek.sim.canaries.scenes import DATA, Scene
 from odradek.sim.checkers.refinement import compared_time
+from odradek.sim.checkers.refinement.transactions import Transactions
 from odradek.sim.run import Run
 from odradek.sim.workloads import operator
 from odradek.sim.workloads.table import extended
@@ -131,6 +132,23 @@ def test_the_time_after_the_end_of_a_comparison_counts_as_not_compared():
 
     assert 15 < compared_time.percent(run.world.tallies, "LogStorage") < 30
     assert compared_time.report(run.world.tallies)[-1].endswith("%  LogStorage")
+
+
+def test_the_repair_of_one_partition_leaves_the_other_transactions_compared():
+    scene = writing(nodes=1, ms=5000)
+    scene.fault(1000, "write_back")
+    run = Run(extended(scene.plan, ("transactions",)), hashed=False)
+    tie = next(tie for tie in run.ties if isinstance(tie, Transactions))
+
+    def repair():
+        log = next(log for log, partition in tie.partitions.items() if partition == ("txn-in", 0))
+        tie.repaired(run.faults.hosts["n1"], log)
+
+    run.world.at(2000 * MS, "test", repair)
+    run.all()
+
+    assert compared_time.percent(run.world.tallies, "TxnCoordinator", "TxnOffsets") == 100
+    assert 50 < compared_time.percent(run.world.tallies, "TxnPartition") < 100
 
 
 def incident(name):
