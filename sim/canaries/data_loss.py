@@ -1,7 +1,7 @@
 """This module undoes fixes of bugs that lost or skipped data on the paths that an operator takes.
 
-Invariant: a hunt needs nothing that plain seeds lack. Its plans are drawn ones with fewer clients and faults, or one of
-the walkthroughs that seeds draw.
+Invariant: a hunt needs nothing that plain seeds lack. Its plans are drawn ones with fewer clients and faults and
+shorter intervals, or one of the walkthroughs that seeds draw.
 """
 
 from typing import Final
@@ -10,7 +10,7 @@ import attrs
 
 from odradek.sim.canaries.edits import Edit
 from odradek.sim.canaries.planted import Canary
-from odradek.sim.canaries.tiering import EAGER
+from odradek.sim.canaries.tiering import EAGER, TIERED
 from odradek.sim.plans.draw import draw_fixed
 from odradek.sim.plans.plan import Plan, configured
 from odradek.sim.workloads.table import extended
@@ -26,6 +26,10 @@ def small_plan(seed: str, nodes: int, workloads: tuple[str, ...]) -> Plan:
     plan = attrs.evolve(plan, clients=producers, dead=(), tied=False, short_ending=True)
     plan = extended(attrs.evolve(plan, net=plan.net | {"delay_us_max": 1000}), workloads)
     plan = attrs.evolve(plan, faults=())
+    if "tiering-misconfigured" in workloads:
+        # Whichever partition the misconfigured broker leads, its records must leave the disks before the correction.
+        topics = [attrs.evolve(topic, config=topic.config | TIERED | {"segment.ms": "500"}) for topic in plan.topics]
+        plan = attrs.evolve(plan, topics=tuple(topics))
     return configured(plan, {"replica.fetch.wait.max.ms": "500"} | (EAGER if "tiering" in workloads else {}), {})
 
 
