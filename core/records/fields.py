@@ -10,7 +10,9 @@ number is one that is still zigzag-encoded: it is odd if the number is negative,
 raw length 1 means -1, which stands for null.  As in Kafka, a varint may have more bytes than its number needs.
 
 The module runs as it is, and Cython compiles it with the C types in `fields.pxd`.  A call is slow in the interpreter,
-so the busiest loops read the first byte of a varint themselves, and call `_varint` only if more bytes follow.
+so the busiest loops read the first byte of a varint themselves, and call `_varint` only if more bytes follow.  An
+assignment such as `body = data` gives a buffer the C type of the local variable.  The "work" of a call is the number of
+records and headers that it processes; callers limit it, so that a large batch does not delay other requests.
 
 Invariants: compiled and interpreted, each function gives the same result, error and count of work.  For that, no C
 integer may overflow: lengths have 32 bits and positions 64, and sums with a base offset or timestamp are Python's
@@ -139,7 +141,8 @@ class RecordWalk:
         """The number of headers that the records so far announce."""
 
     def advance(self, work_max: int) -> int:
-        """Check up to `work_max` records and headers, and return their number.  Raises `Refused(INVALID_RECORD)`."""
+        """Check up to `work_max` records and headers, and return their number.  `done` is true after the last one.
+        Raises `Refused(INVALID_RECORD)`."""
         try:
             work = self._resume_headers(work_max) if self.headers_left else self._check_records(work_max)
         except (IndexError, ValueError) as error:
@@ -418,7 +421,7 @@ def record_ends(body: Buffer, at: int, count: int) -> list[int]:
 
 
 class SchemaIdScan:
-    """A scan collects the bytes with which each key and value names its schema, in a body that has passed a walk.
+    """A scan collects the bytes with which each key and value names its schema, in a body that is known to be valid.
 
     In Confluent's format these are the first 5 bytes (0 and an id), or the first 17 (1 and a GUID).  A header named
     `__key_schema_id` or `__value_schema_id` can hold them instead, and then has precedence.
@@ -514,7 +517,8 @@ def record_keys(data: bytes, count: int) -> tuple[list[bytes | None], list[int]]
 
 def kept_records(data: bytes, stays: Iterable[int], shift_ms: int) -> tuple[bytes, list[int]]:
     """Return a body with only those records whose item in `stays` is not 0, and their original timestamp deltas.  In
-    the new body, `shift_ms` is added to each timestamp delta.  `record_keys` must have accepted `data`."""
+    the new body, `shift_ms` is added to each timestamp delta, for a batch that gets another base timestamp.
+    `record_keys` must have accepted `data`."""
     body = data
     parts = []
     deltas = []

@@ -23,7 +23,7 @@ POLL_MS_FIRST: Final = 25
 ACTIONS_MAX: Final = 400_000
 """A walkthrough that schedules more callbacks than this has met a busy loop."""
 NET: Final = {"delay_us_min": 20, "delay_us_max": 1000, "cuts": False}
-"""The settings of the simulated network, which is fast and has no faults of its own."""
+"""The settings of the simulated network, which is fast and splits no message into packets."""
 SHOWN_CHARS_MAX: Final = 400
 BOOT_MS: Final = 1000
 """The reading of a simulated machine's clock when the world begins."""
