@@ -10,6 +10,7 @@ from odradek.core.configs import TOPIC, parse_broker
 from odradek.core.errors import ErrorCode
 from odradek.core.limits import Limits
 from odradek.core.quorum import level
+from odradek.core.quorum.jumps import EPOCH_JUMP
 from odradek.core.types import NO_TOPIC_ID
 from odradek.core.wire.topics import (
     CreatableReplicaAssignment,
@@ -311,6 +312,19 @@ def test_a_topic_grows_to_the_new_number_of_partitions(cluster: Any) -> None:
     cluster.commit(cluster.controller.create_topics([topic(partitions=2)]))
     assert more(cluster, CreatePartitionsTopic(name="t", count=5, assignments=None)) == [ErrorCode.NONE]
     assert [one.leader for one in cluster.image.topics["t"].partitions] == [0] * 5
+
+
+@pytest.mark.parametrize(("unclean_epoch", "first_epoch"), [(-1, 0), (7, 0), (EPOCH_JUMP + 7, EPOCH_JUMP)])
+def test_an_added_partition_repeats_no_epoch_of_a_lost_quorum(cluster, unclean_epoch, first_epoch) -> None:
+    cluster.commit(cluster.controller.create_topics([topic(partitions=1)]))
+    partitions = cluster.controller.image.topics["t"].partitions
+    partitions[0] = partitions[0]._replace(leader_epoch=unclean_epoch + 1, unclean_epoch=unclean_epoch)
+
+    (added,) = cluster.controller.create_partitions(
+        [CreatePartitionsTopic(name="t", count=2, assignments=None)]
+    ).records
+
+    assert (added.leader_epoch, added.partition_epoch) == (first_epoch, first_epoch)
 
 
 def test_validating_growth_changes_nothing(cluster: Any) -> None:
