@@ -63,13 +63,18 @@ class Damage:
 
 
 def intact(file: File) -> File:
-    """Return the file as it would be without corrupted bytes. Until a node reads those bytes, its log still stands for
-    the batches that were written."""
-    if not file.corruptions or file.cache is None:
+    """Return the file as it would be without corrupted bytes, and without the holes that a failed fsync has left. Until
+    a node reads those bytes, its log still stands for the batches that were written."""
+    if file.cache is None:
+        return file
+    holes = [write for write in file.dropped if not file.cache.startswith(write.data, write.at)]
+    if not file.corruptions and not holes:
         return file
     restored = File()
     restored.cache = bytearray(file.cache)
     for position, (original, _) in file.corruptions.items():
         if position < len(restored.cache):
             restored.cache[position] = original
+    for write in holes:
+        restored.cache[write.at : write.at + len(write.data)] = write.data
     return restored
