@@ -243,6 +243,9 @@ class Committer:
         """A file is removed durably: the journal need no longer record it."""
         self.removing -= 1
         name = token.file.partition("/")[0]
+        log = self.logs.get(name)
+        if log is not None:
+            log.undone_removals = tuple([removal for removal in log.undone_removals if removal != token])
         if name in self.deleted_log_removals:
             self.deleted_log_removals[name] -= 1
             if self.deleted_log_removals[name] == 0:

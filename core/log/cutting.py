@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING
 from odradek.core.base.machine import Out
 from odradek.core.effects import Effect, Remove, Sync, Truncate
 from odradek.core.log import reader
+from odradek.core.log.facts import AppendsUndone
 from odradek.core.log.rebuild import Rebuild
 from odradek.core.log.segment import Mark, Segment
 from odradek.core.log.state import UNCLEANED
@@ -67,6 +68,27 @@ def truncate(log: Log, to: Offset, now: Now, out: Out) -> None:
     log.directory.recorder.expedite_removals(log, now)
     _emit(log, effects, was_durable, now, out)
     _roll_back_producers(log, to, now, out)
+
+
+def undo(log: Log, base: Offset, now: Now, out: Out) -> None:
+    """Undo all incomplete appends, because one to the segment at `base` has failed with ENOSPC.
+
+    A power cut can restore these batches until the truncation and the removal of their new segments are durable, so
+    their epoch appends nothing before that. If followers held other batches with the same offsets and epoch, no fetch
+    would detect the difference.
+    """
+    to = log.written
+    before = log.segments[:]
+    log.undone_epoch = log.epochs.latest
+    log.truncate(to, now, out)
+    log.undone_removals += tuple([Removed(gone.file, log.generation) for gone in before[len(log.segments) :]])
+    segment = log.segment_at(base)
+    if segment is not None:
+        # The driver refuses further appends to this file until it is truncated, so truncate it even if no byte has to
+        # go.
+        out.do(Truncate(segment.file, segment.size, Dropped(log.name, segment.file)))
+    out.emit(AppendsUndone(log.name, to))
+    out.note("appends undone, the disk is full", log=log.name, to=to)
 
 
 def reset(log: Log, start: Offset, now: Now, out: Out) -> None:
@@ -176,7 +198,7 @@ def _drop_segments(log: Log, segments: list[Segment], effects: list[Effect]) -> 
     for segment in segments:
         log.size -= segment.size
         log.directory.recorder.gone(log, segment.base)
-        _remove(segment.file, effects)
+        effects.append(Remove(segment.file, Removed(segment.file, log.generation)))
         if segment.index_stored:
             _remove(segment.index_file, effects)
 

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import LOG_QUARANTINED
 from odradek.core.base.traffic import Traffic
-from odradek.core.effects import Append, Replace, Sync, Truncate
+from odradek.core.effects import Append, Replace, Sync
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.limits import Limits
 from odradek.core.log import checked, cutting, following, reader, retention
@@ -24,7 +24,7 @@ from odradek.core.log import producers as producer_rules
 from odradek.core.log.checked import Checked, Unchecked
 from odradek.core.log.config import SYNC, LogConfig
 from odradek.core.log.epochs import Epochs
-from odradek.core.log.facts import AppendsUndone, LogMoved, LogQuarantined
+from odradek.core.log.facts import LogMoved, LogQuarantined
 from odradek.core.log.index import encode as encode_index
 from odradek.core.log.lookup import TimeLookup
 from odradek.core.log.producer_table import Producer
@@ -35,7 +35,7 @@ from odradek.core.log.rebuild import Rebuild
 from odradek.core.log.segment import Mark, Segment
 from odradek.core.log.state import UNCLEANED
 from odradek.core.log.tier import CACHE, RemoteRecords, Tier, hold_back
-from odradek.core.log.tokens import Appended, AppendInfo, Dropped, ProducersRead, Rolled, Stored
+from odradek.core.log.tokens import Appended, AppendInfo, ProducersRead, Removed, Rolled, Stored
 from odradek.core.log.window import Window
 from odradek.core.records.batch import CONTROL_BIT, Header, parse, place, stamp
 from odradek.core.types import MS, NO_TIMESTAMP, Instant, Now, Offset, WallMs, made
@@ -109,6 +109,7 @@ class Log:
         "tier",
         "traffic",
         "undone_epoch",
+        "undone_removals",
         "windows",
         "written",
     )
@@ -172,6 +173,8 @@ class Log:
         """Number of truncations that wait for the journal; appends are refused meanwhile."""
         self.undone_epoch: int | None = None
         """The last leader epoch in which a full disk has undone appends."""
+        self.undone_removals: tuple[Removed, ...] = ()
+        """The incomplete removals of segments that held only undone appends."""
         self.lagging = False
         """Whether an append to a segment that has since been closed is still in flight."""
         self.jitter_ms = 0
@@ -265,7 +268,7 @@ class Log:
             or self.cutting
             or self.rebuild is not None
             or (directory.fullness.full and not config.system)
-            or (epoch == self.undone_epoch and not self.steady)
+            or (epoch == self.undone_epoch and (self.undone_removals or not self.steady))
         ):
             raise self.refusal()
         if self.mirrored is not None:
@@ -327,7 +330,7 @@ class Log:
         why = (
             self.quarantined
             or self.directory.refusal
-            or ("the disk is full" if self.steady else "a truncation is in progress")
+            or ("the disk is full" if self.steady and not self.undone_removals else "a truncation is in progress")
         )
         return Refused(ErrorCode.KAFKA_STORAGE_ERROR, why)
 
@@ -484,23 +487,9 @@ class Log:
             out.facts.append(made(LogMoved, (self.name,)))
 
     def refused(self, token: Appended, now: Now, out: Out) -> None:
-        """Undo an append that failed with ENOSPC, and all later ones.
-
-        A power cut can restore these batches until the truncation is durable, so their epoch appends nothing before
-        that. If followers held other batches with the same offsets and epoch, no fetch would detect the difference.
-        """
-        if token.generation != self.generation:
-            return
-        to = self.written
-        self.undone_epoch = self.epochs.latest
-        self.truncate(to, now, out)
-        segment = self.segment_at(token.base)
-        if segment is not None:
-            # The driver refuses further appends to this file until it is truncated, so truncate it even if no byte has
-            # to go.
-            out.do(Truncate(segment.file, segment.size, Dropped(self.name, segment.file)))
-        out.emit(AppendsUndone(self.name, to))
-        out.note("appends undone, the disk is full", log=self.name, to=to)
+        """Undo an append that failed with ENOSPC, and all later ones."""
+        if token.generation == self.generation:
+            cutting.undo(self, token.base, now, out)
 
     def uncovered(self) -> list[Segment]:
         """The segments with written bytes that neither a sync nor the journal covers, in order."""

@@ -56,6 +56,8 @@ class Removed(NamedTuple):
     removal, so that a recovery can finish it."""
 
     file: FileName
+    generation: int = -1
+    """For a segment that a truncation removes, the log's generation after it. A later segment may reuse the name."""
 
 
 class ProducersRead(NamedTuple):

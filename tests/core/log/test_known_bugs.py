@@ -4,13 +4,13 @@ import attrs
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.effects import Append, Read, Replace, Sync
+from odradek.core.effects import Append, Read, Remove, Replace, Sync
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.config import Durability
 from odradek.core.log.facts import DirectoryFailed
 from odradek.core.log.log import AppendInfo, Duplicate
 from odradek.core.log.marker import MARKER, OPEN
-from tests.core.log.log_world import CONFIG, World, batch
+from tests.core.log.log_world import CONFIG, World, batch, run_but
 
 
 def world_with(name: str = "t", **changes: object) -> World:
@@ -282,6 +282,42 @@ def test_the_offsets_of_undone_appends_are_not_reused_before_the_truncation_is_d
     with pytest.raises(Refused, match="a truncation is in progress"):
         world.append("t", batch())
 
+    world.run()
+    world.append("t", batch())
+    assert world.log("t").end == 2
+
+
+def undone_in_a_new_segment():
+    """Return a world in which a full disk has undone the batch at offset 1, the first of its segment. All I/O is
+    complete except the removal of that file, which is returned too."""
+    world = world_with(system=True)
+    world.append("t", batch())
+    world.run()
+    world.disk.capacity = world.disk.used
+    world.append("t", batch(size=500))
+    file = world.log("t").segments[1].file
+    written = b"".join(world.disk.queues[file][0].chunks)
+    world.step(file)
+    world.disk.files[file].platter = written  # The kernel wrote it back before a merged write ran out of space.
+    world.disk.capacity = 1 << 40
+    return world, run_but(world, file, Remove)
+
+
+def test_a_power_cut_can_restore_an_undone_segment_until_it_is_removed() -> None:
+    world, (removal,) = undone_in_a_new_segment()
+    file = world.disk.files[removal.file]
+    file.cache = bytearray(file.platter)
+
+    assert (world.log("t").end, world.power().log("t").end) == (1, 2)
+
+
+def test_the_offsets_of_an_undone_segment_are_not_reused_before_it_is_removed() -> None:
+    world, removals = undone_in_a_new_segment()
+
+    with pytest.raises(Refused, match="a truncation is in progress"):
+        world.append("t", batch())
+
+    world.disk.submit(removals)
     world.run()
     world.append("t", batch())
     assert world.log("t").end == 2
