@@ -42,6 +42,9 @@ def _unannounced(module: str, old: str, new: str, *rules: str) -> Relapse:
 
 
 RELAPSES: Final[dict[str, Relapse]] = {
+    "added-again-after-a-recovery": _without(
+        "core.quorum.topics", "if recoveries <= 0:", "if True:", "OneLeaderPerEpoch"
+    ),
     "ahead-of-a-deposed-leader": _without(
         "core.requests.fetch", "self._reject_if_unconfirmed(replica)", "pass", "PositionStays"
     ),

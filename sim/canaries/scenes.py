@@ -22,7 +22,7 @@ from odradek.sim.clients.tables import TABLE
 from odradek.sim.plans.draw import draw_fixed, with_changing_voters
 from odradek.sim.plans.plan import ClientPlan, FaultPlan, Options, Plan, TopicPlan, configured
 from odradek.sim.plans.schedules import stopped_while_cut_off
-from odradek.sim.workloads import tiering
+from odradek.sim.workloads import operator, tiering
 from odradek.sim.workloads.controllers import dedicated
 from odradek.sim.workloads.rot import JOURNALS
 from odradek.sim.world.faults import AFTER_NOTE, AFTER_US, BEYOND, ON_NOTER
@@ -617,7 +617,19 @@ def _killed_before_its_first_fetch(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _grown_before_and_after_a_recovery(plan: Plan) -> Plan:
+    """Return a plan in which topics keep getting partitions while the quorum is lost. It is recovered on a node that
+    may have missed the last of them, which are then added again."""
+    scene = Scene(plan.seed, 3, 14_000)
+    for _ in range(4):
+        scene.client("admin", 600, acts=["create", "grow"])
+    scene.client(operator.KIND, 100, ops=1, start_ms=3000, incidents=[["quorum", True]])
+    scene.change(beyond=True, short_ending=True, workloads=("operator",))
+    return scene.plan
+
+
 SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
+    "added-again-after-a-recovery": _grown_before_and_after_a_recovery,
     "ahead-of-a-deposed-leader": _leaders_cut_off,
     "alone-with-a-damaged-journal": _damaged_new_journal_and_log,
     "beheaded-journal": _damaged_new_journal_and_log,
