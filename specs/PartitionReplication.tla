@@ -35,6 +35,9 @@
    received.  Three actions may, and set count.unclean: damage to an eligible replica that recovery takes for a torn tail
    (Shorten), an unclean election (ElectUnclean), and a quorum that is rebuilt from outdated metadata (RecoverQuorum).
 
+   Tiered storage.  The bucket counts as a client: it gets only committed records, so it holds a prefix of told.  log
+   includes the uploaded records that a replica has deleted from its disk, or has skipped (SkipUploaded).
+
    Two messages are modelled: ask, and one late fetch request.  A follower uses a fetch response only if its epoch, its
    log end and its last epoch are those of the request; then the delay does not matter.  Other responses are tried as
    witnesses of Answer, and must be refused.
@@ -52,7 +55,7 @@ CONSTANTS
     Replicas,   \* brokers that have a replica
     Sync,       \* TRUE: durability sync; FALSE: replicated
     Acts,       \* what may happen in the small model, of "fence", "elect", "isr", "lag", "resign", "follow", "late",
-                \* "wipe", "damage", "shorten", "force", "recover"; the other actions are always on
+                \* "wipe", "damage", "shorten", "force", "recover", "tier"; the other actions are always on
     MaxEpoch, MaxRecords, MaxCrashes, MaxChanges    \* bounds of the small model
 
 VARIABLES
@@ -382,6 +385,30 @@ Doubt(r, h) ==
     /\ UNCHANGED <<controller, ask, late, phase, belief, log, disk, told, count>>
 
 -----------------------------------------------------------------------------
+(* Tiered storage.  The first n records of told are in the bucket. *)
+
+(* r lacks uploaded records.  It empties its log, which then begins after them. *)
+SkipUploaded(r, n) ==
+    /\ phase[r] = "up"     \* defensive: a stopped replica has no metadata
+    /\ ~Leads(r)     \* defensive: only a deposed leader can lack them
+    /\ n <= Len(told)
+    /\ ~IsCut(Cut(told, n), log[r])
+    /\ log' = [log EXCEPT ![r] = Cut(told, n)]
+    /\ disk' = [disk EXCEPT ![r] = n]
+    /\ hw' = [hw EXCEPT ![r] = n]
+    /\ UNCHANGED <<controller, ask, late, phase, belief, told, count>>
+
+(* r has restarted with a local log that begins after n uploaded records, so these are committed. *)
+TrustUploaded(r, n) ==
+    /\ phase[r] = "up"     \* defensive: a stopped replica has no high watermark
+    /\ ~Leads(r)     \* defensive: it would be safe for a leader too
+    /\ n > hw[r]     \* defensive: else nothing changes
+    /\ n <= Len(told)
+    /\ IsCut(Cut(told, n), log[r])
+    /\ hw' = [hw EXCEPT ![r] = n]
+    /\ UNCHANGED <<controller, ask, late, phase, belief, log, disk, told, count>>
+
+-----------------------------------------------------------------------------
 (* Crashes and faults of disks. *)
 
 (* r loses its role and enters the phase next; n records are left. *)
@@ -471,9 +498,10 @@ NextDisk ==
 NextOperator ==
     \/ "force" \in Acts /\ \E l \in Replicas : ElectUnclean(l)
     \/ "recover" \in Acts /\ RecoverQuorum(Replicas)
+NextTier == "tier" \in Acts /\ \E r \in Replicas, n \in Offsets : SkipUploaded(r, n) \/ TrustUploaded(r, n)
 
 Next == NextControl \/ NextIsr \/ NextLeader \/ NextTell \/ NextFollower \/ FetchLate \/ NextUndone \/ NextCrash
-        \/ NextDisk \/ NextOperator
+        \/ NextDisk \/ NextOperator \/ NextTier
 
 Spec == Init /\ [][Next]_vars
 
@@ -565,6 +593,8 @@ UnsyncedLost       == count'.crashes > count.crashes /\ log' # log
 LeaderLacksTold    == \E r \in Replicas : Leads(r) /\ seen[r].epoch = ctl.epoch /\ ~IsCut(told, log[r])
 BlankCatchesUp     == count.losses > 0 /\ \E r \in fenced : ~IsCut(told, log[r]) /\ IsCut(told, log'[r])
 DamagedRecopies    == ReplicaLosesTold /\ \E r \in Replicas : Recopy(r)
+BlankSkips         == \E r \in Replicas : SkipUploaded(r, 1)
+RestartedTrusts    == \E r \in Replicas : TrustUploaded(r, 1)
 ForcedLoss         == \E l \in Replicas : ~IsCut(told, log[l]) /\ ElectUnclean(l)
 OutdatedRecovery   == ~count.unclean /\ count'.unclean /\ RecoverQuorum(Replicas)
 =============================================================================

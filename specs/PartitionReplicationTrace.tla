@@ -88,6 +88,8 @@ TraceAllows(k) ==
         \/ name = "Damage"         /\ Damage(w(1))
         \/ name = "ReportDamage"   /\ ReportDamage(w(1), w(2))
         \/ name = "Recopy"         /\ Recopy(w(1))
+        \/ name = "SkipUploaded"   /\ SkipUploaded(w(1), w(2))
+        \/ name = "TrustUploaded"  /\ TrustUploaded(w(1), w(2))
 
 TraceNext ==
     IF at \in TraceEnds THEN UNCHANGED traceVars

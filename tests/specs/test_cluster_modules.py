@@ -68,6 +68,7 @@ COUNTS = {
     "PartitionReplication_shorten": (3082, 433, 17),
     "PartitionReplication_sync": (3352, 535, 13),
     "PartitionReplication_three": (15_161, 1105, 18),
+    "PartitionReplication_tier": (3480, 490, 17),
     "PartitionReplication_unclean": (54_437, 6274, 20),
     "PartitionReplication_wipe": (3294, 467, 17),
 }

@@ -91,8 +91,8 @@ class Copy:
 
     def look(self, log: Log, disk: Disk, new: Sequence[Piece], committed: Batches) -> None:
         """Update this copy of a replica's log with the appended batches `new`. After a restart, first read the batches
-        from the files. If the files do not begin at offset 0, because a snapshot has replaced the start, the earlier
-        batches are taken from `committed`."""
+        from the files. If the files do not begin at offset 0, because the start is in a snapshot or in the bucket, the
+        earlier batches are taken from `committed`."""
         end = new[0].base if new else log.end
         if not self.alive:
             durable = self.batches.values[: self.batches.at(self.disk)]
@@ -108,6 +108,14 @@ class Copy:
             self.batches.add(new)
         self.synced = min(self.synced, end)
         self.written, self.disk = log.written, log.durable if log.durable > self.synced else self.synced
+
+    def begins_at(self, offset: int, earlier: Batches) -> None:
+        """Record that the log has no files, and begins at `offset`. It stands for the batches of `earlier` before that
+        offset."""
+        self.batches = Batches()
+        self.batches.extend(earlier, earlier.at(offset))
+        self.synced = offset
+        self.alive = True
 
     def dies(self, power: bool) -> None:
         """Record the end of the process. The written batches survive a kill, and only the durable ones a power cut."""

@@ -101,6 +101,7 @@ UNSEEN: Final[dict[str, dict[str, str]]] = {
         "log' = [log EXCEPT ![r] = Cut(@, hw[r])] /\\ disk' = [disk EXCEPT ![r] = Min2(@, hw[r])]": "a planted bug",
         "hw' = [hw EXCEPT ![f] = Min2(hw[l], n)] /\\ UNCHANGED <<log, disk>>": "a planted bug",
         **dict.fromkeys(("Damage", "ReportDamage", "Recopy", "Shorten"), AFTER_DAMAGE),
+        **dict.fromkeys(("SkipUploaded", "TrustUploaded"), "only the workload `tiering` has a bucket"),
         "Stops": "a part of the crashes and the faults of disks",
         "Counts": "a part of Fetch and FetchLate",
         "Delay": "a follower learns of another leader while its fetch is on its way: too rare to wait for",

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from odradek.core.types import made
 from odradek.sim.checkers.refinement.copies import alike
-from odradek.sim.checkers.refinement.replicas import NO_ONE, UNHEARD, Part
+from odradek.sim.checkers.refinement.replicas import NO_ONE, UNHEARD, Part, seen
 from odradek.sim.checkers.refinement.walk import Walk
 from odradek.sim.world import Violation
 from odradek.specs.checker.spec import Spec, State
@@ -122,6 +122,15 @@ class Moves:
             self.take("Doubt", self.here, high_watermark)
         self.take("LearnLeader" if ctl["leader"] == self.here else "LearnFollower", self.here, ctl=ctl)
 
+    def relies_on_bucket(self, uploaded: Value, goal: Part) -> None:
+        """Explain that the replica's local log begins after the batches `uploaded`, which are in the bucket."""
+        if self.part.log[: len(uploaded)] != uploaded:
+            if self.leads and goal.seen["epoch"] > self.part.seen["epoch"]:
+                self.learns(seen(NO_ONE, goal.seen["epoch"]), self.part.hw)  # The log is emptied between two roles.
+            self.take("SkipUploaded", self.here, len(uploaded), told=uploaded)
+        elif self.part.hw < len(uploaded):
+            self.take("TrustUploaded", self.here, len(uploaded), told=uploaded)
+
     # Leading ---------------------------------------------------------------------------------------------------------
 
     def produces(self, log: Value) -> None:
@@ -178,8 +187,9 @@ class Moves:
 
     # Following -------------------------------------------------------------------------------------------------------
 
-    def follows(self, goal: Part) -> None:
-        """Explains how a fetch response has changed the follower."""
+    def follows(self, goal: Part, leader_start: int) -> None:
+        """Explains how a fetch response has changed the follower. `leader_start` is the offset at which the local log
+        of the response's sender begins."""
         part = self.part
         if goal.hw <= part.hw and goal.log == part.log:
             return
@@ -192,7 +202,7 @@ class Moves:
             raise self._wrong(f"{self.here} uses an answer of {leader} that it did not get")
         if same < end:
             self.take("Diverge", self.here, leader, others=self.message)
-            if same != len(self.part.log) and same in cuts(part.log, self.message[leader].log):
+            if same != len(self.part.log) and same in cuts(part.log, self.message[leader].log, leader_start):
                 self.part = self.part._replace(log=part.log[:same], disk=min(part.disk, same), hw=min(part.hw, same))
         else:
             last = part.log[-1]["epoch"] if end else 0
@@ -217,14 +227,17 @@ class Moves:
         return Violation("StepAllowed", f"{self.walk.name}: {what}")
 
 
-def cuts(own: Value, theirs: Value) -> set[int]:
+def cuts(own: Value, theirs: Value, leader_start: int = 0) -> set[int]:
     """Returns the numbers of batches that a follower may keep in one round of KIP-279. It keeps at least the batches
     that both logs have, and truncates at the end of an epoch of either log.
 
     The specification counts batches, and has no epoch without records. A node counts offsets, and may request the end
-    of such an epoch. So the two can differ in the rounds before the last.
+    of such an epoch. So the two can differ in the rounds before the last. A leader also knows no epoch before
+    `leader_start`, the first offset of its local log, and reports that offset as the end of all earlier epochs.
     """
     ends = [end for log in (own, theirs) for end in {batch["epoch"]: _end(batch) for batch in log}.values()]
+    if leader_start:
+        ends.append(leader_start)
     agreed = alike([own, theirs])
     return {kept for end in ends if (kept := sum(_end(batch) <= end for batch in own)) >= agreed}
 

@@ -41,6 +41,7 @@ from odradek.sim.checkers.refinement.copies import BATCHES_KEPT, BATCHES_MAX, Ba
 from odradek.sim.checkers.refinement.moves import Moves, layout
 from odradek.sim.checkers.refinement.past import Past
 from odradek.sim.checkers.refinement.replicas import ABSENT, NO_ONE, NO_REQUEST, NOTHING, Loss, Part, Role, Shown, seen
+from odradek.sim.checkers.refinement.uploaded import Uploaded
 from odradek.sim.checkers.refinement.walk import Seen, Walk
 from odradek.sim.world import Violation
 from odradek.specs.checker.config import read_config
@@ -114,6 +115,7 @@ class PartitionWalk:
         the clients' model. At each of them, the model forgets what clients had received."""
         self.committed = Batches()
         """The batches that some replica has had below its high watermark."""
+        self.uploaded = Uploaded()
         self.reached: deque[tuple[int, int, Shown]] = deque()
         """For each advance of the committed prefix: the number of committed batches, the first node that showed it, and
         that node's state. Entries below what clients have received are dropped."""
@@ -320,12 +322,14 @@ class PartitionWalk:
             moves.take("Recopy", here)
         if moves.part.phase != "up" or moves.part.reg < self.recovered_end <= goal.reg:
             moves.registers(goal.reg)
+        if role.shown.local_start:
+            moves.relies_on_bucket(self._only_in_bucket(role, first), goal)
         if moves.leads:
             moves.produces(goal.log)
             if goal.seen["epoch"] == moves.part.seen["epoch"]:
                 moves.hears(goal.pos)
         elif goal.seen == moves.part.seen:
-            moves.follows(goal)
+            moves.follows(goal, view.local_start if view is not None else 0)
         moves.flushes(goal.disk)
         if goal.seen != moves.part.seen:
             self._learns(moves, goal, ctl)
@@ -336,6 +340,11 @@ class PartitionWalk:
         moves.ends(goal)
         return moves.isr_request
 
+    def _only_in_bucket(self, role: Role, first: int) -> Value:
+        """Return the batches before the start of a replica's local log, without the first `first` of them."""
+        uploaded = self.uploaded.batches
+        return tuple(uploaded.values[first : uploaded.at(role.shown.local_start)])
+
     def _dies(self, moves: Moves, role: Role, before: Shown, first: int, goal: Part) -> None:
         """Take the actions that explain the log that survived a crash. It may have more records than the replica last
         showed, or records that had been truncated."""
@@ -343,6 +352,9 @@ class PartitionWalk:
             moves.is_wiped()
             return
         power, left = any(role.deaths), len(goal.log)
+        if goal.log == self._only_in_bucket(role, first) != moves.part.log[:left]:
+            moves.dies(moves.part.disk, power)  # The new process has emptied its log, so what survived is not visible.
+            return
         again = before.uncut if left > len(moves.part.log) else []
         if (power or role.loss is Loss.DAMAGE) and alike([moves.part.log, goal.log]) < left:
             again = next((old_log for old_log in role.stale if tuple(old_log[first : first + left]) == goal.log), again)

@@ -6,7 +6,7 @@
     hw           `Leader.high_watermark`; for a follower, the leader's high watermark as far as the follower has the
                  records (`Follower.high_watermark` catches up as soon as they are written)
     log          the appended batches; in its own epoch a leader counts only the written ones, because no follower gets
-                 the others, and a full disk undoes them
+                 the others, and a full disk undoes them; a tiered log begins with the uploaded batches that it lacks
     disk         how much of the log is durable, or written if the topic's durability requires no more
     reg          the epoch of the node's own registration
 
@@ -65,6 +65,7 @@ class Shown:
         "epoch",
         "high_watermark",
         "length",
+        "local_start",
         "pend",
         "phase",
         "seen",
@@ -83,6 +84,8 @@ class Shown:
         """The appended batches. The list may grow later. Only the first `length` batches are the visible log."""
         self.uncut: list[Value] = []
         """The log before a truncation that is not durable yet: a crash may bring it back."""
+        self.local_start = 0
+        """The offset (not a number of batches) before which the records are only in the bucket."""
         self.epoch = 0
         self._part: tuple[int, Part] | None = None
 
@@ -146,7 +149,7 @@ class Loss(Enum):
 class Role:
     """This class maps one node's replica of a partition, across restarts."""
 
-    __slots__ = ("_fingerprint", "_own", "cut_by", "deaths", "kept", "log", "loss", "shown", "stale")
+    __slots__ = ("_fingerprint", "_own", "cut_by", "deaths", "emptied_at", "kept", "log", "loss", "shown", "stale")
 
     def __init__(self) -> None:
         self.log = Copy()
@@ -163,6 +166,8 @@ class Role:
         records back: if the file grew and the new bytes were lost, the truncated bytes may appear in their place."""
         self.kept: Log | None = None
         """The log of this process, once it was read."""
+        self.emptied_at = 0
+        """The offset at which the log began when it last had no files, because all its records were in the bucket."""
         self._fingerprint: object = None
         self._own: object = None
 
@@ -187,17 +192,21 @@ class Role:
         self._fingerprint, self._own = fingerprint, own
         return True
 
-    def look(self, node: Node, replica: Replica, disk: Disk, new: Sequence[Piece], committed: Batches) -> None:
+    def look(self, node: Node, replica: Replica, disk: Disk, new: Sequence[Piece], uploaded: Batches) -> None:
         """Map a replica that has changed to the variables of the specification."""
         log = replica.log
         self.kept = log
         if log.quarantined:
             self.shown = self.shown.damaged(node.broker.epoch)
             return
-        self.log.look(log, disk, new, committed)
+        if log.start and not log.segments:
+            self.emptied_at = log.start
+            self.log.begins_at(log.start, uploaded)
+        self.log.look(log, disk, new, uploaded)
         at = self.log.batches.at
         shown = Shown()
         shown.phase = "up"
+        shown.local_start = log.start
         shown.epoch = node.broker.epoch
         shown.batches = self.log.batches.values
         if isinstance(replica, Leader):
@@ -252,6 +261,7 @@ class Role:
         """Record that the disk was replaced. `dies` was called before."""
         self.log = Copy()
         self.stale = []
+        self.emptied_at = 0
         self.loss = Loss.WIPE
 
 

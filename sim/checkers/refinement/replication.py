@@ -2,8 +2,8 @@
 PartitionReplication.
 
 It tracks how much metadata each node has applied, and the sender of each frame. `replicas.py` maps a replica, and
-`partitions.py` checks a partition. A partition is no longer checked once records are deleted, a replica is repaired
-offline, or its topic is deleted.
+`partitions.py` checks a partition. A partition is no longer checked once a replica is repaired offline, its topic is
+deleted, or records are deleted that the bucket cannot stand in for (`uploaded.py`).
 
 Invariant: it only reads nodes, their appends, and what clients have received.
 """
@@ -214,11 +214,13 @@ class Replication(Tie):
         assert host.node is not None
         role = walk.roles[here]
         log = replica.log
-        if log.start and not log.quarantined:
-            self._leave(log.name, "records were deleted")
+        state = host.node.broker.metadata.image.topics_by_id[replica.partition.topic_id]
+        ctl = control(state.partitions[replica.partition.partition])
+        if log.tier is not None and ctl["leader"] == here and isinstance(replica, Follower):
+            self._leave(log.name, "an elected replica must first read the bucket")
             return
         removed = self.removed.pop((log.name, here), None)
-        if removed is not None and removed.deaths and log.end and not new:
+        if removed is not None and removed.deaths and log.end > log.start and not new:
             self.world.count(RETURNED)
             role = walk.roles[here] = removed
             role.has_changed(replica)
@@ -226,14 +228,15 @@ class Replication(Tie):
             # It was removed and added again within one step: it is a new replica.
             role = walk.roles[here] = Role()
             role.has_changed(replica)
+        if obstacle := walk.uploaded.obstacle(log, role, walk.roles.values(), self.recovered_end >= 0):
+            self._leave(log.name, obstacle)
+            return
         if role.loss is not Loss.NONE or role.shown.phase == "damaged":
             self._go(log.name)  # Shorten and Recopy depend on the metadata that this very step may have brought.
         before = role.shown
-        role.look(host.node, replica, host.disk, new, walk.committed)
+        role.look(host.node, replica, host.disk, new, walk.uploaded.batches)
         sent = role.cut_by or self.untaken.taken.get(replica.partition) or self.sent
         role.cut_by = sent if isinstance(replica, Follower) and replica.cut_to is not None else None
-        state = host.node.broker.metadata.image.topics_by_id[replica.partition.topic_id]
-        ctl = control(state.partitions[replica.partition.partition])
         if sent is None or sent.by not in self.nodes:
             walk.moved(here, before, ctl)
         else:
@@ -267,6 +270,8 @@ class Replication(Tie):
                 self._leave(name, "its topic was deleted")
                 continue
             state = topic.partitions[partition.partition]
+            if partition in image.tiers:
+                walk.uploaded.extend(image.tiers[partition], [role.log.batches for role in walk.roles.values()])
             if applied == self.recovered_end:
                 walk.recovered_end = applied
                 walk.unclean |= state.partition_epoch - EPOCH_JUMP < self.states[name].partition_epoch

@@ -10,6 +10,7 @@ from odradek.core.raft.leader import RaftLeader
 from odradek.core.replica.follower import Follower
 from odradek.core.types import MS
 from odradek.sim.canaries.scenes import DATA, Scene
+from odradek.sim.canaries.tiering import EAGER, TIERED
 from odradek.sim.checkers.refinement import compared_time
 from odradek.sim.checkers.refinement.damage import intact
 from odradek.sim.checkers.refinement.transactions import Transactions
@@ -91,6 +92,32 @@ def test_a_bug_that_begins_after_a_wipe_is_found(monkeypatch, plant, message):
     run.faults.wiped.append(lambda host: plant(monkeypatch))
 
     with pytest.raises(Violation, match=message):
+        run.all()
+
+
+def tiered():
+    """Return a scene in which records leave the disks at once. One node then loses its disk, and another restarts."""
+    scene = writing(ms=9000, **TIERED, **{"segment.bytes": "1024"})
+    scene.change(workloads=("tiering",))
+    scene.configure(EAGER | {"remote.storage.url": "file:///bucket"})
+    scene.fault(4500, "wipe", "n2", down_ms=100)
+    scene.fault(6500, "kill", "n3")
+    return scene
+
+
+def test_a_tiered_partition_is_compared_after_records_have_left_the_disks():
+    tallies = tallies_of(tiered())
+
+    for action in ("SkipUploaded", "TrustUploaded"):
+        assert tallies[f"spec PartitionReplication.{action}"]
+    assert compared_time.percent(tallies, *CLUSTER) == 100
+
+
+def test_a_bug_that_begins_after_records_have_left_the_disks_is_found(monkeypatch):
+    run = judged_by_ties(tiered())
+    run.faults.wiped.append(lambda host: acknowledges_before_the_sync(monkeypatch))
+
+    with pytest.raises(Violation, match=r"firm-0: (Fetch|Delay)"):
         run.all()
 
 
