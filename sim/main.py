@@ -241,7 +241,7 @@ def add_fleet_options(command: Parser) -> None:
 
 def add_walkthroughs_options(command: Parser) -> None:
     command.add_argument("--seeds", type=span, required=True, metavar="A..B", help="first and last, both included")
-    help_text = f"one walkthrough, or those of one of the workloads {', '.join(sorted(walkthroughs.FEATURES))}"
+    help_text = f"one walkthrough, or those of one of the features {', '.join(sorted(walkthroughs.FEATURES))}"
     command.add_argument(
         "--only", choices=[*sorted(walkthroughs.FEATURES), *WALKTHROUGHS], metavar="NAME", help=help_text
     )
@@ -483,7 +483,7 @@ def fleet_seeds(options: argparse.Namespace) -> int:
 
 def walk_through(options: argparse.Namespace) -> int:
     first, last = options.seeds
-    names = [name for name, walkthrough in WALKTHROUGHS.items() if options.only in (None, name, walkthrough.workload)]
+    names = [name for name, walkthrough in WALKTHROUGHS.items() if options.only in (None, name, walkthrough.feature)]
     return play_seeds(names, [str(seed) for seed in range(first, last + 1)])
 
 

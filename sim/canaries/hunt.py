@@ -27,7 +27,7 @@ from odradek.sim.canaries.shares import SHARE_CANARIES
 from odradek.sim.canaries.tiering import TIERING_CANARIES
 from odradek.sim.canaries.transactions import TXN_CANARIES
 from odradek.sim.canaries.voters import VOTER_CANARIES
-from odradek.sim.canaries.walkthroughs import WALKTHROUGH_CANARIES
+from odradek.sim.canaries.walkthroughs.table import WALKTHROUGH_CANARIES
 from odradek.sim.plans.draw import draw_fixed
 from odradek.sim.plans.plan import Plan
 from odradek.sim.run import OK, Enough, Outcome, perform

@@ -110,3 +110,7 @@ class Sandbox:
             self.sleep(min(pause_ms, end_ms - self.now_ms))
             pause_ms = min(2 * pause_ms, max(POLL_MS_FIRST, ms // 20))
         self.expect(f"{what}, after {ms} ms", actual, promised)
+
+
+ScriptsByFeature = dict[str, tuple[Callable[[Sandbox], None], ...]]
+"""The functions of some walkthroughs, by the name of the feature that they check."""

@@ -20,8 +20,8 @@ if TYPE_CHECKING:
     from odradek.sim.run import Run
 
 NAME, KIND = "walkthroughs", "walkthrough"
-FEATURES: Final = frozenset(walkthrough.workload for walkthrough in WALKTHROUGHS.values())
-"""The workloads whose features have walkthroughs."""
+FEATURES: Final = frozenset(walkthrough.feature for walkthrough in WALKTHROUGHS.values())
+"""The features that have walkthroughs."""
 SHARE, SHARE_WITH_FEATURE = 0.2, 0.5
 """The probability that a plan has a given walkthrough: without the workload of its feature, and with it."""
 PLAYED: Final = "walkthroughs played"
@@ -34,7 +34,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
     drawn = [
         _entry(name)
         for name, walkthrough in WALKTHROUGHS.items()
-        if rng.random() < (SHARE_WITH_FEATURE if walkthrough.workload in plan.workloads else SHARE)
+        if rng.random() < (SHARE_WITH_FEATURE if walkthrough.feature in plan.workloads else SHARE)
     ]
     return attrs.evolve(plan, clients=(*plan.clients, *drawn))
 

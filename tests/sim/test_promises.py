@@ -1,4 +1,4 @@
-"""The table of promises and checkers in `sim/walkthroughs/README.md` agrees with the manual and with the simulator."""
+"""The tables of promises and checkers in `sim/walkthroughs/` agree with the manual and with the simulator."""
 
 import re
 from pathlib import Path
@@ -9,15 +9,27 @@ from odradek.sim.canaries import CANARIES
 from odradek.sim.walkthroughs.table import WALKTHROUGHS
 
 ROOT = Path(__file__).parents[2]
-TABLE = "sim/walkthroughs/README.md"
-PAGES = ("using/consumer-groups.md", "using/queues.md", "operating/moving-from-kafka.md", "operating/tiered-storage.md")
+TABLE = "sim/walkthroughs/*/README.md"
+TABLES = [
+    table
+    for readme in sorted(ROOT.glob(TABLE))
+    for table in re.findall(r"(?m)^## .*/docs/(.*)\)\n\n((?:\|.*\n)+)", readme.read_text("utf-8"))
+]
+"""Each table's page of the manual, and its text."""
+PAGES = sorted({page for page, _ in TABLES})
+WHOLE_PAGES = (
+    "using/consumer-groups.md",
+    "using/queues.md",
+    "operating/moving-from-kafka.md",
+    "operating/tiered-storage.md",
+)
 
 
 def rows_of(page):
     """Yield the section, the quotation and the checkers of each row. An empty first cell repeats the section."""
-    text = (ROOT / TABLE).read_text("utf-8").split(f"(../../docs/{page})\n")[1].split("\n## ")[0]
+    lines = [line for quoted_page, table in TABLES if quoted_page == page for line in table.splitlines()[2:]]
     section = ""
-    for line in text.strip().splitlines()[2:]:
+    for line in lines:
         heading, quotation, checkers = (cell.strip() for cell in line.split("|")[1:-1])
         section = heading or section
         yield section, quotation, [name.strip("`") for name in checkers.split(", ")]
@@ -44,7 +56,7 @@ def test_each_quoted_promise_stands_in_its_section(page):
     assert gone == [], f"check that the checker still fits the manual, and quote the new words in {TABLE}"
 
 
-@pytest.mark.parametrize("page", PAGES)
+@pytest.mark.parametrize("page", WHOLE_PAGES)
 def test_each_section_below_the_title_has_a_row(page):
     _, *sections = sections_of(page)
 

@@ -43,7 +43,7 @@ def test_the_workload_of_a_feature_brings_walkthroughs(monkeypatch):
 
     main(["run", "--quiet", "--seed", "7", "--workload", "tiering"])
 
-    assert "tiering" in {WALKTHROUGHS[name].workload for name in names_in(plans[0])}
+    assert "tiering" in {WALKTHROUGHS[name].feature for name in names_in(plans[0])}
 
 
 def test_a_failure_shows_the_first_difference_and_the_command_that_repeats_it(monkeypatch, capsys):

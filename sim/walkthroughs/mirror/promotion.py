@@ -16,7 +16,7 @@ from odradek.sim.walkthroughs.client import OpenTransaction, SandboxClient, reco
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.connections import errors_in
 from odradek.sim.walkthroughs.members import ConsumerMember
-from odradek.sim.walkthroughs.migration import ORDERS, TOPIC, Migration
+from odradek.sim.walkthroughs.mirror.migration import ORDERS, TOPIC, Migration
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.world.bucket import SimulatedBucket, damaged
 

@@ -17,7 +17,7 @@ from odradek.sim.clients.mirroring import MirrorLane
 from odradek.sim.walkthroughs.client import share_reset
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR
 from odradek.sim.walkthroughs.members import ShareMember
-from odradek.sim.walkthroughs.migration import ORDERS, TOPIC, Migration
+from odradek.sim.walkthroughs.mirror.migration import ORDERS, TOPIC, Migration
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 METADATA_WITHOUT_IDS: Final = 9

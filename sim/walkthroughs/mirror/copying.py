@@ -11,7 +11,15 @@ from odradek.sim.walkthroughs.client import OpenTransaction, SandboxClient, shar
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR
 from odradek.sim.walkthroughs.members import ConsumerMember, ShareMember
-from odradek.sim.walkthroughs.migration import ORDERS, REPORT_MS, ROUND_MS, SETTINGS_MS, TOPIC, Migration, has_warned
+from odradek.sim.walkthroughs.mirror.migration import (
+    ORDERS,
+    REPORT_MS,
+    ROUND_MS,
+    SETTINGS_MS,
+    TOPIC,
+    Migration,
+    has_warned,
+)
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.world.bucket import SimulatedBucket
 

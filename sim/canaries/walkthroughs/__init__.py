@@ -1,0 +1,1 @@
+"""This package has a planted bug for each walkthrough, and for the checkers that watch all walkthroughs."""

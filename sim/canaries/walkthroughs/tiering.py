@@ -1,0 +1,39 @@
+"""These planted bugs are for the walkthroughs about tiered storage."""
+
+from typing import Final
+
+from odradek.sim.canaries.planted import Canary
+from odradek.sim.canaries.walkthroughs.planting import bug
+
+TIERING: Final = "features.tiering."
+
+# fmt: off
+BUGS: Final[tuple[Canary, ...]] = (
+    bug("WT1", "UploadsHappenOnTime", "the upload interval is ignored", TIERING + "leader",
+        " <= now.mono - self._waits_since", ""),
+    bug("WT2", "ClientsNoticeNoTiering", "a search misses an equal timestamp", TIERING + "lookup",
+        "entry.max_time >= time", "entry.max_time > time"),
+    bug("WT3", "RetentionCoversBothTiers", "retention by size ignores local bytes", TIERING + "leader",
+        " - untiered_bytes(log)", ""),
+    bug("WT4", "LocalRetentionCountsAge", "a future timestamp keeps a log on disk (KAFKA-20609)", "log.tier",
+        "if segment.max_time <= now", "if True"),
+    bug("WT5", "TieringSwitchesSafely", "uploads cannot be paused", TIERING + "leader",
+        " or self.config.remote_log_copy_disable", ""),
+    bug("WT6", "BucketOutageLosesNothing", "a lasting failure is not reported", TIERING + "bucket_health",
+        "began if before is None else before.since", "began"),
+    bug("WT7", "LostObjectsAreReported", "the report of a loss never ends", TIERING + "losses",
+        "self.ranges = before + after", "pass"),
+    bug("WT8", "UnconfirmedRecordsStay", "a lost object is not uploaded again", TIERING + "repair",
+        "return is_same", "return False"),
+    bug("WT9", "NewReplicaCopiesLocalPart", "a new replica forgets uploaded producers", TIERING + "seeding",
+        "log.producers.adopt(producer_id, state)", "pass"),
+    bug("WT10", "DescriptionIsCurrent", "the described end is the log start", TIERING + "description",
+        "pack(*partition, start, high_watermark)", "pack(*partition, start, start)"),
+    bug("WT11", "DisputedBucketIsKept", "a copy of the cluster is not noticed", TIERING + "rivals",
+        " or self._is_foreign(text)", ""),
+    bug("WT12", "ClustersShareABucket", "the remains of failed uploads stay for ever", TIERING + "janitor",
+        "if now.mono >= self._scan_at", "if False"),
+    bug("WT13", "TransfersKeepTheirBounds", "uploads ignore their rate", TIERING + "service",
+        "limit(config.remote_log_manager_copy_max", "limit(config.remote_log_manager_fetch_max"),
+)
+# fmt: on

@@ -1,0 +1,1 @@
+"""This package has the walkthroughs about consumer groups, streams groups and committed offsets."""

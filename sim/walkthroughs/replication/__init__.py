@@ -1,0 +1,1 @@
+"""This package has the walkthroughs about replicas, the controller and the metadata quorum."""

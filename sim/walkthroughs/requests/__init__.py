@@ -1,0 +1,1 @@
+"""This package has the walkthroughs about the requests that write, read and describe topics."""

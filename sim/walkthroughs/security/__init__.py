@@ -1,0 +1,1 @@
+"""This package has the walkthroughs about logins, rights, quotas and the audit log."""
