@@ -3,6 +3,7 @@
 Invariant (WorkEnds): when its walkthrough is over, a cluster soon stops using its disks and the records in its bucket.
 """
 
+from collections import Counter
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -14,6 +15,7 @@ from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.pending_work import WORK_MS_MAX, pauses_until_work_ends
 from odradek.sim.checkers.settled import unsettled
 from odradek.sim.plans.plan import PORT, QUORUM_PORT, Life, NodePlan
+from odradek.sim.walkthroughs.metrics import Metrics, ObservedProcess
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.world import Violation
 from odradek.sim.world.bucket import SimulatedBucket
@@ -21,7 +23,7 @@ from odradek.sim.world.host import Host
 from odradek.sim.world.worker import SimulatedWorker
 
 Settings = Mapping[str, object]
-"""Settings by name. Each value is converted to text."""
+"""Settings by name. Each value is converted to text. Among the settings of a node, None removes a setting."""
 
 DISK: Final = {"sector": 512, "append_us_max": 50, "sync_us_max": 2000}
 CLUSTER_SHARE: Final = 0.2
@@ -76,6 +78,10 @@ class SandboxCluster:
         self.size = nodes or (3 if sandbox.happens(CLUSTER_SHARE) else 1)
         self.hosts: dict[str, Host] = {}
         self._notes: list[ef.Note] = []
+        self._note_counts: dict[str, Counter[str]] = {}
+        """For each node, how often its current process has logged each message."""
+        self.may_halt = False
+        """Whether the walkthrough expects a node to halt with an error. `Host.halted` then has the reason."""
         self._last_work = ""
         """The last effect by which a node used its disk, or records in the bucket."""
         self._last_work_ms = 0
@@ -83,7 +89,8 @@ class SandboxCluster:
             config = {**BASE_SETTINGS, **self._membership(number), **(settings or {})}
             if bucket is not None:
                 config["remote.storage.url"] = "file:///bucket"
-            life = Life(config={key: str(value) for key, value in config.items()}, limits=BASE_LIMITS | (limits or {}))
+            texts = {key: str(value) for key, value in config.items() if value is not None}
+            life = Life(config=texts, limits=BASE_LIMITS | (limits or {}))
             host = Host(sandbox.world, sandbox.net, NodePlan(name=f"{name}{number}", lives=(life,)), DISK, self)
             host.identity = host.identity._replace(cluster_id=f"the-cluster-of-{name}")
             host.worker = SimulatedWorker(host.timed_disk)
@@ -127,6 +134,18 @@ class SandboxCluster:
         """Return the fields of each line that a node has logged, and whose text begins in this way."""
         return [note.fields for note in self._notes if note.text.startswith(beginning)]
 
+    def metrics(self, node: str = "") -> Metrics:
+        """Read all metrics of a node, by default of the first running one."""
+        node = node or next(iter(self.running))
+        return Metrics(ObservedProcess(self.running[node], self._note_counts[node]))
+
+    def metric(self, name: str, /, **labels: object) -> float:
+        """Return the sum, over the running nodes, of the series with exactly these labels. Some node must have it."""
+        values = [self.metrics(node).value(name, **labels) for node in self.running]
+        present = [value for value in values if value is not None]
+        self.sandbox.require(present, f"no node has the metric {name} with the labels {labels}")
+        return sum(present)
+
     def settle(self) -> None:
         """Wait until the running nodes serve, are in sync, and have the same metadata."""
         self.sandbox.eventually("what keeps the cluster from settling", self._obstacle, "")
@@ -145,6 +164,33 @@ class SandboxCluster:
             if host.node is None:
                 host.start()
         self.settle()
+
+    def stop(self, node: str = "") -> None:
+        """Shut a node down cleanly, by default all nodes, and wait until the processes have ended."""
+        hosts = self._selected(node)
+        for host in hosts:
+            host.stop()
+        ended = self.sandbox.run_until(lambda: all(host.node is None for host in hosts))
+        self.sandbox.require(ended, f"{node or 'the cluster'} does not shut down")
+        self.sandbox.sleep(50)
+
+    def reconfigure(self, settings: Settings, node: str = "", limits: Mapping[str, int] | None = None) -> None:
+        """Change the settings and limits for the later processes of a node, by default of all nodes. The value None
+        removes a setting."""
+        for host in self._selected(node):
+            host.edits |= {name: None if value is None else str(value) for name, value in settings.items()}
+            host.plan.lives[0].limits.update(limits or {})
+
+    def restart(
+        self, node: str = "", settings: Settings | None = None, limits: Mapping[str, int] | None = None
+    ) -> None:
+        """Shut a node down cleanly, by default all nodes, `reconfigure` it, and start every node that is down."""
+        self.stop(node)
+        self.reconfigure(settings or {}, node, limits)
+        self.start()
+
+    def _selected(self, node: str) -> list[Host]:
+        return [self.hosts[node]] if node else list(self.hosts.values())
 
     def crash(self, node: str = "") -> None:
         """Kill a node or cut its power, and start it again. By default the node is drawn."""
@@ -172,12 +218,14 @@ class SandboxCluster:
                 raise Violation("WorkEnds", f"{WORK_MS_MAX // 1000} s after {sandbox.rule}, {self._last_work}")
             sandbox.sleep(remaining_ms)
 
-    def began(self, host: Host) -> None: ...
+    def began(self, host: Host) -> None:
+        self._note_counts[host.name] = Counter()
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
         for effect in effects:
             if type(effect) is ef.Note:
                 self._notes.append(effect)
+                self._note_counts[host.name][effect.text] += 1
             elif isinstance(effect, (ef.Append, ef.Read, ef.Truncate)) or (
                 isinstance(effect, (ef.PutObject, ef.GetObject, ef.DeleteObject)) and "/logs/" in effect.name
             ):
@@ -185,5 +233,5 @@ class SandboxCluster:
                 self._last_work_ms = self.sandbox.now_ms
 
     def dies(self, host: Host, power: bool) -> None:
-        if host.node is not None and host.halted:
+        if host.node is not None and host.halted and not self.may_halt:
             raise Violation("HaltsForAReason", f"{host.name} halted by itself: {host.halted}")
