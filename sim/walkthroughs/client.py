@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.build import Record, build
-from odradek.core.wire import commits, configs, offsets, share_offsets, topics
+from odradek.core.wire import commits, configs, offsets, placement, share_offsets, topics
 from odradek.core.wire.groups import ListGroupsRequest
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.transactions import EndTxnRequest
@@ -64,6 +64,16 @@ class SandboxClient(Connections):
 
     def delete_topic(self, name: str) -> None:
         self.change(topics.DeleteTopicsRequest(topics=(topics.DeleteTopicState(name=name),), timeout_ms=5000))
+
+    def move(self, partition: NamedPartition, *replicas: int) -> None:
+        """Reassign a partition to the brokers with these ids, and wait until that is complete."""
+        name, index = partition
+        kind = placement.AlterPartitionReassignmentsRequest
+        self.succeed(filled(kind, 0, name=name, partition_index=index, replicas=replicas, timeout_ms=5000))
+        self.sandbox.eventually(
+            f"the replicas of {partition}", lambda: self.cluster.image.topics[name].partitions[index].replicas, replicas
+        )
+        self.cluster.settle()
 
     def topics(self) -> dict[str, int]:
         """Return the number of partitions of each topic."""

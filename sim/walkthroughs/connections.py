@@ -58,6 +58,18 @@ class Connections:
         self.sandbox.require(self.sandbox.run_until(lambda: self._responses), f"{self.name} gets no response")
         return self._responses.pop(0)
 
+    def once(self, body: Any, to: NamedPartition | None = None, version: int | None = None) -> Any:
+        """Send a request, and return its response, even if that has a retriable error."""
+        self.send(body, to, version)
+        return self.receive()
+
+    def dropped(self, body: Any, to: NamedPartition, version: int | None = None) -> None:
+        """Send a request at which the node must close the connection without a response."""
+        channel = self._channel(self.cluster.leader(to))
+        channel.send_request(0, body, version, False)
+        is_closed = self.sandbox.run_until(lambda: channel.conn is None)
+        self.sandbox.require(is_closed, f"the connection stays open after {type(body).__name__}")
+
     def request(self, body: Any, to: NamedPartition | None = None, version: int | None = None) -> Any:
         """Send a request until its response has no retriable error, and return that response."""
         end_ms = self.sandbox.now_ms + WAIT_MS

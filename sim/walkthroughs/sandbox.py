@@ -7,7 +7,8 @@ seed, so that every fleet of seeds also tries them with new timings.
 Invariant: a walkthrough depends only on the seed and on its name, and every wait in it has a bound.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any, Final, NoReturn
 
 from odradek.core.types import MS
@@ -100,6 +101,14 @@ class Sandbox:
             what += f", from entry {first} on"
             actual, promised = actual[first:], promised[first:]
         self.fail(f"{what}: {repr(actual)[:SHOWN_CHARS_MAX]}, but {repr(promised)[:SHOWN_CHARS_MAX]} is promised")
+
+    @contextmanager
+    def takes(self, what: str, ms: int, margin_ms: int = 40) -> Iterator[None]:
+        """Fail unless the block lasts `ms`, give or take `margin_ms`."""
+        began_ms = self.now_ms
+        yield
+        took_ms = self.now_ms - began_ms
+        self.require(abs(took_ms - ms) <= margin_ms, f"{what} takes {took_ms} ms, but {ms} ms are promised")
 
     def eventually(self, what: str, read: Callable[[], object], promised: object = True, ms: int = WAIT_MS) -> None:
         """Fail unless `read` returns `promised` within `ms`. The pause between two calls doubles, up to a
