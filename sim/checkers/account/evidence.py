@@ -57,8 +57,6 @@ class Partition:
         """The simulated time at which that node began to lead."""
         self.emptied: set[str] = set()
         """The nodes that have lost their disk or were added, and have not caught up with a leader since."""
-        self.once_emptied: set[str] = set()
-        """The nodes that have ever been in `emptied`, or have had damage that makes a replica discard its log."""
         self.unsynced: dict[str, dict[StoredRecord, Cause]] = {}
         """By node, the records that a power cut took from the segments of a `sync` topic. Those that were committed are
         in the commit journal too, so these copies count as destroyed only if that is damaged."""
@@ -131,8 +129,6 @@ class Evidence:
         before = [intact(host.disk, partition.log) for partition in struck]
         if kind in (DAMAGE, MISREAD):
             self.risks.damage_in(log_of(file))
-            for partition in self.by_log.values() if log_of(file) == JOURNAL else struck:
-                partition.once_emptied.add(host.name)
         yield
         for partition, held in zip(struck, before, strict=True):
             lost = held - intact(host.disk, partition.log)
@@ -271,12 +267,10 @@ class Evidence:
 
     def _passed_over(self, partition: Partition, elected: str, candidates: Collection[int]) -> Records:
         """Return the records of the candidates that should have been elected instead of a node: a replica that has
-        lost its disk never wins against one that has kept its log. The controller cannot know how much a replica has
-        copied again since it lost its log, until the metadata shows that it has caught up."""
+        lost its disk never wins against one that has kept its log."""
         if elected not in partition.emptied or partition.state is None:
             return frozenset()
         names = {self._names[node] for node in partition.state.replicas if node in candidates} - partition.emptied
-        names -= partition.once_emptied & {self._names[node] for node in partition.state.catching_up}
         disks = [self.hosts[name].disk for name in names]
         return frozenset().union(
             *[intact(disk, partition.log) for disk in disks if not is_damaged(disk, partition.log)]
@@ -312,7 +306,6 @@ class Evidence:
                     intact(self.hosts[name].disk, partition.log), self.cause("leaving the ISR", name)
                 )
         partition.emptied |= {self._names[node] for node in new.replicas if node not in old.replicas}
-        partition.once_emptied |= partition.emptied
         if new.unclean_epoch == old.unclean_epoch:
             partition.emptied -= set(after) - set(before)
         elif self.unclean_requests:
