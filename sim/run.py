@@ -21,6 +21,7 @@ from odradek.core.types import MS, Instant
 from odradek.sim.checkers.account.created import CreatedTopics
 from odradek.sim.checkers.account.evidence import Evidence
 from odradek.sim.checkers.account.ledger import Ledger
+from odradek.sim.checkers.account.truncations import Truncations
 from odradek.sim.checkers.amnesia import LastFrame
 from odradek.sim.checkers.cluster import ClusterChecks
 from odradek.sim.checkers.early import Early
@@ -184,7 +185,7 @@ class Run:
         cluster = ClusterChecks(self.world, self.watch.marks, self.ledger.evidence.risks.incomplete)
         cluster.agreement.on_loss = self.owners.records_lost
         cluster.agreement.led = self.model.led
-        self.watch.others.append(cluster)
+        self.watch.others += [cluster, Truncations(self.ledger)]
         self.faults.on_power_cut.append(cluster.agreement.power_cut)
         self.faults.wiped += [self.watch.wiped, cluster.superset.wiped, cluster.quorum.wiped]
         self.faults.wiped.append(cluster.amnesia.wiped)

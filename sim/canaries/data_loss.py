@@ -78,5 +78,7 @@ DATA_LOSS_CANARIES: Final = (
               Edit(MIRROR + "groups", "if mark.lag == 0", "if False")),
     _scripted("DL15", "a promotion does not report a group that is ahead", "PromotionCopiesTheRest",
               Edit(MIRROR + "comparison", "if wanted != actual:", "if partition in writable:")),
+    _drawn("DL16", "a follower truncates lost records without saving them", "LossIsSetAside", 3, "operator",
+           Edit(CORE + "replica.follower", " or 0 <= log.epochs.at(first) < self.unclean_epoch", "")),
 )
 # fmt: on
