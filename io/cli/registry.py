@@ -4,6 +4,7 @@ import signal
 import sys
 from contextlib import suppress
 
+from odradek.core.config.schemas import REGISTRY_TOPIC
 from odradek.io.base.errors import Usage
 from odradek.io.cli.terminal import Parser, add_cluster_options, client, int_range, run
 from odradek.io.cli.web_options import add_server_options, site
@@ -51,7 +52,7 @@ def _parser() -> Parser:
         "  odradek registry -b kafka:9092 --listen :8081 --https-cert registry.pem --users users.txt",
     )
     add_cluster_options(parser, streams=True)
-    parser.add_argument("--topic", default="_schemas", help="the compacted topic that has the schemas (_schemas)")
+    parser.add_argument("--topic", default=REGISTRY_TOPIC, help="the compacted topic that has the schemas (_schemas)")
     parser.add_argument(
         "--compatibility",
         metavar="LEVEL",

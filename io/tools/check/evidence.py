@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
 from uuid import uuid4
 
+from odradek.core.config.schemas import REGISTRY_TOPIC
 from odradek.core.security.acl import WILDCARD, Acl, ResourceType
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.io.client import Client, Topic
@@ -29,7 +30,7 @@ TOPIC_SETTINGS = (
     "retention.ms",
     "unclean.leader.election.enable",
 )
-SYSTEM_TOPIC_PREFIXES = ("__", "_schemas", "_confluent")
+SYSTEM_TOPIC_PREFIXES = ("__", REGISTRY_TOPIC, "_confluent")
 PROBED_NAMES_MAX = 100
 METADATA_WITHOUT_CREATION = 4
 """The first version of Metadata in which a client can forbid the creation of the topics that it names."""

@@ -15,6 +15,7 @@ from urllib.parse import urlsplit
 
 from attrs import define, field
 
+from odradek.core.config.schemas import REGISTRY_TOPIC
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
 from odradek.io.client import Client
@@ -48,7 +49,7 @@ class SchemaRegistry:
 
     connect: Callable[[], Client]
     site: Site | None = None
-    topic: str = "_schemas"
+    topic: str = REGISTRY_TOPIC
     group: str = "schema-registry"
     compatibility: str = "BACKWARD"
     advertise: str | None = None
