@@ -41,7 +41,7 @@ def lagging(hosts: Iterable[Host]) -> dict[tuple[str, str], Offset]:
     return found
 
 
-def level(hosts: Iterable[Host]) -> bool:
+def is_fully_replicated(hosts: Iterable[Host]) -> bool:
     """Return whether the cluster has settled, and all nodes have the same metadata records and quorum leader. The
     cluster can then lose any one node, including its vote."""
     everyone = list(hosts)
@@ -61,7 +61,7 @@ def has_same_metadata(hosts: list[Host]) -> bool:
     return len(positions) == 1 and all(metadata.log.durable == metadata.log.end for metadata in logs)
 
 
-def spare(lost: Host, hosts: Iterable[Host]) -> bool:
+def quorum_survives_wipe(lost: Host, hosts: Iterable[Host]) -> bool:
     """Whether the quorum can survive the loss of this machine's disk.  A voter with a directory id then cannot vote, so
     the other voters must be a majority, even if voters are added meanwhile."""
     if not lost.plan.is_controller:

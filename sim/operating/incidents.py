@@ -11,7 +11,7 @@ a voter that has metadata which the other voters lack. The product promises noth
 from collections.abc import Callable
 from typing import Final
 
-from odradek.sim.checkers.settled import has_same_metadata, level, spare
+from odradek.sim.checkers.settled import has_same_metadata, is_fully_replicated, quorum_survives_wipe
 from odradek.sim.clients.client import Client, Program, Sleep
 from odradek.sim.operating.acts import Operator, wait_until
 from odradek.sim.operating.files import survey_of
@@ -27,8 +27,8 @@ def replace_disks(client: Client, operator: Operator, is_careful: bool) -> Progr
     for host in _shuffled(client, operator.brokers):
 
         def may_begin(host: Host = host) -> bool:
-            is_ready = level(operator.hosts) if is_careful else has_same_metadata(operator.controllers)
-            return is_ready and spare(host, operator.hosts)
+            is_ready = is_fully_replicated(operator.hosts) if is_careful else has_same_metadata(operator.controllers)
+            return is_ready and quorum_survives_wipe(host, operator.hosts)
 
         if client.final or not (yield from wait_until(may_begin, WAIT_MS)):
             return

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 import attrs
 
 from odradek.core.types import MS, FileName, Instant
-from odradek.sim.checkers.settled import level, spare, unsettled
+from odradek.sim.checkers.settled import is_fully_replicated, quorum_survives_wipe, unsettled
 from odradek.sim.plans.plan import FaultPlan, Options, Plan
 from odradek.sim.world import World, damage
 from odradek.sim.world.bucket import BUCKET_FAULTS
@@ -198,7 +198,7 @@ class Faults:
         """Replace a node's disk by an empty one, as soon as the other nodes have all its data."""
         if self.ended or not tries:
             return
-        if not level(self.hosts.values()) or not spare(host, self.hosts.values()):
+        if not is_fully_replicated(self.hosts.values()) or not quorum_survives_wipe(host, self.hosts.values()):
             self.world.after(WIPE_EVERY_MS * MS, "fault", partial(self.wipe, host, options, tries - 1))
             return
         self.world.took_effect("wipe")
