@@ -150,11 +150,12 @@ Forgets(d, b) ==
     IN  {[d EXCEPT !.fresh = fresh, !.last = last] : last \in lasts}
 
 (* A process of b registers with another disk, so b has no records.  own: it is the controller's own process.
-   A partition without a leader also records which fresh replicas are empty, so it may change although b is fresh already. *)
+   A partition also records the order in which its replicas became fresh and, without a leader, which of them are empty.
+   So it may change although b is fresh already. *)
 Replace(b, e, own) ==
     LET d     == Registered(b, e)
         after == IF b \in d.replicas THEN UNION {Becomes(w, d.isr \ {b}, {b}, Live(d)) : w \in Forgets(d, b)} ELSE {d}
-        marks == IF Draft.leader = None /\ b \in Draft.fresh THEN {TRUE} ELSE {}
+        marks == IF b \in Draft.fresh /\ (Draft.leader = None \/ Draft.fresh # {b}) THEN {TRUE} ELSE {}
     IN  /\ life[b] = 0     \* defensive: as in Register
         /\ \E s \in after : \E t \in (IF own THEN Led([s EXCEPT !.fenced = @ \ {b}]) ELSE {s}) :
                \E changes \in {Shape(t) # Shape(Draft)} \union marks : Write(t, changes)
@@ -220,7 +221,8 @@ Elect(l) ==
     /\ \E s \in Becomes([Draft EXCEPT !.leader = l], Draft.isr, {}, Live(Draft)) :
            s.leader = l /\ Decide(s)     \* defensive: any other result is a valid election, too
 
-(* An operator requests an unclean election.  A replica that has lost its log is elected only if all candidates have. *)
+(* An operator requests an unclean election.  A replica that has lost its log is elected only if all candidates have.
+   The code then prefers the one that has been fresh for longest; here it may be any. *)
 ElectUnclean(l) ==
     LET candidates == ForcedLeaders(Draft, Draft.replicas, Live(Draft))
     IN  /\ Draft.leader = None     \* defensive: the leader would stay

@@ -78,6 +78,7 @@ SMALL_IMAGE: Final = 1_000
 """An image with at most this many partitions, ACLs and quotas together is encoded as a snapshot in one step."""
 
 LEVEL_RAISED: Final = "a feature level was raised: releases that do not support it can no longer run in this cluster"
+EPOCHS_SKIPPED: Final = "a new partition skips the leader epochs that a lost quorum may have used"
 
 LANE: Final = "quorum"
 """The lane (see `cluster.links`) for Raft's requests. It is separate, because a leader may hold a fetch for long."""
@@ -373,6 +374,8 @@ class MetadataLog:
                 topic = self.image.apply(record)
                 if isinstance(record, r.PartitionChangeRecord) and record.leader_recovery_state == r.RECOVERING:
                     self._report_unclean(record, topic, out)
+                elif isinstance(record, r.PartitionRecord) and record.leader_epoch > 0:
+                    self._report_skipped_epochs(record, topic, out)
             self.applied = batch.end
             if batch.records:
                 self._publisher.publish(batch.records, now, out)
@@ -405,6 +408,11 @@ class MetadataLog:
                 partition=record.partition_id,
                 leader=record.leader,
             )
+
+    def _report_skipped_epochs(self, record: r.PartitionRecord, topic: TopicImage | None, out: Out) -> None:
+        """Log, on the active controller, a partition that was added to a topic from before a recovery of the quorum."""
+        if self.controller is not None and topic is not None:
+            out.note(EPOCHS_SKIPPED, topic=topic.name, partition=record.partition_id, epoch=record.leader_epoch)
 
     def _snapshot(self, now: Now, out: Out) -> None:
         """Write a snapshot of the image, so that the log before it can be deleted.  A large image is encoded from a

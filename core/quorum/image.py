@@ -54,7 +54,7 @@ class PartitionImage(NamedTuple):
     recovering: bool = False
     """Whether the leader was elected although it may lack committed records (KIP-704)."""
     catching_up: tuple[NodeId, ...] = ()
-    """The replicas that lost their log or were added, and have not been in the ISR since."""
+    """The replicas that lost their log or were added, and have not been in the ISR since; the latest is last."""
     empty: tuple[NodeId, ...] = ()
     """The replicas in `catching_up` that certainly have no record, because there has been no leader to copy from."""
     unclean_epoch: int = -1

@@ -201,7 +201,7 @@ def settled(
         complete_replicas = (*old.isr, *wanted.elr)
         elr = tuple([node for node in replicas if node in complete_replicas and node not in isr and node != lost])
     added = [node for node in replicas if node not in old.replicas]
-    catching_up = tuple([node for node in replicas if node in (*wanted.catching_up, *added) and node not in isr])
+    catching_up = tuple([node for node in (*wanted.catching_up, *added) if node in replicas and node not in isr])
     empty = tuple([node for node in catching_up if node in (*wanted.empty, *added)])
     last = wanted.last_known_elr or (old.leader,)
     new = PartitionImage(replicas, isr, NO_LEADER, 0, 0, (), (), elr, last, False, catching_up, empty)
@@ -246,7 +246,8 @@ def _reassigned(wanted: PartitionImage) -> tuple[tuple[NodeId, ...], ...]:
 
 def _without_log(old: PartitionImage, node_id: NodeId) -> PartitionImage:
     isr = tuple([node for node in old.isr if node != node_id])
-    return old._replace(isr=isr, catching_up=(*old.catching_up, node_id))
+    earlier = [node for node in old.catching_up if node != node_id]
+    return old._replace(isr=isr, catching_up=(*earlier, node_id))
 
 
 def _last_resort(partition: PartitionImage) -> tuple[NodeId, ...]:
@@ -286,8 +287,19 @@ def _elected(before: NodeId, new: PartitionImage, live: Container[NodeId], elect
         return back[0], False
     running = [node for node in replicas if node in live]
     if election is Electable.UNCLEAN and running:
-        return min(running, key=lambda node: (node in new.empty, node in new.catching_up, node not in back)), False
+        return min(running, key=lambda node: _unclean_rank(new, node)), False
     return NO_LEADER, True
+
+
+def _unclean_rank(partition: PartitionImage, node: NodeId) -> tuple[bool, int, bool]:
+    """Return the rank of a replica in an unclean election; the lowest wins.
+
+    The controller does not know where the logs end. It prefers a replica that has kept its log, and then the one that
+    lost its log first: a later one may have found only a dead leader to copy from.
+    """
+    catching_up = partition.catching_up
+    order_of_loss = catching_up.index(node) if node in catching_up else -1
+    return node in partition.empty, order_of_loss, node not in partition.last_known_elr
 
 
 def _difference(topic_id: TopicId, number: int, old: PartitionImage, new: PartitionImage) -> r.PartitionChangeRecord:
