@@ -10,7 +10,7 @@ Invariant: the outcome is a function of the plan, except for the measured time `
 
 import time
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import nullcontext
 from functools import partial
 from operator import attrgetter
@@ -20,6 +20,7 @@ import attrs
 from odradek.core.types import MS, Instant
 from odradek.sim.checkers.account.created import CreatedTopics
 from odradek.sim.checkers.account.evidence import Evidence
+from odradek.sim.checkers.account.exposure import Exposure
 from odradek.sim.checkers.account.ledger import Ledger
 from odradek.sim.checkers.account.truncations import Truncations
 from odradek.sim.checkers.amnesia import LastFrame
@@ -78,6 +79,8 @@ SHORT_FINAL_OPS = 4
 """The most operations that a client begins after the faults, in a plan with a short ending."""
 POLL_MS = 500
 """The interval at which a phase checks whether client operations have completed."""
+UNFINISHED = "unfinished beyond the budget"
+"""The name of the counter of phases that ended before their clients had finished."""
 
 is_done = attrgetter("done")
 
@@ -133,9 +136,11 @@ class Run:
         self.created = CreatedTopics(evidence)
         self.ledgers = [self.ledger, self.created]
         """All ledgers of the account of records. A workload with a second cluster adds one."""
-        self.watch.others += [evidence, self.created.evidence]
+        self.risks = evidence.risks
+        self.exposure = Exposure(self.hosts, self.risks)
+        self.watch.others += [evidence, self.created.evidence, self.exposure]
         self._follow_risks()
-        self.operator = Operator(self.faults, evidence)
+        self.operator = Operator(self.faults, evidence, self.created.evidence)
         self.faults.on_power_cut += [self.model.power_cut, self.watch.power_cut]
         self.faults.damaged.append(self._damaged)
         self.watch.on_death += [self.owners.crashed]
@@ -177,13 +182,16 @@ class Run:
         """Programs that run one after the other after those in `final_programs`, each with the name of its client."""
         self.on_settled: list[Callable[[], None]] = []
         """The functions that are called when the cluster has settled, before the final programs."""
+        self.unjudged_processes: list[Callable[[], Collection[int]]] = []
+        """Each of these functions returns processes of the history whose operations cannot be judged in this run."""
         for name in plan.workloads:
             WORKLOADS[name].attach(self)
 
     def _add_cluster_checks(self) -> None:
         """Add the checkers that compare the nodes with each other, and subscribe them to the faults."""
-        cluster = ClusterChecks(self.world, self.watch.marks, self.ledger.evidence.risks.incomplete)
+        cluster = ClusterChecks(self.world, self.watch.marks, self.risks.incomplete)
         cluster.agreement.on_loss = self.owners.records_lost
+        cluster.agreement.exposed = self.exposure.after_power_cut
         cluster.agreement.led = self.model.led
         self.watch.others += [cluster, Truncations(self.ledger)]
         self.faults.on_power_cut.append(cluster.agreement.power_cut)
@@ -196,11 +204,15 @@ class Run:
 
     def _follow_risks(self) -> None:
         """Let the checks of clients accept losses in the logs that are at risk, and only there."""
-        risks = self.ledger.evidence.risks
+        risks = self.risks
         self.faults.on_risk.append(risks.operator_took_risk)
-        self.model.is_at_risk = self._is_at_risk
+        self.model.is_at_risk = risks.affect_partition
+        self.model.may_forget_topic = risks.may_forget_topic
+        self.model.has_outage = lambda: risks.has_outage
+        exposed = self.watch.exposed = self.exposure.after_power_cut
+        self.model.is_exposed = lambda partition: not exposed.isdisjoint(risks.logs[partition])
         self.owners.offsets_partition = risks.offsets_partition
-        self.owners.is_at_risk = lambda group, partition: risks.affect_group(group) or self._is_at_risk(partition)
+        self.owners.is_at_risk = lambda group, partition: risks.affect_group(group) or risks.affect_partition(partition)
 
     def _damaged(self) -> None:
         """Relax the checkers: from now on a disk may lose or change anything."""
@@ -211,8 +223,7 @@ class Run:
         brokers = tuple([node.name for node in self.plan.nodes if node.is_broker])
         client = Client(self.world, self.net, plan, brokers, self.history)
         client.login = self.login
-        # The operator repairs only the topics of the plan. Workloads that write to others stay within the budget.
-        client.ledgers = (self.ledger,) if self.plan.beyond else (self.ledger, self.created)
+        client.ledgers = (self.ledger, self.created)
         leads = self.model.leads
         client.metadata.on_leader = lambda partition, lead: leads.update({(partition, lead.node): lead.epoch})
         return client
@@ -315,11 +326,13 @@ class Run:
     def _read_back_created(self) -> None:
         """Account for the records of the topics that clients have created."""
         self.created.note_deleted_topics()
-        if self.created.has_unread():
-            auditor = Auditor(self.created)
-            self._audit(partial(auditor.read, patience_ms=FINAL_MS), auditor)
-        else:
+        auditor = Auditor(self.created)
+        if not self.created.has_unread():
             self.created.close({})
+        elif self.faults.beyond:
+            self._audit(partial(repair_and_read, operator=self.operator, auditor=auditor), auditor)
+        else:
+            self._audit(partial(auditor.read, patience_ms=FINAL_MS), auditor)
 
     def _audit(self, program: Callable[[Client], Program], auditor: Auditor) -> None:
         """Run a program that reads with the auditor, and close the account. The program bounds its own waits."""
@@ -384,7 +397,7 @@ class Run:
                 if late == OK:
                     return
                 if self.faults.beyond:
-                    world.count("unfinished beyond the budget")
+                    world.count(UNFINISHED)
                     for client in self.clients:
                         client.done = True
                     return
@@ -407,17 +420,21 @@ class Run:
         nodes = [f"{name} {describe(host)}" for name, host in self.hosts.items()]
         return "; ".join(doing + nodes)
 
-    def _is_at_risk(self, name: tuple[str, int]) -> bool:
-        """Return whether a partition is at risk. One that is not in the plan is at risk only if all logs are."""
-        partition = self.ledger.evidence.partitions.get(name)
-        return self.ledger.evidence.risks.affect("" if partition is None else partition.log)
+    @property
+    def was_cut_short(self) -> bool:
+        """Whether a phase has ended before its clients had finished, as it may beyond the fault budget."""
+        return UNFINISHED in self.world.tallies
 
     def _check_history(self) -> None:
         """Run the independent history checker."""
         # The excused findings of one partition must not crowd out those of another.
         terms = Terms(examples_max=len(self.history.entries)) if self.faults.beyond else Terms()
-        safe_keys = {str(key) for partition, key in self.history.keys.items() if not self._is_at_risk(partition)}
-        for finding in judge(self.history.entries, terms).findings:
+        safe_keys = {
+            str(key) for partition, key in self.history.keys.items() if not self.risks.affect_partition(partition)
+        }
+        unjudged = {process for processes in self.unjudged_processes for process in processes()}
+        entries = [entry for entry in self.history.entries if entry["process"] not in unjudged]
+        for finding in judge(entries, terms).findings:
             if not finding.allowed and not self._is_excused(finding, is_at_risk=finding.key not in safe_keys):
                 raise Violation(finding.error, finding.text)
 
@@ -428,7 +445,7 @@ class Run:
         if finding.error in ABOUT_GENERATIONS:
             return self.owners.may_repeat_generations(finding.detail["group"])
         if finding.error == "committed-offset-regressed":
-            return self.ledger.evidence.risks.affect_group(finding.detail["group"])
+            return self.risks.affect_group(finding.detail["group"])
         return finding.error in ALLOWED_BEYOND_BUDGET or (is_at_risk and finding.error in ALLOWED_AT_RISK)
 
 

@@ -12,7 +12,7 @@
    everything below n is as durable as the topic requires; the leader keeps these positions in pos.  The high watermark hw
    is the smallest position in the maximal ISR: the committed ISR as the leader knows it, and the one that it has asked
    for (KIP-497).  hw does not move while the committed ISR is smaller than min.insync.replicas (KIP-966).  Records below
-   hw may be acknowledged with acks=all, and read at the leader or at a follower (KIP-392).  The ghost observed is what any
+   hw may be acknowledged with acks=all, and read at the leader or at a follower (KIP-392).  The ghost `observed` is what any
    client received.
 
    The leader asks for another ISR with one request at a time (ask), which may arrive late or never.  The controller
@@ -35,7 +35,7 @@
    received.  Three actions may, and set count.unclean: damage to an eligible replica that recovery takes for a torn tail
    (Shorten), an unclean election (ElectUnclean), and a quorum that is rebuilt from outdated metadata (RecoverQuorum).
 
-   Tiered storage.  The bucket counts as a client: it gets only committed records, so it holds a prefix of told.  log
+   Tiered storage.  The bucket counts as a client: it gets only committed records, so it holds a prefix of `observed`.  log
    includes the uploaded records that a replica has deleted from its disk, or has skipped (SkipUploaded).
 
    Two messages are modelled: ask, and one late fetch request.  A follower uses a fetch response only if its epoch, its
@@ -385,7 +385,7 @@ Doubt(r, h) ==
     /\ UNCHANGED <<controller, ask, late, phase, belief, log, disk, observed, count>>
 
 -----------------------------------------------------------------------------
-(* Tiered storage.  The first n records of told are in the bucket. *)
+(* Tiered storage.  The first n records of `observed` are in the bucket. *)
 
 (* r lacks uploaded records.  It empties its log, which then begins after them. *)
 SkipUploaded(r, n) ==

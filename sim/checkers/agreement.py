@@ -113,6 +113,8 @@ class Agreement:
         """By node: each leader that is under min ISR, with its partition epoch and its high watermark at that time."""
         self.lossy_logs: dict[str, None] = {}
         """Logs that may lose records in a power cut."""
+        self.exposed: Container[str] = self.lossy_logs
+        """The logs that the latest power cut can have changed."""
         self.at_risk: Container[str] = ()
         """The logs that may lose committed records in an election, through damage or an operator's act."""
         self.lost_up_to: dict[str, int] = {}
@@ -150,11 +152,12 @@ class Agreement:
         """Forget the records that a power cut may have lost. With `elsewhere`, the other nodes have all that was
         committed, and nothing is forgotten."""
         if not elsewhere:
-            for name in self.lossy_logs:
+            struck = [name for name in self.lossy_logs if name in self.exposed]
+            for name in struck:
                 lost = self.committed.pop(name, {})
                 self.lost_up_to[name] = max([self.lost_up_to.get(name, 0), *(batch.next for batch in lost.values())])
                 self.high_watermarks.pop(name, None)
-            self.cursors = {key: cursor for key, cursor in self.cursors.items() if key[1] not in self.lossy_logs}
+            self.cursors = {key: cursor for key, cursor in self.cursors.items() if key[1] not in struck}
 
     def forget(self, log_name: str) -> None:
         """Accept other records at the offsets of a log that are committed now. Later offsets are still compared."""

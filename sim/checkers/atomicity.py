@@ -6,7 +6,7 @@ such an abort *dooms* the transaction: the rule is violated if the transaction c
 Invariant: a transaction is visible completely or not at all, and only if its producer requested the commit.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from enum import Enum
 from typing import Final, Protocol
 
@@ -70,15 +70,33 @@ class Witness(Protocol):
         """A client received its producer id and epoch."""
 
 
+@attrs.frozen(kw_only=True)
+class Excuses:
+    """These functions return what the faults beyond the budget have touched so far. By default, that is nothing."""
+
+    coordinator: Callable[[], bool] = lambda: False
+    """Whether `__transaction_state` may have lost records, and with them the decision of any transaction."""
+    group: Callable[[], bool] = lambda: False
+    """Whether the log with the offsets and generations of `GROUP` may have lost records."""
+    partition: Callable[[NamedPartition], bool] = lambda partition: False
+    """Whether a partition may have lost records or markers."""
+    errors: Callable[[], bool] = lambda: False
+    """Whether a request of the pipeline may fail with an unusual error."""
+    delays: Callable[[], bool] = lambda: False
+    """Whether the cluster need not have settled, so that a transaction may stay open."""
+    unfinished_clients: Callable[[], bool] = lambda: False
+    """Whether the run has gone on without waiting for a client."""
+
+
 class Atomicity:
     """This class tracks all transactions of a run, and checks reads against them."""
 
-    def __init__(self, world: World, beyond: bool) -> None:
+    def __init__(self, world: World, excuses: Excuses) -> None:
         self.world = world
-        self.beyond = beyond
-        """Whether the run has faults beyond those that the broker must tolerate. A disk may then lose the decision of a
-        transaction, or a marker, so violations are not reported."""
-        self.in_history = not beyond
+        self.excuses = excuses
+        self._has_open_transactions = False
+        """Whether a transaction has stayed open after the faults, and so hides later records from the last readers."""
+        self.in_history = True
         """Whether clients write entries for the history checker."""
         self.witness: Witness | None = None
         self.batch_witness: BatchWitness | None = None
@@ -88,13 +106,21 @@ class Atomicity:
         """By transactional id: the time at which the producer that was initialized last had sent its InitProducerId
         request."""
 
-    def damaged(self) -> None:
-        """Record that a fault has occurred that the broker need not tolerate. From now on no violation is reported."""
-        self.beyond = True
-
-    def broken(self, rule: str, what: str) -> None:
-        if not self.beyond:
+    def broken(self, rule: str, what: str, *partitions: NamedPartition) -> None:
+        """Raise a `Violation`, unless the coordinator or one of the partitions concerned may have lost records."""
+        if not self.excuses.coordinator() and not any(map(self.excuses.partition, partitions)):
             raise Violation(rule, what)
+
+    def refused(self, rule: str, what: str) -> None:
+        """Report an error that no request should get from an undamaged cluster."""
+        if not self.excuses.errors():
+            self.broken(rule, what)
+
+    def stays_open(self, rule: str, what: str) -> None:
+        """Report a transaction that has not ended in time after the faults."""
+        self._has_open_transactions = True
+        if not self.excuses.delays():
+            self.broken(rule, what)
 
     def begin(self, txn: Txn) -> None:
         self.txns.append(txn)
@@ -111,8 +137,9 @@ class Atomicity:
     def committed(self, txn: Txn) -> None:
         """Mark a transaction as committed: its commit was acknowledged, or one of its records was read."""
         txn.status = TxnStatus.COMMITTED
-        if txn.violation_if_committed is not None:
-            self.broken(txn.violation_if_committed.rule, txn.violation_if_committed.what)
+        violation = txn.violation_if_committed
+        if violation is not None and not (txn.offsets and self.excuses.group()):
+            self.broken(violation.rule, violation.what)
 
     def aborted(self, txn: Txn) -> None:
         """Mark a transaction as aborted: its producer will never request the commit, or its only request was
@@ -128,6 +155,8 @@ class Atomicity:
         txn = self.writers.get((partition, text))
         if txn is None:
             raise Violation("Phantom", f"{text} was read from {partition} at {offset}, and never sent there")
+        if self.excuses.partition(partition):
+            return  # Without its own marker, the record says nothing about its transaction.
         if txn.status in (TxnStatus.OPEN, TxnStatus.ABORTED):
             self.broken(
                 "ReadCommitted", f"{text} was read at {offset} of {partition}; {txn.name} is {txn.status.value}"
@@ -139,6 +168,8 @@ class Atomicity:
 
     def stable(self, partition: NamedPartition, end: int) -> None:
         """A reader received the last stable offset `end`, so every transaction with a record below it has ended."""
+        if self.excuses.partition(partition):
+            return
         for txn in self.txns:
             if txn.status is TxnStatus.OPEN and any(at < end for (to, _), at in txn.acked.items() if to == partition):
                 self.forbid_commit(txn, "ReadCommitted", f"{partition} was stable up to {end} while it was open")
@@ -153,6 +184,8 @@ class Atomicity:
         If the request required stable offsets, `earlier` is the result of `with_offsets` from before it.  Offsets only
         rise, because each transaction continues where the last one ended.
         """
+        if self.excuses.group() or self.excuses.partition(partition):
+            return
         commit_requested = [txn for txn in self.txns if txn.status in (TxnStatus.ASKED, TxnStatus.COMMITTED)]
         if offset >= 0 and not any(txn.offsets.get(partition) == offset for txn in commit_requested):
             self.broken("OffsetVisibleIffCommitted", f"no transaction asked to commit offset {offset} of {partition}")
@@ -164,13 +197,23 @@ class Atomicity:
 
     # The end ---------------------------------------------------------------------------------------------------------
 
+    def check_final(self, read: Mapping[NamedPartition, list[str]]) -> None:
+        """Check the last reading of all partitions, if the pipeline had come to its end before."""
+        if self._has_open_transactions or self.excuses.unfinished_clients():
+            return
+        self.check_atomic(read)
+        if not self.excuses.group():
+            self.exactly_once(read)
+
     def check_atomic(self, read: Mapping[NamedPartition, list[str]]) -> None:
         """Check that no record of a committed transaction is missing in `read`, which has partitions that were read
         from start to end."""
         found = {(partition, text) for partition, texts in read.items() for text in texts}
         for (written_to, text), txn in self.writers.items():
             if txn.status is TxnStatus.COMMITTED and written_to in read and (written_to, text) not in found:
-                self.broken("AtomicAcrossPartitions", f"{txn.name} committed, but {text} is not in {written_to}")
+                self.broken(
+                    "AtomicAcrossPartitions", f"{txn.name} committed, but {text} is not in {written_to}", written_to
+                )
 
     def exactly_once(self, read: Mapping[NamedPartition, list[str]]) -> None:
         """Check, after all input was copied, that each input record has one output, in its partition and in the order
@@ -187,5 +230,5 @@ class Atomicity:
                 if found != wanted:
                     odd = [text for text in (*wanted, *found) if found.count(text) != wanted.count(text)]
                     what = f"{found.count(odd[0])} copies of {odd[0]}" if odd else "another order than the input"
-                    self.broken("ExactlyOnce", f"{output} has {what} of {source}")
+                    self.broken("ExactlyOnce", f"{output} has {what} of {source}", source, output)
                 self.world.count("records copied exactly once", len(found))

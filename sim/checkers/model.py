@@ -93,6 +93,8 @@ class PartitionKnowledge:
     start_requested: int = 0
     forgiven: int = 0
     """The number of power cuts that were allowed to lose acknowledged records of this partition."""
+    was_exposed: bool = False
+    """Whether one of those power cuts can really have changed its log."""
     cuts: int = 0
     """The number of power cuts. Each may have lost what only the leader had written."""
     leaderships: list[Leadership] = attrs.field(factory=list)
@@ -145,6 +147,12 @@ class Model:
         """By partition, the offset below which clients requested deletion, whatever the response."""
         self.is_at_risk: Callable[[NamedPartition], bool] = lambda partition: True
         """Returns whether the faults beyond the budget have touched a partition."""
+        self.is_exposed: Callable[[NamedPartition], bool] = lambda partition: True
+        """Returns whether the latest power cut can have changed the log of a partition."""
+        self.has_outage: Callable[[], bool] = lambda: False
+        """Returns whether faults beyond the budget may keep whole nodes out of service."""
+        self.may_forget_topic: Callable[[str], bool] = lambda name: False
+        """Returns whether faults beyond the budget may have removed a topic from the metadata."""
         self.witness: Witness | None = None
         self.leads: dict[tuple[NamedPartition, str], int] = {}
         """By partition and node, the newest epoch in which the node has led, or has claimed to lead."""
@@ -161,6 +169,10 @@ class Model:
         """Return whether a client may find records of this partition missing, after damage or an operator's act.
         `account` decides at the end whether each such loss was justified."""
         return self.beyond and self.is_at_risk(partition)
+
+    def may_be_unreadable(self, partition: NamedPartition) -> bool:
+        """Return whether the final reader may fail to read this partition. The account has then read it before."""
+        return self.may_lose(partition) or self.has_outage()
 
     def send(self, partition: NamedPartition, times: dict[str, int]) -> None:
         """Record that records are about to be sent. `times` has the timestamp of each, by its text."""
@@ -254,16 +266,20 @@ class Model:
     def power_cut(self, elsewhere: bool) -> None:
         """Forget the records that a node's power cut may have lost: those that only the leader had acknowledged, and
         all records of partitions whose durability allows a loss. The latter are kept if `elsewhere` says that all
-        replicas were in sync, so that the others have them."""
-        for kept in self.partitions.values():
+        replicas were in sync, so that the others have them. A partition that was not exposed keeps both."""
+        for partition, kept in self.partitions.items():
+            may_lose_committed = not kept.survives_power and not elsewhere
             kept.cuts += 1
+            kept.forgiven += may_lose_committed
+            if not (kept.shrinks or self.is_exposed(partition)):
+                continue
             kept.written.clear()
-            if not kept.survives_power and not elsewhere:
+            if may_lose_committed:
+                kept.was_exposed = True
                 kept.acked.clear()
                 kept.seen.clear()
                 kept.where.clear()
                 kept.high_watermark = kept.start_requested = 0
-                kept.forgiven += 1
                 kept.leaderships = [leadership._replace(known=NOTHING) for leadership in kept.leaderships]
 
     def first_since(self, partition: NamedPartition, time_ms: int, found: int, known: frozenset[int]) -> None:
@@ -288,7 +304,7 @@ class Model:
         """Check that no acknowledged record is missing in `records`, which were read at the end of the run from the
         partition's start to its high watermark."""
         kept = self.partitions[partition]
-        if self.may_lose(partition):
+        if self.may_be_unreadable(partition):
             return
         if start > 0 and not kept.shrinks:
             raise Violation("LogEqualsModel", f"{partition} begins at {start}, but no client deleted that far")

@@ -6,6 +6,7 @@ Invariant: a recovered log is a prefix of the requested appends. After a kill it
 power cut everything durable. Its epochs and producers match its batches.
 """
 
+from collections.abc import Container
 from typing import NamedTuple
 
 from odradek.core.log.config import Durability
@@ -76,10 +77,10 @@ class Recovery:
                 ]
                 self.at_death[log.name] = LogAtDeath(log.start, must_survive, log.durable, loose, plain)
 
-    def lost(self) -> None:
-        """Stop checking the logs that may lose records, after a node has lost committed ones: if that node leads, the
-        others lose them too."""
-        self.at_death = {name: state for name, state in self.at_death.items() if not state.loose}
+    def lost(self, exposed: Container[str]) -> None:
+        """Stop checking the `exposed` logs that may lose records, after a node has lost committed ones: if that node
+        leads, the others lose them too."""
+        self.at_death = {name: state for name, state in self.at_death.items() if not (state.loose and name in exposed)}
 
     def wiped(self) -> None:
         """Forget all logs, because the machine's disk was replaced."""

@@ -3,7 +3,7 @@
 Invariant: every step of every node passes through here.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
@@ -51,6 +51,8 @@ class Watch:
         self.rebalances = Rebalances()
         self.lossy = False
         """Whether all in-sync replicas may have lost a record in power cuts (see `check_step`)."""
+        self.exposed: Container[str] = ()
+        """The logs that the latest power cut can have changed."""
         self.others: list[Watcher] = []
         self.on_death: list[Callable[[], None]] = []
         self.on_groups_loaded: list[Callable[[], None]] = []
@@ -139,7 +141,7 @@ class Watch:
         if not elsewhere and not self.alone:
             self.lossy = True
             for recovery in self.recoveries.values():
-                recovery.lost()
+                recovery.lost(self.exposed)
 
     def damaged(self) -> None:
         """Notify the checkers that a fault has occurred that the broker need not tolerate (one beyond the fault

@@ -95,7 +95,7 @@ class Admin:
         )
         code = None if response is None else response.topics[0].error_code
         if code == 0:
-            if known and (self.model.alone or not self.model.may_lose((name, 0))):  # A recovered quorum may lack it.
+            if known and (self.model.alone or not self.model.may_forget_topic(name)):
                 raise Violation("AckedTopicSurvives", f"{name} was created twice")
             own.exists, own.partitions, own.retention = True, count, None
         elif code == ErrorCode.TOPIC_ALREADY_EXISTS:
@@ -116,7 +116,7 @@ class Admin:
         if code == 0:
             own.exists = False
         elif code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            if known and self.model.alone and not self.model.beyond:
+            if known and self.model.alone and not self.model.may_forget_topic(name):
                 raise Violation("AckedTopicSurvives", f"{name} was created, but is unknown")
             own.exists = False
 
@@ -128,7 +128,7 @@ class Admin:
         for topic in response.topics if response is not None and self.model.alone else ():
             own = self.own[topic.name]
             missing = topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-            if own.exists is not None and own.exists == missing and not self.model.beyond:
+            if own.exists is not None and own.exists == missing and not self.model.may_forget_topic(topic.name):
                 raise Violation(
                     "AckedTopicSurvives", f"{topic.name}: exists {own.exists}, listed as {topic.error_code}"
                 )
@@ -168,7 +168,8 @@ class Admin:
         if response is None or response.results[0].error_code != 0 or own.retention is None or not own.exists:
             return
         reported = response.results[0].configs[0].value
-        if reported != own.retention and not self.model.beyond and self.model.alone:  # Another broker may know later.
+        # In a cluster, another broker may learn of the setting later.
+        if reported != own.retention and self.model.alone and not self.model.may_forget_topic(name):
             raise Violation(
                 "AckedConfigSurvives", f"retention.ms of {name} is {reported}, {own.retention} was acknowledged"
             )
@@ -191,7 +192,7 @@ class Admin:
             client.history.add("info" if value is None else "ok", process, "end-offsets", value)
         if end is not None and forgiven == expected.forgiven:
             self.model.check_high_watermark(partition, end, known.high_watermark, listed=True)
-            if end <= max(known.offsets, default=-1) and not self.model.beyond:
+            if end <= max(known.offsets, default=-1) and not self.model.may_lose(partition):
                 raise Violation("LsoReachesHw", f"{partition} ends at {end}, {max(known.offsets)} was already seen")
 
     def delete_records(self) -> Operation:

@@ -277,7 +277,7 @@ class Consuming:
     def _reset(self, partition: NamedPartition) -> Generator[ClientOperation, Any, None]:
         """Move a position that is out of range to the log start offset."""
         expected = self.model.partitions[partition]
-        if not expected.shrinks and not expected.forgiven and not self.model.may_lose(partition):
+        if not expected.shrinks and not expected.was_exposed and not self.model.may_lose(partition):
             raise Violation(
                 "PositionStays", f"{self.client.name} at {self.positions[partition]} of {partition} is out of range"
             )
@@ -352,7 +352,7 @@ def final_reader(client: Client, model: Model) -> Program:
                 else starts[topic_partition]
             )
             model.check_complete(topic_partition, start, consuming.read[topic_partition])
-        elif not model.may_lose(topic_partition):
+        elif not model.may_be_unreadable(topic_partition):
             raise Violation(
                 "LsoReachesHw", f"{topic_partition} cannot be read beyond {consuming.positions[topic_partition]}"
             )
@@ -364,7 +364,7 @@ def final_ends(client: Client, model: Model) -> Generator[ClientOperation, Any, 
     high_watermarks = {partition: expected.high_watermark for partition, expected in model.partitions.items()}
     ends = yield from _positions(client, sorted(high_watermarks), messages.LATEST)
     for checked, end in ends.items():
-        if not model.may_lose(checked) and high_watermarks[checked] > end:
+        if not model.may_be_unreadable(checked) and high_watermarks[checked] > end:
             raise Violation("HwMonotone", f"{checked} ends at {end}, a client was told {high_watermarks[checked]}")
     return ends
 

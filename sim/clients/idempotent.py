@@ -151,7 +151,7 @@ class IdempotentProducer:
     def _may_forget(self, partition: NamedPartition) -> bool:
         """Return whether the partition may have lost or deleted records, and with them the state of their producers."""
         expected = self.model.partitions[partition]
-        return bool(self.model.beyond or expected.forgiven or expected.shrinks)
+        return self.model.may_lose(partition) or expected.was_exposed or expected.shrinks
 
     def repeat_stale(self) -> Generator[ClientOperation, Any, None]:
         """Send an abandoned batch again to a partition that knows the new epoch: it must be rejected."""

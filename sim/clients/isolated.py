@@ -51,7 +51,7 @@ class Isolated:
         elif part.error_code == ErrorCode.OFFSET_OUT_OF_RANGE and partition[0] == SIDE:
             self.seek(partition, max(0, (yield from self.listed(partition, messages.EARLIEST))))
         elif part.error_code:
-            self.atomicity.broken("FetchAnswers", f"{client.name}: {ErrorCode(part.error_code).name} for {partition}")
+            self.atomicity.refused("FetchAnswers", f"{client.name}: {ErrorCode(part.error_code).name} for {partition}")
         return [text for _, text in records]
 
     def _take(self, partition: NamedPartition, part: Any) -> list[tuple[int, str]]:
@@ -59,14 +59,14 @@ class Isolated:
         try:
             records, self.positions[partition] = txn_messages.committed(part, before)
         except messages.CorruptBatch as torn:
-            atomicity.broken("NeverWrongData", f"{self.client.name} read from {partition}: {torn}")
+            atomicity.broken("NeverWrongData", f"{self.client.name} read from {partition}: {torn}", partition)
             return []
         if self.positions[partition] > max(before, part.last_stable_offset):
             what = (
                 f"{partition} was served up to {self.positions[partition]}, "
                 f"it is stable up to {part.last_stable_offset}"
             )
-            atomicity.broken("ReadCommitted", what)
+            atomicity.broken("ReadCommitted", what, partition)
         atomicity.stable(partition, part.last_stable_offset)
         self.client.world.count("operations acknowledged")
         self.client.world.count("aborted transactions skipped", len(part.aborted_transactions or ()))

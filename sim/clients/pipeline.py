@@ -136,7 +136,7 @@ class Pipeline:
         while (wrong := (yield from self._unfinished(client))) and client.world.now < deadline:
             yield Sleep(500)
         if wrong:
-            self.atomicity.broken(*wrong)
+            self.atomicity.stays_open(*wrong)
 
     def _unfinished(self, client: Client) -> Generator[ClientOperation, Any, tuple[str, str] | None]:
         reader = Isolated(client, self.atomicity)
@@ -202,8 +202,7 @@ class Pipeline:
                 yield client.gap()
             if partition[0] != SIDE:
                 read[partition] = texts
-        self.atomicity.check_atomic(read)
-        self.atomicity.exactly_once(read)
+        self.atomicity.check_final(read)
 
     def _end(self, reader: Isolated, partition: NamedPartition) -> Generator[ClientOperation, Any, int]:
         while (end := (yield from reader.listed(partition, messages.LATEST))) < 0:

@@ -15,7 +15,7 @@ from odradek.core.records.batch import scan
 from odradek.core.records.build import Record, build
 from odradek.core.types import MS
 from odradek.core.wire.producers import InitProducerIdRequest
-from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.checkers.model import Model, NamedPartition
 from odradek.sim.clients import messages
 from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program, Sleep
 from odradek.sim.clients.operators import alteration
@@ -36,13 +36,20 @@ REQUEST_TIMEOUT_MS: Final = 3000
 class Tables:
     """This class holds the programs and the shared state of the clients of compacted topics in one run."""
 
-    def __init__(self, beyond: bool) -> None:
-        self.beyond = beyond
-        """Whether the run has faults that even a correct broker cannot survive without loss. Records may then be lost,
-        so none is reported to the history checker."""
+    def __init__(self, model: Model, survives_power: bool) -> None:
+        self.model = model
+        """The model knows which partitions the faults beyond the budget have touched."""
+        self.survives_power = survives_power
+        """Whether the durability of `TABLE` is enough for the power cuts of the plan."""
+        self.processes: set[int] = set()
+        """The processes of the history that have used `TABLE`."""
         self.sent: dict[str, Record] = {}
         self.end = 0
         """The offset after the last acknowledged record of `TABLE`."""
+
+    def may_lose_records(self) -> bool:
+        """Return whether faults may have cost `TABLE` committed records."""
+        return self.model.may_lose(TABLE) or (self.model.beyond and not self.survives_power)
 
     def writer(self, client: Client) -> Program:
         """Run a producer that sends each batch once."""
@@ -70,7 +77,7 @@ class Tables:
             if client.rng.random() < 0.05 and not client.final:
                 yield Sleep(between(client.rng, 0, 8000))
                 again = yield from self._produce(client, TABLE, batch)
-                if again not in (None, base) and not self.beyond:
+                if again not in (None, base) and not self.may_lose_records():
                     raise Violation("NoDuplicate", f"{client.name}: a batch at offset {base} got offset {again} too")
 
     def _batch(
@@ -107,7 +114,7 @@ class Tables:
         client.activity = f"writing to {partition}: {ErrorCode(code).name}"
         if not code:
             return int(messages.produced(response).base_offset)
-        if code not in RETRIABLE and not self.beyond:
+        if code not in RETRIABLE and not self.model.may_be_unreadable(partition):
             raise Violation("RetryIsAnswered", f"{client.name} {client.activity}")
         client.metadata.forget(partition)
         return None
@@ -181,7 +188,7 @@ class Tables:
         try:
             records = [record for record, _ in messages.fetched(data, offset)]
         except messages.CorruptBatch as torn:
-            if self.beyond:
+            if self.model.may_lose(partition):
                 return []
             raise Violation("NeverWrongData", f"{partition}: {torn}") from None
         for stored in records:
@@ -192,7 +199,8 @@ class Tables:
         return records
 
     def _record(self, client: Client, partition: NamedPartition, kind: str, process: int, f: str, value: Any) -> None:
-        if partition == TABLE and not self.beyond:
+        if partition == TABLE:
+            self.processes.add(process)
             client.history.add(kind, process, f, value)
 
 

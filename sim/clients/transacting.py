@@ -209,7 +209,7 @@ class Transacting:
             client.activity = f"{what} of {self.identity}: {ErrorCode(code).name}"
             client.world.count(f"{what} in a transaction: {ErrorCode(code).name}")
             if code not in RETRIABLE_IN_TXN and code not in ENDS_TXN and not self.options.get("careless"):
-                self.atomicity.broken("TxnAnswers", f"{client.name}: {client.activity}")
+                self.atomicity.refused("TxnAnswers", f"{client.name}: {client.activity}")
             if code not in RETRIABLE_IN_TXN or (response is None and gives_up and self._happens("gives_up")):
                 return None
             if not isinstance(to, str):

@@ -38,9 +38,11 @@ def wait_until(condition: Callable[[], object], ms: int) -> Generator[ClientOper
 class Operator:
     """The operator has access to every machine of a run, and sends requests through a client."""
 
-    def __init__(self, faults: Faults, evidence: Evidence) -> None:
+    def __init__(self, faults: Faults, evidence: Evidence, *further: Evidence) -> None:
         self.faults = faults
         self.evidence = evidence
+        """The evidence for the topics of the plan."""
+        self._all_evidence = (evidence, *further)
         self.world = faults.world
         self.hosts = list(faults.hosts.values())
         self.brokers = [host for host in self.hosts if host.plan.is_broker]
@@ -98,7 +100,8 @@ class Operator:
         for log in repair.patches:
             self.did("logs repaired", host.name)
             if topic is not None:
-                self.evidence.repair_forced(host, log)
+                for evidence in self._all_evidence:
+                    evidence.repair_forced(host, log)
             for callback in self.faults.repaired:
                 callback(host, log)
         return repair
@@ -111,7 +114,7 @@ class Operator:
         if not recovery.needed:
             return
         self.faults.risk_records()
-        self.evidence.quorum_recovered(host, survey.metadata().image)
+        self.announce_metadata(host, survey.metadata().image)
         recovery.apply(SimulatedFiles(host.disk))
         self.survivor = host
         if len(self.hosts) > 1:
@@ -119,6 +122,11 @@ class Operator:
         self.did("quorums recovered", host.name)
         for callback in self.faults.quorum_recovered:
             callback(host)
+
+    def announce_metadata(self, host: Host, image: Image) -> None:
+        """Notify the account that `image`, the metadata on this host, is all that the cluster has left."""
+        for evidence in self._all_evidence:
+            evidence.quorum_recovered(host, image)
 
     # Requests ----------------------------------------------------------------------------------------------------
 
@@ -132,11 +140,13 @@ class Operator:
     def elect_uncleanly(self, client: Client) -> Program:
         """Run `odradek partition elect --unclean --all`."""
         self.faults.risk_records()
-        self.evidence.unclean_requests += 1
+        for evidence in self._all_evidence:
+            evidence.unclean_requests += 1
         response = yield from self.request(client, ElectLeadersRequest(election_type=UNCLEAN, topic_partitions=None))
         if response is None or response.error_code:
             return  # The request may still take effect.
-        self.evidence.unclean_requests -= 1
+        for evidence in self._all_evidence:
+            evidence.unclean_requests -= 1
         for topic in response.replica_election_results:
             for result in topic.partition_result:
                 if result.error_code == 0:

@@ -28,7 +28,7 @@ def repair_and_read(client: Client, operator: Operator, auditor: Auditor) -> Pro
     """Repair what is in quarantine, and read the records, until no partition is left or the rounds are used up."""
     for number in range(1, ROUNDS_MAX + 1):
         yield from _repair_metadata(operator)
-        if all(partition.forgotten for partition in operator.evidence.partitions.values()):
+        if all(partition.forgotten for partition in auditor.ledger.evidence.partitions.values()):
             return
         for host in operator.brokers:
             if _needs_repair(host):
@@ -100,10 +100,9 @@ def _recover_quorum(operator: Operator) -> Host:
     operator.stop(operator.hosts)
     positions = {host: survey_of(host).metadata().last for host in operator.controllers}
     survivor = max(positions, key=lambda host: (positions[host].epoch, positions[host].end))
-    if not positions[
-        survivor
-    ].end:  # The very first record is damaged, so no tool can find out what the logs belong to.
-        operator.evidence.quorum_recovered(survivor, Image(""))
+    if not positions[survivor].end:
+        # The very first record is damaged, so no tool can find out what the logs belong to.
+        operator.announce_metadata(survivor, Image(""))
         return survivor
     operator.recover_quorum(survivor)
     operator.repair(survivor, METADATA_TOPIC)

@@ -85,18 +85,29 @@ def attach(run: "Run") -> None:
     for host in run.hosts.values():
         host.worker = SimulatedWorker(host.timed_disk)
         workers.append(host.worker)
-    has_table = run.model.partitions.pop(TABLE, None) is not None
+    table = run.model.partitions.pop(TABLE, None)
     run.model.partitions.pop(WINDOW, None)
     run.history.add("info", 0, "config", {"compacted": [run.history.key(*TABLE)]})
-    tables = Tables(run.plan.beyond)
+    tables = Tables(run.model, survives_power=table is None or table.survives_power)
+    was_in_sync = False
     run.programs |= dict(zip(GAPS_MS, (tables.writer, tables.idempotent_writer, tables.reader, tuner), strict=True))
 
     def auditor(client: Client) -> Program:
+        nonlocal was_in_sync
         for worker in workers:
             worker.frozen = True  # No tombstone may expire between two fetches.
-        return tables.auditor(client, [name for name, host in run.hosts.items() if _has_table(host)])
+        nodes = [name for name, host in run.hosts.items() if _has_table(host)]
+        state = run.ledger.evidence.partitions[TABLE].state
+        was_in_sync = bool(nodes) and state is not None and len(state.isr) == len(state.replicas)
+        return tables.auditor(client, nodes)
 
-    if has_table:
+    def unjudged_processes() -> set[int]:
+        """Beyond the fault budget, the table is judged if it is untouched, and was read from replicas in sync."""
+        is_whole = was_in_sync and not run.was_cut_short and not tables.may_lose_records()
+        return tables.processes if run.faults.beyond and not is_whole else set()
+
+    run.unjudged_processes.append(unjudged_processes)
+    if table is not None:
         run.final_programs["table-auditor"] = auditor
     if run.plan.tied:
         run.ties.add(Compacting(run.world, run.ties.damage))

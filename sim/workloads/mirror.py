@@ -165,8 +165,7 @@ def attach(run: "Run") -> None:
     run.ledgers.append(ledger)
     for host in (*run.hosts.values(), *hosts.values()):
         host.disk.fault_observers.append(partial(tie.around_fault, host))
-    if len(run.hosts) > 1:
-        run.faults.on_power_cut.append(lambda elsewhere: tie.clock_set_back())
+    tie.has_replicated_source = len(run.hosts) > 1
     for host in hosts.values():
         host.identity = host.identity._replace(cluster_id="the-second-cluster-id")
         host.worker = SimulatedWorker(host.timed_disk)

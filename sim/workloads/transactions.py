@@ -11,7 +11,8 @@ import attrs
 
 from odradek.core.limits import Limits
 from odradek.core.quorum.names import TRANSACTIONS_TOPIC
-from odradek.sim.checkers.atomicity import GROUP, INPUT, OUTPUT, SIDE, Atomicity
+from odradek.sim.checkers.atomicity import GROUP, INPUT, OUTPUT, SIDE, Atomicity, Excuses
+from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement.transactions import Transactions
 from odradek.sim.clients.client import Client, Program
 from odradek.sim.clients.members import Member
@@ -119,6 +120,18 @@ def _producing(rng: Random, transactional_id: str, dialects: tuple[str, ...]) ->
     }
 
 
+def _excuses(run: "Run", partitions: list[NamedPartition]) -> Excuses:
+    model = run.model
+    return Excuses(
+        coordinator=lambda: any(model.may_lose((TRANSACTIONS_TOPIC, shard)) for shard in range(SHARDS)),
+        group=lambda: run.risks.affect_group(GROUP),
+        partition=model.may_lose,
+        errors=lambda: run.risks.affect_group(GROUP) or any(map(model.may_be_unreadable, partitions)),
+        delays=lambda: run.faults.beyond,
+        unfinished_clients=lambda: run.was_cut_short,
+    )
+
+
 def attach(run: "Run") -> None:
     """Give a run the programs of the consume-transform-produce pipeline, and their checkers. The pipeline's partitions
     are excluded from the checker `Model`, because it expects a record at every offset."""
@@ -126,9 +139,8 @@ def attach(run: "Run") -> None:
     partitions = [partition for partition in run.model.partitions if partition[0] in TOPICS]
     for excluded in partitions:
         del run.model.partitions[excluded]
-    atomicity = Atomicity(run.world, beyond=False)
+    atomicity = Atomicity(run.world, _excuses(run, partitions))
     atomicity.in_history = not plan.beyond
-    run.faults.damaged.append(atomicity.damaged)
     pipeline = Pipeline(atomicity, partitions)
 
     def copier(client: Client) -> Program:

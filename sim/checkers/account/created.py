@@ -58,8 +58,8 @@ class CreatedTopics(Ledger):
             self._close_partition(self.evidence.partitions[name], "")
         self._topic_ids[name] = topic.topic_id
         self.entries[name] = Entries()
-        image = self._planned.image
-        self.evidence.add(Partition(name, image.settings(TOPIC_RESOURCE, topic.name)), image)
+        settings = self._planned.image.settings(TOPIC_RESOURCE, topic.name)
+        self.evidence.add(Partition(name, settings), self._planned)
 
     def has_unread(self) -> bool:
         """Return whether a topic that still exists has acknowledged records that were not read back."""

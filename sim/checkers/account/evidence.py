@@ -14,7 +14,7 @@ from typing import Final
 from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.config.tiering import ENABLE
-from odradek.core.log.store import log_name
+from odradek.core.log.store import log_name, partition_of
 from odradek.core.log.tokens import Appended
 from odradek.core.quorum.image import TOPIC_RESOURCE, Image, PartitionImage
 from odradek.core.replica.leader import Leader
@@ -94,10 +94,11 @@ class Evidence:
         for host in hosts.values():
             host.disk.fault_observers.append(partial(self._around_fault, host))
 
-    def add(self, partition: Partition, image: Image) -> None:
-        """Begin to follow a partition that exists in `image`, the newest metadata."""
+    def add(self, partition: Partition, informed: "Evidence") -> None:
+        """Begin to follow a partition that exists in the metadata of `informed`, which has the newest."""
         self.partitions[partition.name] = partition
-        self._learn(image)
+        self._applied = informed._applied
+        self._learn(informed.image)
 
     def cause(self, kind: str, node: str) -> Cause:
         return Cause(self.world.now, kind, node)
@@ -174,17 +175,17 @@ class Evidence:
         is a file of which the recovery has just read wrong bytes."""
         bad_journal = host.name in self._bad_journals or is_damaged(host.disk, JOURNAL)
         tails = stored.damaged_tails(host.disk, misread, trusts_journal=host.name not in self._bad_journals)
-        self.risks.damaged_tails.update(tails)
+        self.risks.damaged_tails.update((log, host.plan.node_id) for log in tails)
         for partition in self.by_log.values():
             if bad_journal:
                 cause = self.cause("damage of the journal", host.name)
                 self._destroy(partition, frozenset(partition.unsynced.get(host.name, ())), cause, is_silent=True)
                 partition.copies.discredit(intact(host.disk, partition.log), cause)
-            if tails and not partition.is_synced:  # The node reports that any of its logs may lack unsynced records.
-                partition.copies.discredit(intact(host.disk, partition.log), self.cause("a damaged tail", host.name))
             if partition.log in tails:
-                # A replica of a `sync` topic stays eligible in spite of that report.
+                # The node reports that it may lack unsynced records. Only a replica of a `sync` topic stays eligible.
                 cause = self.cause("damage like a torn write", host.name)
+                if not partition.is_synced:
+                    partition.copies.discredit(intact(host.disk, partition.log), cause)
                 torn = stored.written_from(host.disk, partition.log, tails[partition.log])
                 self._destroy(partition, torn, cause, is_silent=partition.is_synced)
 
@@ -211,7 +212,10 @@ class Evidence:
 
     def began(self, host: Host) -> None:
         if host.timed_disk.fsync_failed:
-            self.risks.damaged.has_all = True
+            self.risks.has_outage = True
+            for name, file in host.disk.files.items():
+                if file.dropped:
+                    self.risks.damage_in(log_of(name))
         if any(file.corruptions for file in host.disk.files.values()):
             self._recovers(host)
 
@@ -322,13 +326,14 @@ class Evidence:
     def quorum_recovered(self, host: Host, image: Image) -> None:
         """Record that the operator has made `image`, the metadata on this host, that of the cluster. It may be old, and
         then relies on replicas that have fallen behind since."""
-        self.risks.incomplete.has_all = True
-        for (name, index), partition in self.partitions.items():
-            if name not in image.topics:
-                if len(self.hosts) > 1 or partition.log in self.risks.damaged:
-                    partition.forgotten = self.cause("loss of the metadata", host.name)
-                continue
-            for node in self.eligible(image.topics[name].partitions[index]):
+        follows_damage = self.risks.has_outage
+        self.risks.quorum_recovered(self.image, image)
+        for partition in self.partitions.values():
+            key = partition_of(partition.log)
+            state = None if key is None else image.partition(key)
+            if state is None and (len(self.hosts) > 1 or follows_damage):
+                partition.forgotten = self.cause("loss of the metadata", host.name)
+            for node in self.eligible(state):
                 if node == host.name or node not in self.eligible(partition.state):
                     self.give_up_for(partition, node, "quorum recovery")
 

@@ -3,15 +3,20 @@
 The checks of single steps and of the clients' history cannot wait for the account at the end of the run. They accept a
 loss in these logs, and in no others.
 
-Invariant: a log is named for damage on a disk, or for an election in the committed metadata.
+Invariant: a log is named for damage on a disk, for an election in the committed metadata, or for a difference between
+that metadata and the one of a recovered quorum.
 """
+
+from collections import defaultdict
 
 from odradek.core.coordinator.routing import shard_of
 from odradek.core.log.store import log_name, partition_of
 from odradek.core.metadata.metadata_log import METADATA_LOG
-from odradek.core.quorum.image import Image
+from odradek.core.quorum.image import Image, PartitionImage
+from odradek.core.quorum.jumps import EPOCH_JUMP
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.types import TopicPartition
+from odradek.sim.checkers.model import NamedPartition
 
 
 class LogSet:
@@ -33,8 +38,17 @@ class Risks:
         """The logs that depend on a damaged file. Clients may miss their records, at least until a repair."""
         self.incomplete = LogSet()
         """The logs of which a replica may lead although it lacks committed records."""
-        self.damaged_tails: set[str] = set()
-        """The logs that a recovery may have truncated at damaged bytes."""
+        self.damaged_tails: set[tuple[str, int]] = set()
+        """The replicas, by log and node id, that a recovery may have truncated at damaged bytes."""
+        self.has_outage = False
+        """Whether whole nodes may be out of service, after a fault of their journals or metadata or a recovery of the
+        quorum. That explains a request that fails, but no missing record."""
+        self._forgotten_topics: set[str] = set()
+        """The names of the topics that a recovered quorum did not know."""
+        self.logs: defaultdict[NamedPartition, set[str]] = defaultdict(set)
+        """The logs that each partition has had. There are several if its topic was created again."""
+        self._known: set[tuple[bytes, int]] = set()
+        """The topic id and the index of each log in `logs`."""
         self._operator_takes_risks = False
         self._unclean_epochs: dict[str, int] = {}
         """By log, the leader epoch of its last unclean election."""
@@ -44,6 +58,14 @@ class Risks:
     def affect(self, log: str) -> bool:
         """Return whether clients may miss records of this log."""
         return log in self.damaged or log in self.incomplete
+
+    def affect_partition(self, name: NamedPartition) -> bool:
+        """Return whether clients may miss records of this partition."""
+        return self.damaged.has_all or any(map(self.affect, self.logs[name]))
+
+    def may_forget_topic(self, name: str) -> bool:
+        """Return whether the cluster may have lost the creation of this topic."""
+        return self.damaged.has_all or name in self._forgotten_topics
 
     def offsets_partition(self, group: str) -> int | None:
         """Return the partition of `__consumer_offsets` that stores a group, or None if that topic is not known."""
@@ -55,9 +77,24 @@ class Risks:
         return self.affect("" if index is None else self._offsets_logs[index])
 
     def damage_in(self, folder: str) -> None:
-        """Record damage in a folder. All logs depend on the metadata, and on files such as the commit journal."""
+        """Record damage in a folder. All logs depend on the metadata. `exposure` names those that depend on a file
+        outside of the logs, such as the commit journal."""
         self.damaged.names.add(folder)
-        self.damaged.has_all |= folder == METADATA_LOG or partition_of(folder) is None
+        self.damaged.has_all |= folder == METADATA_LOG
+        self.has_outage |= folder == METADATA_LOG or partition_of(folder) is None
+
+    def quorum_recovered(self, newest: Image, recovered: Image) -> None:
+        """Record that the metadata `recovered` replaces `newest`. A recovery marks every partition as if it had an
+        unclean election, but only those with outdated metadata can lose records."""
+        self.has_outage = True
+        self.incomplete.has_all |= self.damaged.has_all  # After damage, `newest` may itself lack decisions.
+        self._forgotten_topics.update(newest.topics.keys() - recovered.topics.keys())
+        for topic, index, _ in (*newest.partitions(), *recovered.partitions()):
+            key = TopicPartition(topic.topic_id, index)
+            if _is_outdated(key, newest, recovered):
+                self.incomplete.names.add(log_name(key))
+        for topic, index, state in recovered.partitions():
+            self._unclean_epochs[log_name(TopicPartition(topic.topic_id, index))] = state.leader_epoch + EPOCH_JUMP
 
     def operator_took_risk(self) -> None:
         """Record that the operator has replaced a disk or has requested unclean elections. That puts a log at risk
@@ -70,10 +107,28 @@ class Risks:
             indexes = range(len(offsets.partitions))
             self._offsets_logs = [log_name(TopicPartition(offsets.topic_id, index)) for index in indexes]
         for topic, index, state in image.partitions():
-            if state.unclean_epoch < 0:
+            if state.unclean_epoch < 0 and (topic.topic_id, index) in self._known:
                 continue
             log = log_name(TopicPartition(topic.topic_id, index))
-            is_new = self._unclean_epochs.get(log) != state.unclean_epoch
-            self._unclean_epochs[log] = state.unclean_epoch
-            if is_new and (self._operator_takes_risks or log in self.damaged_tails):
-                self.incomplete.names.add(log)
+            self._known.add((topic.topic_id, index))
+            self.logs[topic.name, index].add(log)
+            if state.unclean_epoch > self._unclean_epochs.get(log, -1):
+                self._unclean_epochs[log] = state.unclean_epoch
+                self._elected_uncleanly(log, state)
+
+    def _elected_uncleanly(self, log: str, state: PartitionImage) -> None:
+        elected = state.isr or state.last_known_elr  # The same commit may have fenced the new leader.
+        if self._operator_takes_risks or any((log, node) in self.damaged_tails for node in elected):
+            self.incomplete.names.add(log)
+        elif self.has_outage:  # A bad journal may have cost the complete replicas their eligibility.
+            self.damaged.names.add(log)
+
+
+def _is_outdated(key: TopicPartition, newest: Image, recovered: Image) -> bool:
+    """Return whether recovered metadata lacks a partition or one of its uploads, has a deleted partition, or relies on
+    a replica that may have fallen behind."""
+    actual = newest.partition(key)
+    assumed = recovered.partition(key)
+    if actual is None or assumed is None or newest.tiers.get(key) != recovered.tiers.get(key):
+        return True
+    return not {*assumed.isr, *assumed.elr} <= {*actual.isr, *actual.elr}

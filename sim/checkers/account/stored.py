@@ -61,6 +61,11 @@ def segments(disk: Disk, log: str) -> list[tuple[FileName, File]]:
     ]
 
 
+def segment_contents(disk: Disk) -> set[tuple[FileName, bytes]]:
+    """Return the name and the bytes of each segment file that is not empty."""
+    return {(name, bytes(file.cache)) for name, file in disk.files.items() if name.endswith(".log") and file.cache}
+
+
 class WrittenBatch(NamedTuple):
     """A batch as it was written to a segment, before any damage."""
 

@@ -28,12 +28,12 @@ from odradek.core.log.log import Log
 from odradek.core.log.producer_txns import ALL_PRODUCERS, outcome_in
 from odradek.core.log.segment import log_file
 from odradek.core.quorum.image import Image
-from odradek.core.records.batch import HEADER_BYTES, Header, parse
+from odradek.core.records.batch import HEADER_BYTES, Header, parse, scan
 from odradek.core.records.build import Record, records
 from odradek.core.replica.leader import Leader
 from odradek.core.types import FileName, TopicPartition
 from odradek.core.wire import mirrors as wire
-from odradek.sim.checkers.account.stored import log_of
+from odradek.sim.checkers.account.stored import log_of, segment_contents, segments
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.checkers.refinement.tie import Tie
 from odradek.sim.checkers.refinement.walk import Walk
@@ -189,9 +189,9 @@ class MirroredPartition:
         self.walk.stand({"acked": acked | {described(record, header)}})
 
 
-def _segments(host: Host) -> set[tuple[FileName, bytes]]:
-    files = host.disk.files.items()
-    return {(name, bytes(file.cache)) for name, file in files if name.endswith(".log") and file.cache}
+def _has_delete_horizon(host: Host, log: str) -> bool:
+    files = segments(host.disk, log)
+    return any(header.has_delete_horizon for _, file in files for _, header in scan(bytes(file.cache or b"")))
 
 
 def _leads_uncleanly(replica: object, image: Image) -> bool:
@@ -216,23 +216,32 @@ class Mirrored(Tie):
         self.last_bounds: dict[str, dict[object, tuple[int, int]]] = {}
         """By node: the high watermark and log start of each replica of its process, when it was last read."""
         self.applied = -1
+        self.has_replicated_source = False
+        self._compactions: dict[tuple[str, str], object] = {}
+        """By node and log of the source: its `Log.cleaned` when it was last searched for delete horizons."""
         self._cut: set[str] = set()
         """The logs whose segments a power cut has changed on some node."""
 
     @contextmanager
     def around_fault(self, host: Host, kind: str, file: FileName) -> Iterator[None]:
         """Compare the segments of a disk before and after a power cut."""
-        before = _segments(host) if kind == POWER_CUT else None
+        before = segment_contents(host.disk) if kind == POWER_CUT else None
         yield
         if before is not None:
-            self._cut.update(log_of(name) for name, _ in before ^ _segments(host))
+            self._cut.update(log_of(name) for name, _ in before ^ segment_contents(host.disk))
 
-    def clock_set_back(self) -> None:
-        """Record that one of the source's machines has rebooted, which sets its clock back. Its delete horizons are
-        then early for the other machines."""
-        for mirrored in self.partitions.values():
-            mirrored.timely = False
-            mirrored.walk.stand({"timely": boolean(False)})
+    def _find_early_horizons(self, host: Host) -> None:
+        """Find the partitions with a delete horizon on a machine of the source that has rebooted. A reboot sets the
+        clock back, so such a horizon is early for the machines that copy its batch."""
+        assert host.node is not None
+        for name, replica in host.node.broker.replicas.by_log.items():
+            if self._compactions.get((host.name, name)) is replica.log.cleaned:
+                continue
+            self._compactions[host.name, name] = replica.log.cleaned
+            mirrored = self.partitions.get((replica.name, replica.partition.partition))
+            if mirrored is not None and mirrored.timely and _has_delete_horizon(host, name):
+                mirrored.timely = False
+                mirrored.walk.stand({"timely": boolean(False)})
 
     def began(self, host: Host) -> None:
         self.last_bounds[host.name] = {}
@@ -249,6 +258,8 @@ class Mirrored(Tie):
         if is_target and hasattr(broker, "metadata") and broker.metadata.applied > self.applied:
             self.applied = broker.metadata.applied
             self._decided(broker.metadata.image)
+        if self.has_replicated_source and not is_target and host.boot_at > 0 and broker.ready:
+            self._find_early_horizons(host)
         commits = broker.ready or host.node.stage in (Stage.STOPPING, Stage.HALTED)  # Waiting fetches get the records.
         for replica in broker.replicas.by_log.values() if commits else ():
             bounds = replica.high_watermark, replica.log.earliest

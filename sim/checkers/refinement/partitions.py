@@ -5,7 +5,7 @@ step.
 
     ctl, reserve, reg, fenced   the newest committed image that any node has applied; `reserve.last` stays empty
     ask     the leader's last AlterPartition, if the partition has not changed since
-    told    the records below the highest offset that a client received, from the first replica that committed them
+    observed   the records below the highest offset that a client received, from the first replica that committed them
 
 Only the action properties check the controller's steps here. The specification does not describe reassignments: a node
 without a replica has an empty log.

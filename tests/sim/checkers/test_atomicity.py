@@ -2,14 +2,14 @@
 
 import pytest
 
-from odradek.sim.checkers.atomicity import INPUT, OUTPUT, Atomicity, Txn, TxnStatus
+from odradek.sim.checkers.atomicity import INPUT, OUTPUT, Atomicity, Excuses, Txn, TxnStatus
 from odradek.sim.world import Violation, World
 
 IN, OUT = (INPUT, 0), (OUTPUT, 0)
 
 
 def begun(standing=TxnStatus.OPEN):
-    atomicity, txn = Atomicity(World("1"), beyond=False), Txn("t", {IN: ["a", "b"]}, {IN: 7}, standing, {(IN, "a"): 4})
+    atomicity, txn = Atomicity(World("1"), Excuses()), Txn("t", {IN: ["a", "b"]}, {IN: 7}, standing, {(IN, "a"): 4})
     atomicity.begin(txn)
     return atomicity, txn
 
