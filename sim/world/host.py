@@ -71,6 +71,7 @@ class Host:
         "boots",
         "bucket",
         "capacity",
+        "certificate_subjects",
         "disk",
         "edits",
         "gather_ns",
@@ -117,6 +118,8 @@ class Host:
         """The compaction worker. If it is None, nothing is compacted."""
         self.bucket: SimulatedBucket | None = None
         """The object store, which a node with `remote.storage.url` needs. The machines of a cluster share one."""
+        self.certificate_subjects: dict[str, str] = {}
+        """The subject of each client's certificate, by the client's name. TLS itself is not simulated."""
         self.gather_ns = 0
         """If not 0, an idle process waits this long before it reads a frame, and then offers the node all frames that
         have arrived."""
@@ -490,7 +493,8 @@ class Host:
         assert self.node is not None
         number = ConnId(conn.number)
         self.sockets[number] = socket = Socket(self, number, conn, self.node.limits.frame_bytes_max)
-        self.post(ev.Opened(number, (conn.client, 40_000 + conn.number % 20_000), (self.name, conn.port)))
+        subject = self.certificate_subjects.get(conn.client)
+        self.post(ev.Opened(number, (conn.client, 40_000 + conn.number % 20_000), (self.name, conn.port), subject))
         return socket
 
     def _dial(self, dial: ef.Dial) -> None:
