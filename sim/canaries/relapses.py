@@ -236,6 +236,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "unfenced-before-it-knew": _without(
         "core.cluster.registration", "body.is_caught_up and ", "", "CommittedOffsetKept"
     ),
+    "wiped-under-a-dead-leader": _without(
+        "core.quorum.partitions", "= catching_up.index(node) if", "= 0 if", "AckedSurvives"
+    ),
     "woken-again-and-again": _without(
         "core.log.commit",
         "(other := self.recorder.deferred.deadline)",

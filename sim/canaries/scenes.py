@@ -15,6 +15,7 @@ from typing import Any, Final
 
 import attrs
 
+from odradek.core.base.notes import REPLICA_COPIED_AGAIN
 from odradek.core.config.tiering import ENABLE
 from odradek.core.metadata.metadata_log import METADATA_LOG
 from odradek.core.quorum.names import OFFSETS_TOPIC
@@ -628,6 +629,23 @@ def _grown_before_and_after_a_recovery(plan: Plan) -> Plan:
     return scene.plan
 
 
+def _wiped_under_a_dead_leader(plan: Plan) -> Plan:
+    """Return a plan in which a replica is killed while it copies its damaged log again. The operator then replaces the
+    other two disks, and one of these brokers registers before the session of the dead leader has expired."""
+    scene = Scene(plan.seed, 3, 26_000)
+    scene.client(operator.KIND, 100, ops=1, start_ms=12_000, incidents=[["replicas", False]])
+    scene.client("plain", 30, ops=60)
+    scene.configure({"log.scrub.interval.ms": "1000", "replica.fetch.max.bytes": "200"})
+    scene.plan = dedicated(scene.plan, 1, scene.rng)
+    # This is the operator's own first draw, which selects the broker that keeps its disk.
+    copying, fenced, _ = stream(plan.seed, "client", scene.plan.clients[0].name).sample(scene.names, 3)
+    scene.fault(5000, "flip_rest", copying, files=DATA, header_byte=TIME_BYTE)
+    scene.aimed(5000, REPLICA_COPIED_AGAIN, 60_000, "kill", down_ms=60_000)
+    scene.fault(10_000, "kill", fenced, down_ms=60_000)
+    scene.change(short_ending=True, workloads=("operator",))
+    return scene.plan
+
+
 SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "added-again-after-a-recovery": _grown_before_and_after_a_recovery,
     "ahead-of-a-deposed-leader": _leaders_cut_off,
@@ -666,6 +684,7 @@ SCENES: Final[dict[str, Callable[[Plan], Plan]]] = {
     "undone-and-back": _power_cut_behind_a_full_disk,
     "undone-below-the-start": _full_behind_a_deletion,
     "unfenced-before-it-knew": _unfenced_behind_old_metadata,
+    "wiped-under-a-dead-leader": _wiped_under_a_dead_leader,
     "woken-again-and-again": _removals_on_a_slow_disk,
 }
 """For each stored trace (the plan of a simulated run that once showed a bug), by name: the function that rebuilds a

@@ -5,24 +5,30 @@ from types import SimpleNamespace as Fake
 import attrs
 import pytest
 
+from odradek.core.log.segment import log_file
+from odradek.core.quorum.image import PartitionImage
 from odradek.core.records.build import Record, build
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from odradek.core.wire.topics import DeleteTopicsRequest, DeleteTopicState
 from odradek.sim.canaries.data_loss import small_plan
 from odradek.sim.checkers.account.copies import Cause, Copies
 from odradek.sim.checkers.account.deletions import HIGH_WATERMARK, Deletions
+from odradek.sim.checkers.account.exposure import Exposure
 from odradek.sim.checkers.account.risks import Risks
 from odradek.sim.checkers.account.stored import StoredRecord
 from odradek.sim.checkers.model import Payload
 from odradek.sim.clients import messages
 from odradek.sim.clients.admins import setup
+from odradek.sim.clients.client import Sleep
 from odradek.sim.plans.plan import TopicPlan
 from odradek.sim.report.account import account_lines
 from odradek.sim.report.box import summary
 from odradek.sim.run import OK, Run, perform
 from odradek.sim.workloads import operator
 from odradek.sim.world import Violation
+from odradek.sim.world.disk import Disk
 from odradek.sim.world.host import EPOCH_WALL_MS
+from odradek.sim.world.randomness import stream
 
 RECORD = StoredRecord(0, 1000, b"key", b"value")
 HELD = frozenset({RECORD})
@@ -82,8 +88,8 @@ def test_a_deletion_up_to_the_high_watermark_covers_what_was_committed_before_it
 
 def test_an_operator_puts_only_the_partitions_at_risk_that_have_an_unclean_election_afterwards():
     def image(*unclean_epochs):
-        topic = Fake(topic_id=bytes(16))
-        states = [(topic, index, Fake(unclean_epoch=epoch)) for index, epoch in enumerate(unclean_epochs)]
+        topic = Fake(name="t", topic_id=bytes(16))
+        states = [(topic, index, Fake(unclean_epoch=epoch, isr=(1,))) for index, epoch in enumerate(unclean_epochs)]
         return Fake(topics={}, partitions=lambda: states)
 
     risks = Risks()
@@ -94,6 +100,35 @@ def test_an_operator_puts_only_the_partitions_at_risk_that_have_an_unclean_elect
     assert [risks.affect(f"{bytes(16).hex()}-{index}") for index in range(3)] == [False, False, True]
 
 
+@pytest.mark.parametrize(("isr", "is_at_risk"), [((1, 2), False), ((1,), False), ((1, 2, 3), True)])
+def test_a_recovered_quorum_risks_a_partition_only_if_it_relies_on_a_replica_that_is_behind(isr, is_at_risk):
+    def image(in_sync):
+        state = PartitionImage((1, 2, 3), in_sync, 1, 0, 0)
+        states = [(Fake(name="t", topic_id=bytes(16)), 0, state)]
+        return Fake(topics={}, tiers={}, partitions=lambda: states, partition=lambda key: state)
+
+    risks = Risks()
+    risks.learn(image((1, 2)))
+    risks.quorum_recovered(image((1, 2)), image(isr))
+
+    assert risks.affect_partition(("t", 0)) == is_at_risk
+
+
+def test_a_damaged_journal_risks_only_the_logs_that_a_power_cut_has_changed():
+    synced, unsynced = "a" * 32 + "-0", "b" * 32 + "-0"
+    disk, risks = Disk(stream("disk")), Risks()
+    exposure = Exposure({"n1": Fake(name="n1", disk=disk, served=False)}, risks)
+    for file in ("journal/1", log_file(synced, 0)):
+        disk.append(file, b"bytes")
+        disk.sync(file)
+    disk.append(log_file(unsynced, 0), b"bytes")
+
+    disk.power(1)
+    assert (exposure.after_power_cut, risks.affect(unsynced)) == ({unsynced}, False)
+    disk.flip("journal/1", 0, 0)
+    assert (risks.affect(synced), risks.affect(unsynced)) == (False, True)
+
+
 OWN = ("own", 0)
 ALL_RECORDS = DeleteRecordsTopic(name="own", partitions=(DeleteRecordsPartition(offset=HIGH_WATERMARK),))
 DELETIONS = {
@@ -102,19 +137,25 @@ DELETIONS = {
 }
 
 
-def run_with_own_topic(deletion, is_observed=True):
+def run_with_own_topic(deletion, is_observed=True, is_damaged=False):
     """Run a client that creates a topic, writes one record and sends `deletion`. Return the counters of the run."""
 
     def program(client):
         yield from setup(client, (TopicPlan(name="own", partitions=1, config={}),))
         batch = messages.batch([Payload("only", 0)], [EPOCH_WALL_MS], b"")
         yield from client.request(messages.produce(OWN, batch, -1), version=messages.BY_NAME)
+        if is_damaged:
+            log = run.created.evidence.partitions[OWN].log
+            yield Sleep(2000)
+            run.faults.risk_records()
+            run.operator.stop(run.hosts.values())
+            run.hosts["n1"].disk.flip(log_file(log, 0), len(batch) - 1, 0)
         if not is_observed:
             client.ledgers = ()
         if deletion is not None:
             yield from client.request(deletion)
 
-    run = Run(attrs.evolve(small_plan("2", 1, ()), clients=(), safety_ms=1000), hashed=False)
+    run = Run(attrs.evolve(small_plan("2", 1, ()), clients=(), safety_ms=1000, beyond=is_damaged), hashed=False)
     run.model.deletions[OWN] = 1
     run.last_programs.append(("owner", program))
     run.all()
@@ -123,6 +164,12 @@ def run_with_own_topic(deletion, is_observed=True):
 
 def test_the_record_of_a_topic_that_a_client_has_created_is_read_back():
     assert run_with_own_topic(None)["account: read back"] == 1
+
+
+def test_the_account_explains_the_damaged_record_of_a_created_topic():
+    counters = run_with_own_topic(None, is_damaged=True)
+
+    assert [count for name, count in counters.items() if name.startswith("account: lost by damage")] == [1]
 
 
 @pytest.mark.parametrize("api", DELETIONS)

@@ -6,7 +6,8 @@ from pathlib import Path
 import attrs
 import pytest
 
-from odradek.sim.canaries.relapses import RELAPSES, relapsed, renewed
+from odradek.core.metadata.metadata_log import EPOCHS_SKIPPED
+from odradek.sim.canaries.relapses import RELAPSES, relapsed, renewed, variants
 from odradek.sim.canaries.scenes import SCENES
 from odradek.sim.plans.plan import from_json
 from odradek.sim.run import OK, perform
@@ -46,6 +47,13 @@ def test_a_trace_fails_without_its_fix(path):
 
     assert renewed(path.stem, plan, VARIANTS), advice
     warnings.warn(advice, stacklevel=1)
+
+
+def test_the_controller_logs_a_partition_that_skips_the_epochs_of_a_lost_quorum():
+    name = "added-again-after-a-recovery"
+    plans = variants(name, from_json((ROOT / "traces" / f"{name}.json").read_text()), VARIANTS)
+
+    assert any(EPOCHS_SKIPPED in perform(plan, hashed=False).notes for plan in plans)
 
 
 def test_every_trace_has_an_edit_and_every_scene_a_trace():

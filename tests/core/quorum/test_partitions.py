@@ -181,3 +181,10 @@ def test_the_record_makes_the_partition_that_was_decided(
 ) -> None:
     new = settle(old, live, election, isr=tuple([one for one in isr if one in old.replicas]))
     assert changed(old, _difference(ID, 0, old, new)) == new._replace(partition_epoch=10)
+
+
+@pytest.mark.parametrize("order_of_loss", [(1, 2, 3), (2, 3, 1), (3, 2, 1)])
+def test_an_unclean_election_prefers_the_replica_that_lost_its_log_first(order_of_loss) -> None:
+    old = PartitionImage((1, 2, 3), (), -1, 0, 0, catching_up=order_of_loss)
+
+    assert settled(old, old, 2, {1, 2, 3}, Electable.UNCLEAN, None).leader == order_of_loss[0]

@@ -53,3 +53,13 @@ def test_each_input_has_one_output_in_its_order(output, why):
 
     with pytest.raises(Violation, match=why):
         atomicity.exactly_once({IN: ["a", "b"], OUT: output})
+
+
+def test_damage_excuses_an_aborted_read_only_in_its_own_partition():
+    atomicity, _ = begun(TxnStatus.ABORTED)
+    atomicity.excuses = Excuses(partition=lambda partition: partition == IN)
+    atomicity.read(IN, 4, "a")
+
+    atomicity.excuses = Excuses(partition=lambda partition: partition != IN)
+    with pytest.raises(Violation, match=r"^ReadCommitted"):
+        atomicity.read(IN, 4, "a")
