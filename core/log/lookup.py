@@ -63,6 +63,7 @@ class TimeLookup:
         "_base",
         "_batch_bytes",
         "_candidate",
+        "_ceiling",
         "_done",
         "_file",
         "_generation",
@@ -99,7 +100,10 @@ class TimeLookup:
         self._max_timestamp: WallMs = NO_TIMESTAMP
         """The largest timestamp found so far."""
         self._trusts_segment_times = True
-        """Whether to trust the largest timestamps of segments; after a truncation they may be too large."""
+        """Whether to trust the largest timestamps of segments; after a truncation or DeleteRecords they may be those of
+        removed records."""
+        self._ceiling: WallMs = NO_TIMESTAMP
+        """During `_bisect`, a timestamp that no remaining record of the batch exceeds."""
 
     def next(self) -> Probe | CandidateBatch | FoundRecord | None:
         """Return the next step of the lookup: a `Probe` to read, a `CandidateBatch` to search, or the `FoundRecord`.
@@ -142,14 +146,16 @@ class TimeLookup:
             if header.base_offset >= self.upto:
                 self._at = BEYOND_ANY_FILE
                 return
-            if self._seeks_max_timestamp:
+            target = self._target_in(header)
+            if target is None:
                 self._max_timestamp = max(self._max_timestamp, header.max_timestamp if header.count else NO_TIMESTAMP)
-            elif self.target is not None and header.max_timestamp >= self.target:
+            elif header.max_timestamp >= target and header.next_offset > self._log.start:
                 if at + header.size > len(data):
                     self._batch_bytes = header.size
                 elif check_crc(data, at):
                     batch, offsets = memoryview(data)[at : at + header.size], range(self._log.start, self.upto)
-                    self._candidate = CandidateBatch(batch, header, self.target, offsets)
+                    self._candidate = CandidateBatch(batch, header, target, offsets)
+                    self._ceiling = header.max_timestamp
                     self._generation = probe.generation
                 else:
                     self._quarantine(probe.file, out)
@@ -159,6 +165,13 @@ class TimeLookup:
             self._batch_bytes = 0
         if at == 0:
             self._quarantine(probe.file, out)
+
+    def _target_in(self, header: Header) -> WallMs | None:
+        """Return the timestamp to search for in the records of a batch, or None if its header says enough. The header
+        does not give the largest timestamp of a batch that has deleted records."""
+        if not self._seeks_max_timestamp:
+            return self.target
+        return self._max_timestamp + 1 if header.base_offset < self._log.start else None
 
     def _file_end(self, probe: Probe, data: bytes) -> int:
         """Return the position beyond which no batch of the probed file can reach, unless its length is damaged."""
@@ -175,8 +188,22 @@ class TimeLookup:
         self._batch_bytes, self._step = 0, self._log.config.index_interval_bytes
         if self._generation != self._log.generation or (found is not None and found.offset < self._log.start):
             self._base = -1  # The log changed during the search.
+        elif self._seeks_max_timestamp:
+            self._bisect(candidate, found)
         elif found is not None:
             self._end(found)
+        else:
+            self._at += candidate.header.size
+
+    def _bisect(self, candidate: CandidateBatch, found: FoundRecord | None) -> None:
+        """Narrow down the largest timestamp of the remaining records of the batch in which the log starts. Each search
+        of the batch halves the range, so their number does not grow with the number of records."""
+        if found is None:
+            self._ceiling = candidate.target - 1
+        else:
+            self._max_timestamp = found.timestamp
+        if self._max_timestamp < self._ceiling:
+            self._candidate = candidate._replace(target=(self._max_timestamp + self._ceiling + 1) // 2)
         else:
             self._at += candidate.header.size
 

@@ -157,6 +157,9 @@ class ListOffsetsCall:
         if leader.failure is not None:
             result.error_code = leader.failure
             return True
+        if leader.log.quarantined:  # The lookup has just found damage, and the leader does not know yet.
+            result.error_code = ErrorCode.KAFKA_STORAGE_ERROR
+            return True
         step = lookup.next()
         if isinstance(step, Probe):
             token = self.broker.expect_read(self)

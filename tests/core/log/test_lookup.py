@@ -4,6 +4,7 @@ import pytest
 
 from odradek.core.base.machine import Out
 from odradek.core.log.lookup import FoundRecord
+from odradek.core.records.build import Record, build
 from tests.core.log.log_world import World, batch, filled
 
 
@@ -64,6 +65,17 @@ def test_after_a_cut_the_largest_timestamp_is_that_of_what_is_left() -> None:
     world.cut("t", 10)
     world.rest()
     assert latest(world) == FoundRecord(9, 1041, 0)
+
+
+@pytest.mark.parametrize(("start", "offset"), [(1, 3), (2, 3), (3, 3), (4, 5), (6, 6)])
+def test_the_largest_timestamp_is_not_that_of_a_deleted_record(start, offset) -> None:
+    world = World(3).boot()
+    world.create("t")
+    for times in ((900, 100), (200, 800, 300, 700), (400,)):
+        world.append("t", memoryview(build(Record(at, time, None, b"") for at, time in enumerate(times))))
+    world.run()
+    world.log("t").advance_start(start, 7, world.now, Out())
+    assert latest(world).offset == offset
 
 
 def test_rot_under_a_lookup_quarantines_the_log() -> None:

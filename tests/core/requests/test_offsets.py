@@ -183,6 +183,12 @@ def test_a_lookup_whose_file_cannot_be_read_fails_alone() -> None:
     assert lab.halted is None
 
 
+def test_a_lookup_that_finds_damage_fails_and_does_not_deny_the_record() -> None:
+    lab, client = three()
+    lab.files[lab.node.broker.topics["t"].leaders[0].log.segments[0].file][62] ^= 1
+    assert listed(client, "t", 0).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+
+
 def test_a_topic_deleted_during_a_lookup_is_told() -> None:
     lab, client = three()
     lab.hold = lambda effect: isinstance(effect, ef.Read)
