@@ -382,9 +382,8 @@ class Catalog:
         topic = self._broker.topics.get(name)
         if topic is None:
             return 1
-        before = topic.config
         self._reconfigure(topic, now, out)
-        work = 1 if topic.config is before else 5 + 5 * len(topic.leaders)
+        work = 5 + 5 * len(topic.leaders)
         return work + (OWN_SETTINGS_WORK if self._image.settings(TOPIC_RESOURCE, name) else 0)
 
     def reconfigure_broker(self) -> None:
@@ -401,15 +400,14 @@ class Catalog:
 
     def _reconfigure(self, topic: Topic, now: Now, out: Out) -> None:
         config = self.config_of(topic.name)
+        # Logs also have settings that only the broker has, such as `durability.interval.ms`.
+        self._configure_logs(topic, self._log_config(config, topic.name), now)
         if config == topic.config:
             return
         topic.configure(config, self._broker.limits)
-        log_settings = self._log_config(config, topic.name)
         self.compacts |= topic.rules.keys_required
         for index in range(len(topic.leaders)):
             replica = self._broker.replicas.by_partition.get(TopicPartition(topic.id, index))
-            if replica is not None:
-                self._configure_log(replica.log, log_settings, now)
             if isinstance(replica, Leader):
                 replica.configure(config.min_insync_replicas, out)
         self._throttle(topic)
@@ -421,6 +419,13 @@ class Catalog:
         following = throttled(config.follower_replication_throttled_replicas, node, count)
         for index in range(count):
             self._broker.replicas.throttle(TopicPartition(topic.id, index), index in leading, index in following)
+
+    def _configure_logs(self, topic: Topic, config: LogConfig, now: Now) -> None:
+        """Apply settings to those logs of a topic on this node that do not have them yet."""
+        for index in range(len(topic.leaders)):
+            replica = self._broker.replicas.by_partition.get(TopicPartition(topic.id, index))
+            if replica is not None and replica.log.config != config:
+                self._configure_log(replica.log, config, now)
 
     def _configure_log(self, log: Log, config: LogConfig, now: Now) -> None:
         """Apply new settings to a log. Bytes that were left unsynced under a weaker durability setting are synced as

@@ -110,3 +110,10 @@ def test_what_a_weaker_durability_left_unsynced_is_synced_when_it_is_made_strong
     assert log(lab).durable < log(lab).written
     alter(client, 2, "t", durability="sync")
     assert log(lab).durable == log(lab).written == 1
+
+
+def test_a_setting_that_only_the_broker_has_reaches_the_logs_that_exist() -> None:
+    lab, client = booted()
+    create(client, "t", durability="interval")
+    alter(client, 4, "", durability_interval_ms="7", producer_id_expiration_ms="9")
+    assert (log(lab).config.flush_ms, log(lab).config.producer_expiration_ms) == (7, 9)
