@@ -48,6 +48,7 @@ __all__ = [
     "TopicConfig",
     "check_broker_setting",
     "check_broker_settings",
+    "check_dynamic",
     "check_topic_settings",
     "parse_broker",
     "topic_config",
@@ -373,8 +374,24 @@ def with_dynamic(static: BrokerConfig, cluster: Mapping[str, str], broker: Mappi
     broker's own dynamic settings (KIP-226).
 
     The node's topology stays as it is, with the free ports that were chosen at startup.
+
+    The controller checks a change against its own file and settings only. So the stored limits for addresses may admit
+    no client on this node, which then keeps the limits of its file.
     """
-    config = _broker({**static.properties, **_in_effect(cluster), **_in_effect(broker)}, static.properties)
+    dynamic = _in_effect(cluster) | _in_effect(broker)
+    try:
+        return _overridden(static, dynamic)
+    except ConfigError:
+        return _overridden(static, {name: text for name, text in dynamic.items() if name not in _ADDRESS_LIMITS})
+
+
+def check_dynamic(static: BrokerConfig, cluster: Mapping[str, str], broker: Mapping[str, str]) -> None:
+    """Raise `ConfigError` if the cluster's and a broker's dynamic settings contradict each other or the static ones."""
+    _overridden(static, _in_effect(cluster) | _in_effect(broker))
+
+
+def _overridden(static: BrokerConfig, dynamic: Mapping[str, str]) -> BrokerConfig:
+    config = _broker({**static.properties, **dynamic}, static.properties)
     return config._replace(**{field: getattr(static, field) for field in _STATIC_FIELDS})
 
 
@@ -496,6 +513,9 @@ def check_broker_settings(texts: Mapping[str, str], for_all: bool = False) -> No
     if errors:
         raise all_of(errors)
 
+
+_ADDRESS_LIMITS = ("max.connections.per.ip", OVERRIDES.name)
+"""The only dynamic settings that are checked against each other."""
 
 _STATIC_FIELDS = (*NodeTopology._fields, "without_effect", "ignored", "warnings")
 

@@ -15,7 +15,7 @@ from odradek.core.config.groups import GROUP
 from odradek.core.config.released import is_new
 from odradek.core.config.setting import ConfigError, ConfigType, shown
 from odradek.core.config.topic import ACCEPTED
-from odradek.core.configs import BROKER, check_broker_settings, with_dynamic
+from odradek.core.configs import BROKER, check_broker_settings, check_dynamic
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.quorum import group_settings, level, subscriptions, topic_policy
 from odradek.core.quorum import records as r
@@ -272,9 +272,9 @@ def _check_overrides(view: View, kind: int, name: str, overrides: dict[str, str]
         check_broker_settings(overrides, for_all=name == "")
         if name == "":
             own = view.image.settings(BROKER_RESOURCE, str(view.config.node_id))
-            with_dynamic(view.config, overrides, own)
+            check_dynamic(view.config, overrides, own)
         else:
-            with_dynamic(view.config, view.image.settings(BROKER_RESOURCE, ""), overrides)
+            check_dynamic(view.config, view.image.settings(BROKER_RESOURCE, ""), overrides)
     except ConfigError as error:
         raise Refused(ErrorCode.INVALID_REQUEST, error.message) from None
     stored = view.image.settings(kind, name)

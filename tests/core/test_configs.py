@@ -405,3 +405,9 @@ def test_importing_the_settings_imports_nothing_heavy() -> None:
     source = Path(sys.modules["odradek.core.configs"].__file__ or "").read_text()
     top = [line for line in source.splitlines() if line.startswith(("import ", "from "))]
     assert [line.split()[1] for line in top if "odradek" not in line] == ["collections.abc", "typing"]
+
+
+def test_stored_limits_that_would_admit_no_client_leave_those_of_the_file_in_force() -> None:
+    static = parse_broker({"max.connections.per.ip": "7"})
+    config = with_dynamic(static, {"max.connections.per.ip": "0", "max.connections": "9"}, {})
+    assert (config.max_connections_per_ip, config.max_connections) == (7, 9)
