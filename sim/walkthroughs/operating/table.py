@@ -2,6 +2,27 @@
 
 from typing import Final
 
+from odradek.sim.walkthroughs.operating import (
+    changes,
+    client_metrics,
+    connection_limits,
+    monitoring,
+    precedence,
+    starting,
+)
 from odradek.sim.walkthroughs.sandbox import ScriptsByFeature
 
-SCRIPTS: Final[ScriptsByFeature] = {}
+SCRIPTS: Final[ScriptsByFeature] = {
+    "operating": (
+        changes.invalid_settings_leave_no_trace,
+        changes.settings_wait_for_the_upgrade,
+        client_metrics.clients_push_their_metrics,
+        connection_limits.connections_stay_within_limits,
+        connection_limits.connections_wait_for_their_rate,
+        monitoring.metrics_count_the_traffic,
+        monitoring.metrics_follow_the_cluster,
+        precedence.settings_follow_their_precedence,
+        precedence.brokers_share_their_defaults,
+        starting.settings_are_checked_at_the_start,
+    ),
+}

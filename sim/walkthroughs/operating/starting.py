@@ -1,0 +1,98 @@
+"""This walkthrough starts a node with valid, invalid and foreign settings (`docs/operating/configuration.md`)."""
+
+from typing import Final
+
+from odradek.core.configs import ConfigError
+from odradek.core.wire.metadata import MetadataRequest
+from odradek.sim.walkthroughs.cluster import SandboxCluster
+from odradek.sim.walkthroughs.operating import start_cases
+from odradek.sim.walkthroughs.operating.cases import Case, cases_in
+from odradek.sim.walkthroughs.operating.config_requests import DEFAULT, NODE, STATIC, described
+from odradek.sim.walkthroughs.peer import Peer, nearby_node
+from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.world.host import Host
+
+KAFKA_FILE: Final = {
+    "node.id": None,
+    "broker.id": 1,
+    "advertised.listeners": "PLAINTEXT://[2001:db8::1]:19092",
+    "num.io.threads": "many",
+    "own.setting": "secret",
+    "log.retention.minutes": " +05",
+    "log.retention.bytes": -7,
+    "ssl.key.password": "secret",
+    "listener.name.plaintext.ssl.client.auth": "requested",
+    "listener.name.plaintext.num.network.threads": 2,
+    "offsets.topic.replication.factor": None,
+}
+"""Changes that make the settings of a node look like those of a Kafka broker."""
+
+SHOWN: Final = {
+    "node.id": ("1", STATIC, True),
+    "num.io.threads": ("many", STATIC, False),
+    "num.replica.fetchers": ("1", DEFAULT, False),
+    "own.setting": (None, STATIC, True),
+    "log.retention.minutes": ("5", STATIC, True),
+    "log.retention.ms": (None, DEFAULT, False),
+    "log.retention.bytes": ("-7", STATIC, False),
+    "ssl.key.password": (None, STATIC, True),
+    "listener.name.plaintext.ssl.client.auth": ("requested", STATIC, True),
+    "listener.name.plaintext.num.network.threads": ("2", STATIC, True),
+    "offsets.topic.replication.factor": ("1", DEFAULT, True),
+    "transaction.state.log.replication.factor": ("1", DEFAULT, True),
+    "topic.policy.name.pattern": ("", DEFAULT, True),
+    "controller.quorum.bootstrap.servers": ("", DEFAULT, True),
+}
+"""What DescribeConfigs shows for `KAFKA_FILE`: the value, its source, and whether the setting is read-only."""
+
+
+def settings_are_checked_at_the_start(sandbox: Sandbox) -> None:
+    """A node refuses invalid settings, and those that promise a protection which it lacks. It names each with the
+    reason. It starts with Kafka's other settings, warns of those that a user would miss, and describes them all."""
+    cluster = nearby_node(sandbox, KAFKA_FILE)
+    _check_description(cluster)
+    cluster.stop()
+    host = cluster.hosts["w1"]
+    for table in (start_cases.VALUES, start_cases.TOPOLOGY, start_cases.FOREIGN, start_cases.SECURITY):
+        for case in cases_in(table):
+            _check_case(sandbox, host, case)
+    for case in cases_in(start_cases.BUCKET):
+        settings = {f"remote.storage.{name}": value for name, value in case.settings.items()}
+        _check_case(sandbox, host, case._replace(settings=settings))
+
+    host.edits = {"offsets.topic.replication.factor": "2", "node.id": "1", "broker.id": None}
+    cluster.start()
+    entries = described(Peer(cluster), NODE, "transaction.state.log.replication.factor", "broker.id")
+    sandbox.expect("settings that follow others", [entry.value for entry in entries.values()], ["1", "2"])
+
+
+def _check_description(cluster: SandboxCluster) -> None:
+    sandbox = cluster.sandbox
+    client = Peer(cluster)
+    (broker,) = client.expect(MetadataRequest()).brokers
+    sandbox.expect("the advertised broker", (broker.node_id, broker.host, broker.port), (1, "2001:db8::1", 19092))
+    entries = described(client, NODE)
+    for name, promised in SHOWN.items():
+        entry = entries[name]
+        sandbox.expect(f"the description of {name}", (entry.value, entry.config_source, entry.read_only), promised)
+    values = [synonym.value for entry in entries.values() for synonym in entry.synonyms]
+    sandbox.require("secret" not in values, "a synonym shows a secret")
+    sandbox.require("unstable.api.versions.enable" not in entries, "an internal setting of Kafka is listed")
+
+
+def _check_case(sandbox: Sandbox, host: Host, case: Case) -> None:
+    host.edits = dict.fromkeys(host.plan.lives[0].config) | case.settings
+    outcome, message = _outcome_of_start(host)
+    if outcome != case.outcome or case.words not in f"{message}$":
+        sandbox.expect(f"a start with {str(case.settings)[-400:]}", (outcome, message), (case.outcome, case.words))
+
+
+def _outcome_of_start(host: Host) -> tuple[str, str]:
+    """Read a machine's settings as its next process would, and return what that process reports about them."""
+    try:
+        config = host.config()
+    except ConfigError as error:
+        return "refuses", f"{error.name}: {error.message}"
+    if config.warnings:
+        return "warns", "; ".join(f"{name}: {reason}" for name, reason in config.warnings)
+    return ("ignores", ", ".join(config.without_effect)) if config.without_effect else ("accepts", "")
