@@ -57,6 +57,12 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "eligible-after-a-flipped-length": _without(
         "core.log.torn_batch", "if search.found else", "if False else", "CandidateCompleteness", "LogEqualsModel"
     ),
+    "interval-of-existing-logs": _without(
+        "core.kernel.catalog",
+        "replica.log.config != config",
+        "self.config_of(topic.name) != topic.config",
+        "SettingsFollowTheirPrecedence",
+    ),
     "last-copy-behind-lost-metadata": _without(
         "core.offline.repair", "if log.name == METADATA_LOG and not", "if False and not", "AckedSurvives"
     ),
@@ -100,6 +106,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "if False:",
         "NoDoubleOwnership",
     ),
+    "default-that-admits-nobody": _without("core.configs", " if name not in _ADDRESS_LIMITS", "", "ConfigError"),
     "deleted-into-a-batch": _without(
         "core.replica.follower", "self._begin_at(log.end, now, out)", "log.reset(first, now, out)", "HighWithinLog"
     ),
