@@ -46,6 +46,8 @@ def damage_lines(damage: DamageReport) -> Iterator[str]:
         yield f"lost: {_described(span)}; {advice}"
     for span in sorted(damage.in_doubt):
         yield f"aborted: a transaction in {_described(span)}, because its outcome may be among the lost offsets"
+    for span in sorted(damage.committed_in_doubt):
+        yield f"committed: a transaction in {_described(span)}, although its abort may be among the lost offsets"
 
 
 def _described(span: OffsetRange) -> str:

@@ -28,6 +28,8 @@ class CopyReader:
         self._subject = description.subject_of(partition)
         self._reported = reported
         self._damage = damage
+        self._lost_until = 0
+        """If the list is lost, the offset up to which batches after the last intact one count as lost too."""
         self.copy = self._newest_list()
         """The list of the objects (pieces) that hold the partition's batches, with their offsets; None if the bucket
         has no copy of this partition."""
@@ -36,7 +38,8 @@ class CopyReader:
         """Yield buffers of whole batches in offset order, up to the end of the copy. They begin with the batch that
         holds `offset`, or earlier."""
         if self.copy is not None:
-            yield from JoinedLog(self._runs, self.copy.start, self.copy.end, self._damage).batches(offset)
+            end = max(self.copy.end, self._lost_until)
+            yield from JoinedLog(self._runs, self.copy.start, end, self._damage).batches(offset)
 
     def check_sizes(self) -> None:
         """Check, by the folder's listing, whether an object of the partition's copy is missing or has the wrong size.
@@ -65,7 +68,8 @@ class CopyReader:
             copy = self._list_from_pieces()
             name = lists[0].text if lists else f"{description.folder_of(remains.incarnation)}/{self._subject}/"
             self._damage.add_bad_object(name, gone.problem, copy.start, copy.end)
-            self._damage.add_lost(max(copy.start, copy.end), self._reported.stop)
+            self._lost_until = self._reported.stop
+            self._damage.add_lost(max(copy.start, copy.end), self._lost_until)
             return copy
 
     def _list_from_pieces(self) -> CopiedLog:

@@ -46,6 +46,9 @@ class DamageReport:
         self.in_doubt: dict[OffsetRange, None] = {}
         """The transactions whose commit or abort marker may be lost, each as the offsets from its first to its last
         intact record. The restore aborts them."""
+        self.committed_in_doubt: dict[OffsetRange, None] = {}
+        """The transactions whose marker may be lost, but for which the lost offsets have no space for a new one. The
+        next marker of their producer commits them."""
 
     def __bool__(self) -> bool:
         return bool(self.bad_objects or self.lost or self.skipped_earlier or self.in_doubt)
@@ -62,6 +65,7 @@ class DamageReport:
             "bad_objects": [self.bad_objects[name]._asdict() for name in sorted(self.bad_objects)],
             "lost": [span._asdict() for span in self.lost_ranges()],
             "aborted_in_doubt": [span._asdict() for span in sorted(self.in_doubt)],
+            "committed_in_doubt": [span._asdict() for span in sorted(self.committed_in_doubt)],
         }
 
 
@@ -87,6 +91,9 @@ class PartitionDamage(NamedTuple):
 
     def add_in_doubt(self, first: int, end: int) -> None:
         self._add(self.report.in_doubt, first, end)
+
+    def add_committed_in_doubt(self, first: int, end: int) -> None:
+        self._add(self.report.committed_in_doubt, first, end)
 
     def _add(self, ranges: dict[OffsetRange, None], first: int, end: int) -> None:
         if first < end:

@@ -10,11 +10,14 @@ one of the lost offsets:
 * Only records with a known outcome are uploaded, so a transaction that the index does not name was committed.  If it
   goes on after the hole, an early COMMIT only divides it into two.
 * Without an index the outcome is unknown.  The transaction is aborted and reported, as `odradek log repair` does.
+  If the hole has too few offsets for all markers, some transactions end with the next marker of their producer.  They
+  are reported too, also if that marker commits them.
 
 Invariant: the same objects give the same batches at the same offsets, from whichever offset they are read.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import chain
 from typing import NamedTuple
 
 from odradek.core.log.producer_txns import Aborted, TxnMarker, marker_batch, read_marker
@@ -94,15 +97,21 @@ class JoinedLog:
     """A `JoinedLog` joins the intact batches of a stored log, from offset `start` to before `end`. It reports the gaps
     between them as lost, and puts markers into these gaps for the transactions that may have ended there.
     `read_runs(offset)` yields the runs of batches that reach beyond an offset, ordered by their first offsets; they may
-    overlap."""
+    overlap. `end_markers` are the markers that the caller appends from `end` on, if it knows them."""
 
     def __init__(
-        self, read_runs: Callable[[int], Iterable[BatchRun]], start: int, end: int, damage: PartitionDamage
+        self,
+        read_runs: Callable[[int], Iterable[BatchRun]],
+        start: int,
+        end: int,
+        damage: PartitionDamage,
+        end_markers: Sequence[bytearray] = (),
     ) -> None:
         self._read_runs = read_runs
         self._start = start
         self._end = end
         self._damage = damage
+        self._end_markers = end_markers
 
     def batches(self, offset: int) -> Iterator[Buffer]:
         """Yield buffers of whole batches, beginning with the batch that holds `offset` or earlier. If lost offsets
@@ -160,7 +169,11 @@ class JoinedLog:
                 ending[offset] = producer_id
         free_count = end - first - len(ending)
         if len(unplaced) > free_count:
-            unplaced = self._most_in_need(unplaced, free_count, end)
+            in_need = self._most_in_need(unplaced, free_count, end)
+            for left_out in (transactions[producer_id] for producer_id in unplaced if producer_id not in in_need):
+                if left_out.aborted is None:
+                    self._damage.add_committed_in_doubt(*self._offsets_of(left_out))
+            unplaced = in_need
         free_offsets = (offset for offset in range(first, end) if offset not in ending)
         ending |= dict(zip(free_offsets, unplaced, strict=False))
         for producer_id in unplaced[free_count:]:
@@ -176,16 +189,28 @@ class JoinedLog:
         first in the result."""
         waiting = dict.fromkeys(producer_ids)
         aborting: list[int] = []
-        for run in self._read_runs(hole_end):
-            for at, header in scan(run.data):
-                if header.is_control and header.base_offset >= hole_end and header.producer_id in waiting:
-                    del waiting[header.producer_id]
-                    outcome = read_marker(run.data[at : at + header.size])
-                    if outcome is None or not outcome.commit:
-                        aborting.append(header.producer_id)
-                    if len(waiting) + len(aborting) <= count:
-                        return [*aborting, *waiting]
+        for producer_id, commits in self._outcomes_from(hole_end):
+            if producer_id in waiting:
+                del waiting[producer_id]
+                if not commits:
+                    aborting.append(producer_id)
+                if len(waiting) + len(aborting) <= count:
+                    break
         return [*aborting, *waiting]
+
+    def _outcomes_from(self, offset: int) -> Iterator[tuple[int, bool]]:
+        """Yield a producer id, and whether its transaction commits, for each batch from `offset` on that shows this: a
+        marker, or records that an index lists as aborted."""
+        after_end = BatchRun(self._end, self._end + len(self._end_markers), b"".join(self._end_markers))
+        for run in chain(self._read_runs(offset), [after_end]):
+            for at, header in scan(run.data):
+                if header.base_offset < offset:
+                    continue
+                if header.is_control:
+                    outcome = read_marker(run.data[at : at + header.size])
+                    yield header.producer_id, outcome is not None and outcome.commit
+                elif _OpenTransaction(header.base_offset, header, run.aborted, header.base_offset).abort_offset:
+                    yield header.producer_id, False
 
     def _marker(self, transaction: _OpenTransaction, offset: int) -> bytearray:
         if transaction.aborted is None:
@@ -197,7 +222,11 @@ class JoinedLog:
         return batch
 
     def _report_in_doubt(self, transaction: _OpenTransaction) -> None:
-        self._damage.add_in_doubt(max(self._start, transaction.first_offset), transaction.last_batch.next_offset)
+        self._damage.add_in_doubt(*self._offsets_of(transaction))
+
+    def _offsets_of(self, transaction: _OpenTransaction) -> tuple[int, int]:
+        """Return the first restored offset of a transaction, and the offset after its last batch so far."""
+        return max(self._start, transaction.first_offset), transaction.last_batch.next_offset
 
 
 def _replayed(run: BatchRun, offset: int, transactions: dict[int, _OpenTransaction]) -> Buffer:

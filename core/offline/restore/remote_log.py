@@ -48,9 +48,9 @@ class RemoteLog:
         self._tier = tier
         self._start = start
         self._damage = damage
-        self._joined = JoinedLog(self._runs, start, tier.end, damage)
         self._root = self._read(tier.manifest, tier.manifest_size, formats.decode_manifest, start, tier.end)
         markers = self._stored_markers()
+        self._joined = JoinedLog(self._runs, start, tier.end, damage, markers or ())
         self.markers = self._joined.final_markers() if markers is None else markers
         """The transaction markers to append after the uploaded records. They end the transactions that are still open
         there, with the outcome that these had in the lost cluster."""

@@ -9,13 +9,17 @@ import pytest
 from odradek.core.events import DENIED, MISSING, TIMED_OUT
 from odradek.core.features.tiering.formats import decode_manifest, encode_manifest
 from odradek.core.log.producer_txns import read_marker
+from odradek.core.offline.restore.damage import DamageReport, PartitionDamage
+from odradek.core.offline.restore.holes import JoinedLog, whole_run
 from odradek.core.quorum.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from odradek.core.records.batch import scan
+from odradek.core.records.build import Record, build
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from odradek.core.wire.scram import AlterUserScramCredentialsRequest
 from odradek.io.base.errors import Failed
 from odradek.io.broker.objects.store import StoreFailure
 from odradek.io.cli.progress import Progress
+from odradek.io.cli.restore_report import damage_lines
 from odradek.io.client import Client
 from odradek.io.client.admin.acls import list_acls
 from odradek.io.client.admin.configs import describe_configs
@@ -29,6 +33,7 @@ from odradek.io.tools.backup.from_bucket import planned
 from odradek.io.tools.backup.restore import Choice
 from odradek.io.web.registry.rules.state import State
 from odradek.io.web.registry.topic import Tail, prepare
+from odradek.sim.walkthroughs.mirror.batches import marker_at
 from tests.compat.harness import eventually
 from tests.support import seaweed, secured, sharing
 from tests.support.compacting import keyed
@@ -309,6 +314,30 @@ def test_one_bad_object_changes_no_outcome_and_costs_only_the_offsets_that_are_n
         assert found.keys() == expected.keys() - named, name
         assert {offset for offset in found if found[offset] != expected[offset]} <= doubted, name
         assert (not doubted and list(damage.bad_objects) == [name]) if name.endswith(".log") else not named, name
+
+
+def test_a_transaction_is_reported_if_the_next_commit_takes_the_place_of_its_lost_marker():
+    header = {"producer_epoch": 0, "base_sequence": 0, "transactional": True}
+    opening = [build([Record(n, 0, None, b"v")], base_offset=n, producer_id=n, **header) for n in (0, 1)]
+    commits = [marker_at(3 + n, n, 0, commit=True) for n in (0, 1)]
+    runs = [whole_run(b"".join(batches)) for batches in (opening, commits)]
+    damage = DamageReport()
+
+    list(JoinedLog(lambda offset: runs, 0, 5, PartitionDamage(damage, "t", 0)).batches(0))
+
+    assert (list(damage.committed_in_doubt), list(damage.in_doubt)) == ([("t", 0, 0, 0)], [("t", 0, 1, 1)])
+    assert list(damage_lines(damage))[-1].startswith("committed: a transaction in")
+
+
+def test_a_lost_commit_is_replaced_although_another_transaction_is_open_at_the_end_of_the_uploads():
+    header = {"producer_epoch": 0, "base_sequence": 0, "transactional": True}
+    opening = [build([Record(n, 0, None, b"v")], base_offset=n, producer_id=n, **header) for n in (0, 1)]
+    runs = [whole_run(b"".join(opening))._replace(aborted=())]
+    end_markers = [marker_at(3, 0, 0, commit=True)]
+
+    *_, marker = JoinedLog(lambda offset: runs, 0, 3, PartitionDamage(DamageReport(), "t", 0), end_markers).batches(0)
+
+    assert ([header.producer_id for _, header in scan(marker)], read_marker(marker).commit) == ([1], True)
 
 
 def test_records_come_back_without_a_description_and_without_the_list_of_a_compacted_log(objects):
