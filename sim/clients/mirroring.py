@@ -4,7 +4,7 @@ the simulated network. It provides the connections, the timeouts and the clock.
 Invariant: every request of a running process ends once. The requests of a lane are sent in order, on one connection.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
@@ -38,7 +38,7 @@ class MirrorProcess:
         """The names of the nodes in the source cluster and in the target cluster."""
         self.rng = world.stream("mirror", name)
         self.alive = True
-        self.lane_type = MirrorLane
+        self.lane_type: Callable[[MirrorProcess, str], MirrorLane] = MirrorLane
         """The class of new connections. A subclass can imitate another network or another broker."""
         self._checker = MirrorRequests(name, copies=isinstance(machine, Mirror))
         self._lanes: dict[tuple[Side, int, str], MirrorLane] = {}

@@ -3,6 +3,7 @@
 The commands are the product's own state machines. What they must achieve is read from the clusters with plain requests.
 """
 
+from collections.abc import Callable
 from typing import Any, Final
 
 from odradek.core.features.mirroring.client.comparison import Verification
@@ -31,14 +32,14 @@ REPORT_MS: Final = 3000
 
 class Migration:
     """A source cluster and a target cluster, each with a client. `source` and `target` are options of the clusters.
-    `lane_type` is the class of the connections that the commands open."""
+    `lane_type` opens the connections of the commands."""
 
     def __init__(
         self,
         sandbox: Sandbox,
         source: dict[str, Any] | None = None,
         target: dict[str, Any] | None = None,
-        lane_type: type[MirrorLane] = MirrorLane,
+        lane_type: Callable[[MirrorProcess, str], MirrorLane] = MirrorLane,
     ) -> None:
         self.lane_type = lane_type
         self.sandbox = sandbox
@@ -64,7 +65,13 @@ class Migration:
         return mirror
 
     def kill_mirrors(self) -> None:
+        """Kill all commands. A mirror must have counted exactly the memory of the batches that it holds."""
         for process in self.processes:
+            if isinstance(mirror := process.machine, Mirror):
+                frames = {piece.frame for copy in mirror.copies() for piece in (*copy.in_flight, *copy.waiting)}
+                self.sandbox.expect(
+                    "the bytes that a mirror holds", mirror.held_bytes, sum(frame.size for frame in frames)
+                )
             process.kill()
         self.sandbox.sleep(50)
 
@@ -72,11 +79,17 @@ class Migration:
         has_ended = self.sandbox.run_until(lambda: machine.ended, 3 * WAIT_MS)
         self.sandbox.require(has_ended, f"the process of a {type(machine).__name__} does not exit")
 
+    def run(self, machine: ScriptMachine) -> int:
+        """Run a command until it exits, and return how many milliseconds that took."""
+        began_ms = self.sandbox.now_ms
+        self.start(machine)
+        self.await_exit(machine)
+        return self.sandbox.now_ms - began_ms
+
     def promote(self, **options: Any) -> Promotion:
         """Run `odradek mirror promote`, which must succeed."""
         promotion = Promotion(PromotionPlan(timeout_ms=WAIT_MS, **options))
-        self.start(promotion)
-        self.await_exit(promotion)
+        self.run(promotion)
         self.sandbox.expect("the failure of the promotion", promotion.failure, "")
         self.sandbox.expect("the state of the topic after its promotion", self.described().state, wire.PROMOTED)
         return promotion
@@ -84,16 +97,14 @@ class Migration:
     def promotion_is_refused(self, reason: str, timeout_ms: int = 1500) -> None:
         """Run `odradek mirror promote`, which must give this reason and change nothing."""
         promotion = Promotion(PromotionPlan(quiet_ms=500, timeout_ms=timeout_ms))
-        self.start(promotion)
-        self.await_exit(promotion)
+        self.run(promotion)
         self.sandbox.require(reason in promotion.failure, f"promote fails with {promotion.failure!r}, not {reason!r}")
         self.sandbox.expect("the state of the topic after a refused promotion", self.described().state, wire.MIRRORING)
 
     def differences(self) -> set[tuple[str, str]]:
         """Run the comparison of `odradek mirror verify`, and return the subject and the kind of each difference."""
         verification = Verification(NameChoice(), NameChoice(), WAIT_MS)
-        self.start(verification)
-        self.await_exit(verification)
+        self.run(verification)
         self.sandbox.expect("the failure of the comparison", verification.failure, "")
         return {(difference.subject, difference.kind.name) for difference in verification.differences}
 
@@ -133,6 +144,11 @@ class Migration:
         return mirror
 
 
+def warnings_of(mirror: Mirror) -> list[str]:
+    """Return the warnings in the log of a mirror."""
+    return [notice.text for notice in mirror.notices if notice.warning]
+
+
 def has_warned(mirror: Mirror, words: str) -> bool:
     """Return whether the log of a mirror has a warning with these words."""
-    return any(notice.warning and words in notice.text for notice in mirror.notices)
+    return any(words in warning for warning in warnings_of(mirror))

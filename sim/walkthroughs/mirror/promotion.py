@@ -16,6 +16,7 @@ from odradek.sim.walkthroughs.client import OpenTransaction, SandboxClient, reco
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.connections import errors_in
 from odradek.sim.walkthroughs.members import ConsumerMember
+from odradek.sim.walkthroughs.mirror.batches import mirror_append, mirror_change
 from odradek.sim.walkthroughs.mirror.migration import ORDERS, TOPIC, Migration
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.world.bucket import SimulatedBucket, damaged
@@ -114,7 +115,7 @@ def promotion_compares(sandbox: Sandbox) -> None:
             source.delete_records(ORDERS, 1)
             reason, difference = "which the source has deleted", (f"{TOPIC}-0", "STALE")
         case 1:
-            operator.succeed(_append(generation, expected_end=10, source_start=1), ORDERS)
+            operator.succeed(mirror_append(TOPIC, generation, expected_end=10, source_start=1), ORDERS)
             reason, difference = "lacks the offsets 0 to 0", (f"{TOPIC}-0", "HEAD_MISSING")
         case 2:
             source.change(topic_growth(TOPIC, 2))
@@ -124,7 +125,7 @@ def promotion_compares(sandbox: Sandbox) -> None:
             reason, difference = "2 partitions at the target", (f"topic {TOPIC}", "DIVERGED")
         case _:
             source.produce(ORDERS)
-            operator.succeed(_append(generation, expected_end=10, records=_batch(operator, 10)), ORDERS)
+            operator.succeed(mirror_append(TOPIC, generation, expected_end=10, records=_batch(operator, 10)), ORDERS)
             reason, difference = "another record at offset 10", (f"{TOPIC}-0", "DIVERGED")
     migration.promotion_is_refused(reason, timeout_ms=5000)
     sandbox.expect("the differences", migration.differences(), {difference})
@@ -213,14 +214,14 @@ def late_mirror_is_fenced(sandbox: Sandbox) -> None:
     client.refused(fenced, _change(wire.ATTACH, 0, owner=b"a" * 16))
     client.refused(ErrorCode.INCONSISTENT_CLUSTER_ID, _change(wire.ATTACH, new, source_cluster_id="another"))
     client.refused(ErrorCode.INCONSISTENT_TOPIC_ID, _change(wire.ATTACH, new, source_topic_id=b"x" * 16))
-    first = _append(new, expected_end=0, records=_batch(client, 0))
-    client.refused(fenced, _append(old, expected_end=0, records=_batch(client, 0)), ORDERS)
+    first = mirror_append(TOPIC, new, expected_end=0, records=_batch(client, 0))
+    client.refused(fenced, mirror_append(TOPIC, old, expected_end=0, records=_batch(client, 0)), ORDERS)
     client.succeed(first, ORDERS)
     sandbox.expect("the offsets after an acknowledged append", client.span(ORDERS), (0, 1))
     client.refused(out_of_order, first, ORDERS)
-    client.refused(out_of_order, _append(new, expected_end=2, records=_batch(client, 2)), ORDERS)
-    client.refused(ErrorCode.OFFSET_OUT_OF_RANGE, _append(new, expected_end=1, source_start=2), ORDERS)
-    corrupt = _append(new, expected_end=1, records=damaged(_batch(client, 1)))
+    client.refused(out_of_order, mirror_append(TOPIC, new, expected_end=2, records=_batch(client, 2)), ORDERS)
+    client.refused(ErrorCode.OFFSET_OUT_OF_RANGE, mirror_append(TOPIC, new, expected_end=1, source_start=2), ORDERS)
+    corrupt = mirror_append(TOPIC, new, expected_end=1, records=damaged(_batch(client, 1)))
     client.refused(ErrorCode.CORRUPT_MESSAGE, corrupt, ORDERS)
 
     never_reset = (wire.MirrorStart(resets=0, start_offset=0),)
@@ -228,13 +229,13 @@ def late_mirror_is_fenced(sandbox: Sandbox) -> None:
     client.change(_change(wire.RESET, new, partitions=never_reset))
     client.cluster.maybe_crash()
     client.refused(out_of_order, first, ORDERS)
-    client.succeed(_append(new, resets=1, expected_end=0, records=_batch(client, 5)), ORDERS)
+    client.succeed(mirror_append(TOPIC, new, resets=1, expected_end=0, records=_batch(client, 5)), ORDERS)
     client.change(_change(wire.RESET, new, partitions=never_reset))
 
     client.refused(fenced, _change(wire.PROMOTE, old))
     client.refused(out_of_order, _change(wire.PROMOTE, new, partitions=never_reset))
     client.change(_change(wire.PROMOTE, new))
-    client.refused(fenced, _append(new, resets=1, expected_end=6, records=_batch(client, 6)), ORDERS)
+    client.refused(fenced, mirror_append(TOPIC, new, resets=1, expected_end=6, records=_batch(client, 6)), ORDERS)
     client.refused(fenced, _change(wire.RESET, new, partitions=(wire.MirrorStart(resets=1),)))
     client.refused(ErrorCode.TOPIC_ALREADY_EXISTS, _change(wire.ATTACH, wire.ANY))
     client.produce(ORDERS)
@@ -247,10 +248,10 @@ def copy_waits_for_its_replicas(sandbox: Sandbox) -> None:
     client = SandboxClient(cluster, "odradek-mirror")
     generation = client.succeed(_change(wire.ATTACH, 0)).topics[0].generation
     cluster.settle()
-    client.succeed(_append(generation, expected_end=0, records=_batch(client, 0)), ORDERS)
+    client.succeed(mirror_append(TOPIC, generation, expected_end=0, records=_batch(client, 0)), ORDERS)
     cluster.hosts[sandbox.rng.choice([name for name in cluster.hosts if name != cluster.leader(ORDERS)])].kill()
     for offset in (1, 2):
-        request = _append(generation, expected_end=offset, records=_batch(client, offset))
+        request = mirror_append(TOPIC, generation, expected_end=offset, records=_batch(client, offset))
         request.timeout_ms = 1000
         client.send(request, ORDERS)
         sandbox.require(errors_in(client.receive()), "an append is acknowledged although a required replica is down")
@@ -278,7 +279,9 @@ def mirror_keeps_gaps(sandbox: Sandbox) -> None:
     batches = b"".join(_batch(source, offset) for offset in offsets)
     end = offsets[-1] + sandbox.rng.randint(1, 3)
     for _ in range(2):  # One append covers at most 2^31 offsets.
-        source.succeed(_append(generation, expected_end=source.offset(ORDERS), records=batches, fill_to=end), ORDERS)
+        source.succeed(
+            mirror_append(TOPIC, generation, expected_end=source.offset(ORDERS), records=batches, fill_to=end), ORDERS
+        )
     migration.start_mirror()
     migration.await_copy()
     migration.promote(quiet_ms=300)
@@ -319,19 +322,7 @@ def promotion_warns(sandbox: Sandbox) -> None:
 
 
 def _change(operation: int, generation: int, **fields: Any) -> wire.AlterMirrorsRequest:
-    usual: dict[str, Any] = {
-        "owner": b"b" * 16,
-        "source_cluster_id": "old",
-        "source_topic_id": b"t" * 16,
-        "num_partitions": 1,
-    }
-    change = wire.MirrorChange(name=TOPIC, operation=operation, generation=generation, **usual | fields)
-    return wire.AlterMirrorsRequest(topics=(change,))
-
-
-def _append(generation: int, **fields: Any) -> wire.AppendMirrorsRequest:
-    topic = wire.MirrorAppendTopic(name=TOPIC, generation=generation, partitions=(wire.MirrorAppend(**fields),))
-    return wire.AppendMirrorsRequest(topics=(topic,))
+    return wire.AlterMirrorsRequest(topics=(mirror_change(TOPIC, operation, generation, **fields),))
 
 
 def _batch(client: SandboxClient, offset: int) -> bytes:

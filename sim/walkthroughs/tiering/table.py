@@ -3,7 +3,7 @@
 from typing import Final
 
 from odradek.sim.walkthroughs.sandbox import ScriptsByFeature
-from odradek.sim.walkthroughs.tiering import uploads
+from odradek.sim.walkthroughs.tiering import descriptions, losses, reads, recovery, restore, schedule, uploads
 
 SCRIPTS: Final[ScriptsByFeature] = {
     "tiering": (
@@ -21,5 +21,18 @@ SCRIPTS: Final[ScriptsByFeature] = {
         uploads.disputed_bucket_is_kept,
         uploads.clusters_share_a_bucket,
         uploads.transfers_keep_their_bounds,
+        descriptions.description_keeps_one_copy,
+        losses.reports_name_lost_offsets,
+        losses.local_records_repair_the_bucket,
+        losses.long_listings_are_paged,
+        reads.remote_reads_follow_model,
+        reads.cache_saves_downloads,
+        reads.downloads_keep_their_bounds,
+        recovery.recovered_quorum_finds_uploads,
+        recovery.short_replica_waits_for_the_bucket,
+        restore.restore_goes_past_damage,
+        schedule.settings_decide_uploads,
+        schedule.retention_survives_failures,
+        schedule.backlog_is_reported,
     ),
 }

@@ -1,94 +1,30 @@
 """These walkthroughs check the promises about tiered storage (`docs/operating/tiered-storage.md`)."""
 
-from typing import Any, Final
-
 from odradek.core.errors import ErrorCode
 from odradek.core.features.tiering import description, names
-from odradek.core.features.tiering.feature import TIERING
-from odradek.core.features.tiering.state_report import bucket_report
 from odradek.core.quorum.image import TOPIC_RESOURCE
-from odradek.core.records.build import Record
 from odradek.core.types import TopicPartition
-from odradek.core.wire.tiers import DescribedTier, DescribeTiersRequest
 from odradek.sim.checkers.described import Described
 from odradek.sim.clients import messages
 from odradek.sim.clients.operators import alteration
-from odradek.sim.walkthroughs.client import OpenTransaction, SandboxClient, topic_creation
-from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
+from odradek.sim.walkthroughs.client import OpenTransaction, topic_creation
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.tiering.client import (
+    DESCRIPTION_INTERVAL,
+    EARLIEST_LOCAL,
+    ENABLE,
+    EVENTS,
+    FOR_EVER_MS,
+    LITTLE_ON_DISK,
+    MAX_TIMESTAMP,
+    SCAN_MS,
+    TASKS_MS,
+    TOPIC,
+    UPLOAD_INTERVAL,
+    TieredClient,
+)
 from odradek.sim.world.bucket import DAMAGING, GONE, REFUSING, SimulatedBucket, damaged
-
-TOPIC: Final = "events"
-EVENTS: Final = (TOPIC, 0)
-ENABLE: Final = "remote.storage.enable"
-UPLOAD_INTERVAL, DESCRIPTION_INTERVAL = "remote.storage.upload.interval.ms", "remote.storage.description.interval.ms"
-LITTLE_ON_DISK: Final = {"local.retention.bytes": 1}
-"""With this setting, a replica keeps only its active segment."""
-TASKS_MS: Final = 3000
-"""The time within which the periodic tasks have done a small upload or deletion that is due."""
-EARLIEST_LOCAL, MAX_TIMESTAMP = -4, -3
-SCAN_MS: Final = 400_000
-"""The interval of the full scans for unused objects. The first one comes after an eighth of it."""
-FOR_EVER_MS: Final = 10**9
-
-
-class TieredClient(SandboxClient):
-    """A client of a new cluster that has a bucket, and the tiered topic `TOPIC` with the settings `of_topic`."""
-
-    def __init__(
-        self, sandbox: Sandbox, of_topic: Settings, of_brokers: Settings | None = None, nodes: int = 0
-    ) -> None:
-        self.bucket = SimulatedBucket(sandbox.world)
-        self.records: list[Record] = []
-        """The records that `fill` has produced."""
-        settings = {"remote.log.manager.task.interval.ms": 500, "remote.storage.request.timeout.ms": 2000}
-        settings |= {UPLOAD_INTERVAL: -1, DESCRIPTION_INTERVAL: 0}
-        limits = {"tier_page_entries": sandbox.rng.choice((2, 64)), "tier_chunk_bytes": sandbox.rng.choice((450, 4096))}
-        limits["tier_scan_ms"] = SCAN_MS
-        super().__init__(
-            SandboxCluster(sandbox, {**settings, **(of_brokers or {})}, nodes=nodes, limits=limits, bucket=self.bucket)
-        )
-        self.create_topic(TOPIC, 1, {ENABLE: "true", "segment.bytes": 1024, **of_topic})
-
-    def fill(self, segments: int, age_ms: int = 0) -> None:
-        """Produce two records of this age for each segment, which fill it."""
-        for _ in range(2 * segments):
-            (record,) = self.new_records(1, 330)
-            self.records += self.append(EVENTS, [record._replace(timestamp=record.timestamp - age_ms)])
-
-    def tier(self) -> DescribedTier:
-        """Return what the partition has in the bucket, as `odradek topic size` requests it."""
-        topics = self.succeed(DescribeTiersRequest(), EVENTS).topics
-        return next((tier for topic in topics for tier in topic.partitions), DescribedTier())
-
-    def local_starts(self) -> list[int]:
-        """Return the different first offsets that the replicas have on their disks."""
-        replicas = [
-            replica for node in self.cluster.running.values() for replica in node.broker.replicas.by_log.values()
-        ]
-        return sorted({replica.log.start for replica in replicas if replica.name == TOPIC})
-
-    def await_local_start(self, offset: int) -> None:
-        self.sandbox.eventually("the first offsets on the disks", self.local_starts, [offset])
-
-    def await_upload(self, end: int) -> None:
-        self.sandbox.eventually("the end of the uploaded records", lambda: self.tier().end, end)
-
-    def parts(self) -> dict[int, str]:
-        """Return the names of the objects with records, by their first offsets."""
-        parsed = [names.parse_name(text) for text in sorted(self.bucket.objects)]
-        return {name.offset: name.text for name in parsed if name is not None and name.is_part}
-
-    def await_empty_bucket(self) -> None:
-        self.sandbox.eventually("the topic's objects", lambda: list(filter(names.parse_name, self.bucket.objects)), [])
-
-    def health(self, field: str) -> Any:
-        """Return a field of the report about the bucket that the leader gives to `odradek cluster health`."""
-        return bucket_report(TIERING.of(self.cluster.running[self.cluster.leader(EVENTS)].broker), str)[field]
-
-    def check_records(self, start: int = 0) -> None:
-        self.sandbox.expect("the records of the topic", self.read(EVENTS), self.records[start:])
 
 
 def uploads_happen_on_time(sandbox: Sandbox) -> None:

@@ -1,0 +1,146 @@
+"""This walkthrough checks what the description of a cluster keeps in the bucket, and what it costs
+(`docs/operating/tiered-storage.md`)."""
+
+from collections import Counter
+from typing import Final
+
+from odradek.core.events import DENIED
+from odradek.core.features.tiering import description
+from odradek.core.records.build import Record
+from odradek.core.types import TopicPartition
+from odradek.sim.checkers.described import Described
+from odradek.sim.clients import messages
+from odradek.sim.walkthroughs.client import OpenTransaction
+from odradek.sim.walkthroughs.sandbox import WAIT_MS, Sandbox
+from odradek.sim.walkthroughs.tiering.bucket import most_at_once
+from odradek.sim.walkthroughs.tiering.client import (
+    DESCRIPTION_INTERVAL,
+    FOR_EVER_MS,
+    TASK_INTERVAL,
+    TASKS_MS,
+    TieredClient,
+)
+
+ROUNDS_MS: Final = 12_000
+"""The time within which the description has followed a change, and the objects that it replaces are gone."""
+COMPACTED: Final = {"cleanup.policy": "compact", "segment.bytes": 1024}
+PART_BYTES: Final = 4000
+
+
+def _copies(client: TieredClient) -> dict[str, list[Record] | str]:
+    """Return the records in each folder with the copy of a log, or a text if it has objects of several copies."""
+    objects = client.bucket.objects
+    folders: dict[str, list[description.DescriptionName]] = {}
+    for name in filter(None, map(description.parse_name, sorted(objects))):
+        if name.kind in (description.COPY, description.PIECE):
+            folders.setdefault(name.subject, []).append(name)
+    copies: dict[str, list[Record] | str] = dict.fromkeys(folders, "an unfinished or replaced copy")
+    for subject, (*pieces, newest) in folders.items():
+        if newest.kind != description.COPY:
+            continue
+        copy = description.decode_copy(objects[newest.text])
+        if [piece.stamp for piece in copy.pieces if piece.next > copy.start] == [piece.stamp for piece in pieces]:
+            data = b"".join(objects[piece.text] for piece in pieces)
+            copies[subject] = [record for record, _ in messages.fetched(data, copy.start)]
+    return copies
+
+
+def _await_copies(client: TieredClient, topics: list[str], ms: int = ROUNDS_MS) -> None:
+    """Wait until the bucket has one copy of each of these logs, and no other."""
+    image = client.cluster.image
+    logs = {
+        description.subject_of(TopicPartition(image.topics[name].topic_id, 0)): client.read((name, 0))
+        for name in topics
+    }
+    client.sandbox.eventually("the copies of compacted logs", lambda: _copies(client), logs, ms)
+
+
+def _check_growth_is_cheap(client: TieredClient, name: str) -> None:
+    """Let a large log grow in many rounds. Its old records are not uploaded again, and its small pieces are merged."""
+    sandbox = client.sandbox
+    began_ms = sandbox.now_ms
+    pieces_before = sum(text.endswith(".log") for text in client.bucket.objects)
+    for _ in range(8):
+        client.produce((name, 0))
+        sandbox.sleep(1500)
+    sandbox.sleep(2 * TASKS_MS)
+    uploaded = sum(chunk.size for put in client.bucket.sent("put", ".log", began_ms) for chunk in put.effect.chunks)
+    sandbox.require(uploaded < PART_BYTES, f"eight small records cause the upload of {uploaded} bytes")
+    more_pieces = sum(text.endswith(".log") for text in client.bucket.objects) - pieces_before
+    sandbox.require(more_pieces <= 4, f"eight small records leave {more_pieces} further pieces")
+
+
+def _check_idle_rounds(client: TieredClient) -> None:
+    """An idle round costs three requests, and only a complete round counts as a description."""
+    sandbox, bucket = client.sandbox, client.bucket
+
+    def age_ms() -> float:
+        return sandbox.now_ms - 1000 * client.cluster.metric("odradek_bucket_described_timestamp_seconds")
+
+    began_ms = sandbox.now_ms
+    sandbox.sleep(4000)
+    recent = [request for request in bucket.requests if request.sent_ms >= began_ms]
+    kinds = Counter((request.operation, request.name.replace("/", ".").rpartition(".")[2]) for request in recent)
+    sandbox.expect(
+        "the requests of idle rounds", sorted(kinds), [("delete", "ends"), ("list", "description"), ("put", "ends")]
+    )
+    sandbox.require(
+        max(kinds.values()) <= 4 and age_ms() < 3500, f"4 s have {kinds}, and the last ended {age_ms()} ms ago"
+    )
+    for kind in (description.CLUSTER, description.ENDS):
+        bucket.fail("put", kind)
+        client.create_topic(f"without-{kind}")
+        sandbox.sleep(4500)
+        sandbox.require(age_ms() >= 4000, f"a description counts although its object .{kind} was not stored")
+        sandbox.require(any(name.endswith(kind) for name in bucket.objects), f"the last object .{kind} was deleted")
+    bucket.fail("list", why=DENIED)
+    sandbox.eventually(
+        "an idle broker reports the denial", lambda: ["list", DENIED, ""] in client.health("failing"), ms=TASKS_MS
+    )
+    bucket.heal()
+
+
+def description_keeps_one_copy(sandbox: Sandbox) -> None:
+    """Through failures, compaction and deletions, the bucket keeps one current copy of each compacted log and nothing
+    else. Unchanged records are not uploaded again, and the state of transactions is left out."""
+    settings = {DESCRIPTION_INTERVAL: 1000, TASK_INTERVAL: 2000}
+    client = TieredClient(sandbox, None, settings, 1, {"tier_part_bytes": PART_BYTES, "tier_scan_ms": FOR_EVER_MS})
+    bucket = client.bucket
+    Described(bucket)
+    bucket.fail_first(1)
+    tables = ["growing", "cleaned", "trimmed", "deleted", "switched"]
+    client.create_topic("empty", 1, COMPACTED)
+    client.create_topic("plain")
+    OpenTransaction(client, ("plain", 0)).end(commit=True)
+    for name in tables:
+        client.create_topic(name, 1, {**COMPACTED, "cleanup.policy": "compact,delete", "min.compaction.lag.ms": 10**8})
+        for _ in range(18 if name in ("growing", "trimmed") else 3):
+            client.append((name, 0), [Record(0, sandbox.now_ms, b"key", sandbox.rng.randbytes(340))])
+    _await_copies(client, tables, WAIT_MS)
+    puts = bucket.sent("put", ".log")
+    sandbox.require(most_at_once(puts) <= 4, "more than four logs are copied at once")
+    sandbox.require(
+        max(sum(chunk.size for chunk in put.effect.chunks) for put in puts) <= PART_BYTES, "a piece is too large"
+    )
+    _check_growth_is_cheap(client, "growing")
+
+    client.configure("cleaned", {"min.compaction.lag.ms": 0, "min.cleanable.dirty.ratio": 0})
+    client.delete_records(("trimmed", 0), sandbox.rng.choice((9, 9, 12, 18)))
+    client.delete_topic("deleted")
+    client.configure("switched", {"cleanup.policy": "delete"})
+    sandbox.eventually("the records after the compaction", lambda: len(client.read(("cleaned", 0))), 2)
+    _await_copies(client, tables[:3], WAIT_MS)
+    client.configure("switched", COMPACTED)
+    client.cluster.crash()
+    sandbox.sleep(3 * TASKS_MS)
+    _await_copies(client, [*tables[:3], "switched"])
+    sandbox.expect(
+        "the descriptions of the metadata", sum(name.endswith(description.CLUSTER) for name in bucket.objects), 1
+    )
+    sandbox.require(most_at_once(bucket.sent("delete")) <= 4, "more than four old descriptions are deleted at once")
+    _check_idle_rounds(client)
+    sandbox.expect(
+        "the log lines about a dispute",
+        client.cluster.logged("a copy of this") + client.cluster.logged("the folder in the bucket"),
+        [],
+    )

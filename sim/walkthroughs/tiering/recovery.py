@@ -1,0 +1,208 @@
+"""These walkthroughs check tiered topics when the metadata or a replica is older than the bucket
+(`docs/operating/tiered-storage.md`)."""
+
+from copy import deepcopy
+from typing import Any, Final
+
+from odradek.core.features.tiering import names
+from odradek.core.log.tier import Tier
+from odradek.core.node import Node
+from odradek.core.offline.quorum import QuorumRecovery
+from odradek.core.records.build import Record, build
+from odradek.core.types import TopicPartition
+from odradek.sim.checkers.settled import unsettled
+from odradek.sim.clients import messages
+from odradek.sim.operating.files import SimulatedFiles, survey_of
+from odradek.sim.plans.plan import PORT, QUORUM_PORT
+from odradek.sim.walkthroughs.client import records_deletion
+from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
+from odradek.sim.walkthroughs.connections import errors_in
+from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.tiering.bucket import TieredCluster
+from odradek.sim.walkthroughs.tiering.client import (
+    ENABLE,
+    EVENTS,
+    LITTLE_ON_DISK,
+    TASK_INTERVAL,
+    TASKS_MS,
+    TIERED_TOPIC,
+    TOPIC,
+    TieredClient,
+)
+from odradek.sim.world.bucket import damaged
+
+CONTROLLER: Final = "w1"
+SHORT_SCAN_MS: Final = 4000
+
+
+class ClusterWithController(TieredCluster):
+    """A cluster in which `CONTROLLER` is the only controller, and no broker."""
+
+    def _membership(self, number: int) -> Settings:
+        return {
+            "node.id": number,
+            "process.roles": "controller" if number == 1 else "broker",
+            "listeners": f"CONTROLLER://{CONTROLLER}:{QUORUM_PORT}" if number == 1 else f"PLAINTEXT://w{number}:{PORT}",
+            "controller.quorum.voters": f"1@{CONTROLLER}:{QUORUM_PORT}",
+            "default.replication.factor": self.size - 1,
+            "min.insync.replicas": 1,
+        }
+
+    @property
+    def running(self) -> dict[str, Node]:
+        """The brokers that have a process, by name."""
+        return {name: node for name, node in super().running.items() if name != CONTROLLER}
+
+    def _obstacle(self) -> str:
+        return unsettled(self.hosts.values(), [name for name, host in self.hosts.items() if host.node is None])
+
+
+def _recover_quorum(cluster: SandboxCluster, older_files: Any) -> None:
+    """Run `odradek log recover-quorum` on an older disk of the controller. The broker may restart too."""
+    host = cluster.hosts[CONTROLLER]
+    host.kill()
+    host.disk.files = older_files
+    QuorumRecovery(survey_of(host), host.config()).apply(SimulatedFiles(host.disk))
+    if cluster.sandbox.happens():
+        cluster.hosts["w2"].kill()
+    cluster.sandbox.sleep(50)
+    cluster.start()
+
+
+def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
+    """Leaders find the uploads that a recovered quorum lacks. If those do not reach the local start, or the quorum has
+    forgotten the whole tier, the objects stay and the partition is reported, until its old records are given up."""
+    client = TieredClient(
+        sandbox, None, {TASK_INTERVAL: 1000}, 2, {"tier_scan_ms": SHORT_SCAN_MS}, ClusterWithController
+    )
+    cluster, objects = client.cluster, client.bucket.objects
+    adopted, held = [TOPIC, "trimmed"], ["forgotten", "gap"]
+    records: dict[str, list[Record]] = {name: [] for name in (*adopted, *held, "unchanged", "plain")}
+    producer = {"producer_id": client.new_producer_id(), "producer_epoch": 0}
+
+    def fill(topics: list[str], local_start: int | None) -> None:
+        for name in topics * 4:
+            records[name] += client.append(
+                (name, 0), client.new_records(1, 330), None, base_sequence=len(records[name]), **producer
+            )
+        if local_start is not None:
+            sandbox.eventually(
+                "the local starts", lambda: list(map(client.local_starts, topics)), [[local_start]] * len(topics)
+            )
+
+    def objects_of(name: str) -> list[str]:
+        return sorted(text for text in objects if cluster.image.topics[name].topic_id.hex() in text)
+
+    def tiers() -> list[Tier]:
+        partitions = [TopicPartition(cluster.image.topics[name].topic_id, 0) for name in (*adopted, "unchanged")]
+        return [cluster.image.tiers[partition]._replace(number=0) for partition in partitions]
+
+    for name in records:
+        client.create_topic(
+            name, 1, {**TIERED_TOPIC, **LITTLE_ON_DISK, ENABLE: str(name not in ("forgotten", "plain")).lower()}
+        )
+    fill(["forgotten", "plain"], 0)
+    client.delete_records(("plain", 0), 2)
+    fill([*adopted, "gap", "unchanged"], 2)
+    older_files = deepcopy(cluster.hosts[CONTROLLER].disk.files)
+    client.configure("forgotten", {ENABLE: "true"})
+    fill(adopted + held, 6)
+    client.delete_records(("trimmed", 0), 4)
+    sandbox.sleep(1500)
+    client.check_no_leftovers()
+    del objects[[text for text in objects_of("gap") if text.endswith(".log")][-1]]
+    tiers_before, kept = tiers(), list(map(objects_of, held))
+
+    client.bucket.fail_first(1)
+    _recover_quorum(cluster, older_files)
+    sandbox.eventually("the logged adoptions", lambda: len(cluster.logged("uploads that the recovered")), len(adopted))
+    sandbox.eventually("the uploads in the metadata", tiers, tiers_before)
+    for name in ("forgotten", "plain"):
+        client.configure(name, {ENABLE: "true"})
+    fill(held, None)
+    client.once(records_deletion(("forgotten", 0), 5), ("forgotten", 0))
+    fill(adopted, 10)
+    fill(["plain", "unchanged"], 6)
+    sandbox.eventually("a kept folder is logged", lambda: bool(cluster.logged("a folder of the bucket is kept")))
+    sandbox.expect("the held partitions", sorted(client.health("stranded")), [[name, 0] for name in held])
+    sandbox.expect("the objects of the held partitions", list(map(objects_of, held)), kept)
+    for line in ("the bucket does not reach", "the recovered quorum has forgotten"):
+        sandbox.expect(
+            f"the local starts in the lines {line!r}", [fields["local_start"] for fields in cluster.logged(line)], [6]
+        )
+
+    for name in held:
+        client.delete_records((name, 0), 6)
+    fill(held, 14)
+    sandbox.expect("the held partitions after DeleteRecords", client.health("stranded"), [])
+    for name, start in {TOPIC: 0, "trimmed": 4, "plain": 2, "forgotten": 6, "gap": 6}.items():
+        sandbox.expect(f"the records of {name}", client.read((name, 0)), records[name][start:])
+    for name in records:
+        client.delete_topic(name)
+    sandbox.eventually("the objects that stay without any topic", lambda: sorted(objects), kept[0])
+
+
+def short_replica_waits_for_the_bucket(sandbox: Sandbox) -> None:
+    """A replica whose log ends before the uploaded records keeps that log while it cannot read the bucket: it stays out
+    of the ISR, and does not serve when it is elected. Later it serves all records, and recognizes retries."""
+    client = TieredClient(
+        sandbox,
+        {**LITTLE_ON_DISK, "unclean.leader.election.enable": "true"},
+        nodes=3,
+        cluster_type=ClusterWithController,
+    )
+    cluster, bucket = client.cluster, client.bucket
+    leader = cluster.leader(EVENTS)
+    (follower,) = cluster.running.keys() - {leader}
+    client.fill(1)
+    cluster.stop(follower)
+    producer: dict[str, Any] = {"producer_id": client.new_producer_id(), "producer_epoch": 0, "base_sequence": 0}
+    batch = client.new_records(2, 330)
+    client.records += client.append(EVENTS, batch, None, **producer)
+    client.fill(2)
+    client.await_local_start(6)
+    bucket.fail("get", node=follower)
+    cluster.hosts[follower].start()
+    sandbox.sleep(TASKS_MS)
+    sandbox.expect(
+        "the local starts and the size of the ISR",
+        (client.local_starts(), len(cluster.image.topics[TOPIC].partitions[0].isr)),
+        ([0, 6], 1),
+    )
+
+    retry = messages.produce(EVENTS, bytes(build(batch, **producer)), -1)
+    cluster.hosts[leader].kill()
+    sandbox.eventually("the short replica is elected", lambda: bool(cluster.logged("an elected replica leads only")))
+    sandbox.sleep(1500)
+    sandbox.expect(
+        "the error of the elected replica",
+        errors_in(client.once(retry, EVENTS, messages.BY_NAME)),
+        "NOT_LEADER_OR_FOLLOWER",
+    )
+    sandbox.expect(
+        "its local start and its warnings", (client.local_starts(), len(cluster.logged("an elected replica"))), ([0], 1)
+    )
+    bucket.fail("get", names.PRODUCERS)
+    client.await_local_start(6)
+    del client.records[6:]  # The unclean election has lost what was not uploaded.
+    client.check_records()
+    sandbox.expect(
+        "the error for a retry that cannot be checked",
+        errors_in(client.once(retry, EVENTS, messages.BY_NAME)),
+        "KAFKA_STORAGE_ERROR",
+    )
+    client.fill(2)
+    sandbox.sleep(1500)
+    sandbox.expect("the uploaded end without the state of producers", client.tier().end, 6)
+
+    loses_producers = sandbox.happens(0.4)
+    for name in [name for name in bucket.objects if loses_producers and name.endswith(names.PRODUCERS)]:
+        bucket.objects[name] = damaged(bucket.objects[name])
+    bucket.heal()
+    client.await_local_start(8)
+    sandbox.sleep(1500)
+    retried = client.append(EVENTS, batch, None, **producer)
+    if not loses_producers:
+        sandbox.expect("the result of a retry", retried, client.records[2:4])
+        sandbox.expect("the log lines about lost producers", cluster.logged("uploaded producers are lost"), [])
+    cluster.start()
