@@ -194,6 +194,21 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "ready-while-stopping": _without(
         "core.kernel.lifecycle", "if self.stage is Stage.STOPPING and not broker.ready:", "if False:", "StepAllowed"
     ),
+    "mirror-of-a-rolled-back-source": _without(
+        "core.features.mirroring.client.clusters", "self.topics[name].replicas == 1", "False", "MirrorNoticesARollback"
+    ),
+    "restore-commits-in-doubt": _without(
+        "core.offline.restore.holes", "if left_out.aborted is None", "if False", "RestoreGoesPastDamage"
+    ),
+    "restore-leaves-a-commit-open": _without(
+        "core.offline.restore.remote_log", "markers or ()", "()", "RestoreGoesPastDamage"
+    ),
+    "restore-aborts-in-silence": _without(
+        "core.offline.restore.copied_log",
+        "max(self.copy.end, self._lost_until)",
+        "self.copy.end",
+        "RestoreGoesPastDamage",
+    ),
     "regex-never-resolved": _without(
         "core.features.groups.consumer.regexes", "max(budget.left, 1)", "budget.left", "EveryoneFinishes"
     ),
