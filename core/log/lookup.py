@@ -149,7 +149,7 @@ class TimeLookup:
             target = self._target_in(header)
             if target is None:
                 self._max_timestamp = max(self._max_timestamp, header.max_timestamp if header.count else NO_TIMESTAMP)
-            elif header.max_timestamp >= target and header.next_offset > self._log.start:
+            elif header.max_timestamp >= target:
                 if at + header.size > len(data):
                     self._batch_bytes = header.size
                 elif check_crc(data, at):
@@ -171,6 +171,8 @@ class TimeLookup:
         does not give the largest timestamp of a batch that has deleted records."""
         if not self._seeks_max_timestamp:
             return self.target
+        if header.next_offset <= self._log.start:
+            return header.max_timestamp + 1  # No record is left, so none can match.
         return self._max_timestamp + 1 if header.base_offset < self._log.start else None
 
     def _file_end(self, probe: Probe, data: bytes) -> int:
