@@ -1,0 +1,90 @@
+"""This module asks, between the disk calls of a running node, what a crash at that instant would leave.
+
+It copies the disk, cuts the copy's power, and recovers it as `odradek log verify` does. The node does not notice, so
+one run tries a hundred points of a crash for the price of a few restarts.
+
+Invariant: no crash damages a log, loses an acknowledged batch, or undoes an acknowledged deletion.
+"""
+
+from odradek.core.effects import List, Read
+from odradek.core.offline.ports import StoppedNode
+from odradek.core.offline.survey import Survey
+from odradek.core.types import NodeId
+from odradek.sim.operating.files import SimulatedFiles
+from odradek.sim.walkthroughs.storage.cluster import StorageCluster
+from odradek.sim.walkthroughs.storage.model import LogModel, joined
+from odradek.sim.world.disk import Disk, File
+from odradek.sim.world.disk_timing import DiskEffect
+
+
+def copy_of(disk: Disk) -> Disk:
+    """Return an independent disk with the same cached, durable and unsynced bytes."""
+    copy = Disk(disk.rng, disk.sector)
+    for name, file in disk.files.items():
+        if file.cache is not None or file.platter is not None:
+            twin = copy.files[name] = File()
+            twin.cache = None if file.cache is None else file.cache.copy()
+            twin.platter = None if file.platter is None else file.platter.copy()
+            twin.changes = file.changes.copy()
+            twin.cut = file.cut
+    return copy
+
+
+def cut_power(disk: Disk) -> None:
+    """Lose all unsynced changes, those of some files, or some sectors of them."""
+    if disk.rng.random() < 0.5:
+        disk.write_back()
+    disk.power(disk.rng.choice((1, 1, 2)))
+
+
+def survey_after_reboot(cluster: StorageCluster, disk: Disk) -> Survey:
+    """Recover a copy of the node's disk in memory."""
+    host = cluster.host
+    node = StoppedNode(host.name, NodeId(host.plan.node_id), host.identity, "a later boot", host.now, disk.rng)
+    return Survey(node, SimulatedFiles(disk))
+
+
+class CrashPoints:
+    """From its creation until `stop`, this tries a power cut after a `share` of the calls that change the disk."""
+
+    def __init__(self, cluster: StorageCluster, logs: list[LogModel], share: float, damaged: str = "") -> None:
+        self.cluster = cluster
+        self.sandbox = cluster.sandbox
+        self.logs = logs
+        """The logs whose acknowledged content must survive. All others must only be free of damage."""
+        self.share = share
+        self.damaged = damaged
+        """The folder of a log that the walkthrough has damaged on purpose, if any."""
+        cluster.device.after_call = self._after_call
+
+    def stop(self) -> None:
+        self.cluster.device.after_call = None
+
+    def _after_call(self, effect: DiskEffect) -> None:
+        if not isinstance(effect, Read | List) and self.sandbox.happens(self.share):
+            self.try_now(f"{type(effect).__name__} of {effect.file}")
+
+    def try_now(self, after: str) -> None:
+        """Check what a power cut would leave now. `after` says what has just happened."""
+        disk = copy_of(self.cluster.host.disk)
+        cut_power(disk)
+        survey = survey_after_reboot(self.cluster, disk)
+        crash = f"a power cut after {after}"
+        damage = [log.quarantined for log in survey.store.logs.values() if log.quarantined and log.name != self.damaged]
+        self.sandbox.expect(f"the damage from {crash}", damage, [])
+        for model in self.logs:
+            if model.end:
+                self.sandbox.require(model.folder in survey.store.logs, f"{crash} loses {model.label}")
+                self._compare(model, survey, f"{crash} leaves {model.label}")
+
+    def _compare(self, model: LogModel, survey: Survey, leaves: str) -> None:
+        require = self.sandbox.require
+        log = survey.store.logs[model.folder]
+        require(model.start <= log.start <= model.requested_start, f"{leaves} with the start {log.start}")
+        require(log.end >= model.end, f"{leaves} with the end {log.end}, and not {model.end}")
+        sizes = survey.segments(model.folder)
+        require(sum(sizes.values()) == log.size, f"{leaves} with files that are not part of it: {sizes}")
+        first_unchanged = max([log.start, *(segment.next for segment in log.segments if segment.revision)])
+        content = b"".join(survey.disk.read(file, 0, size) for file, size in sorted(sizes.items()))
+        acknowledged = joined([batch for batch in model.batches if batch.header.next_offset > first_unchanged])
+        require(acknowledged in content, f"{leaves} without acknowledged batches")
