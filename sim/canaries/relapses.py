@@ -63,6 +63,12 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "self.config_of(topic.name) != topic.config",
         "SettingsFollowTheirPrecedence",
     ),
+    "largest-timestamp-deleted": _without(
+        "core.log.lookup",
+        "self._target_in(header)",
+        "None if self._seeks_max_timestamp else self.target",
+        "LogFollowsItsModel",
+    ),
     "last-copy-behind-lost-metadata": _without(
         "core.offline.repair", "if log.name == METADATA_LOG and not", "if False and not", "AckedSurvives"
     ),
@@ -238,6 +244,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "time-lookup-at-a-flipped-length": _without(
         "core.log.lookup", " or probe.at + at + header.size > file_end:", ":", "LoopsProgress"
     ),
+    "time-lookup-denies-a-damaged-record": _without(
+        "core.requests.offsets", "if leader.log.quarantined:", "if False:", "ReadersFindDamage"
+    ),
     "torn-taken-for-damaged": _without(
         "core.log.store", "self.committer.recorder.synced == 0", "False", "DamageIsReal"
     ),
@@ -255,6 +264,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
     ),
     "undone-and-back": _without("core.log.cutting", "log.undone_epoch = log.epochs.latest", "pass", "CommittedStable"),
     "undone-below-the-start": _without("core.node", "replica.undone(now, out)", "pass", "HighWithinLog"),
+    "undone-in-a-new-segment": _without("core.log.log", "(self.undone_removals or ", "(", "FullDiskRecovers"),
     "unfenced-before-it-knew": _without(
         "core.cluster.registration", "body.is_caught_up and ", "", "CommittedOffsetKept"
     ),
