@@ -26,6 +26,7 @@ class ReplicaProgress:
         "last_fetch_at",
         "last_fetch_wall",
         "leader_end",
+        "leader_end_time",
     )
 
     def __init__(self) -> None:
@@ -44,15 +45,18 @@ class ReplicaProgress:
         """The wall-clock time at which the replica was last caught up, for DescribeQuorum."""
         self.leader_end: Offset = NO_OFFSET
         """The end of the leader's log at the replica's last fetch."""
+        self.leader_end_time: Now | None = None
+        """When the leader's log ended at `leader_end`; None before the replica's first fetch of records."""
 
     def fetched(self, end: Offset, leader_end: Offset, now: Now) -> None:
         """Record a fetch from offset `end`. If this is where the leader's log ended at the previous fetch, the replica
         was caught up then."""
         if end >= leader_end:
             self.caught_up_at, self.caught_up_wall = now.mono, now.wall
-        elif self.leader_end != NO_OFFSET and end >= self.leader_end:
-            self.caught_up_at, self.caught_up_wall = self.last_fetch_at, self.last_fetch_wall
+        elif self.leader_end_time is not None and end >= self.leader_end:
+            self.caught_up_at, self.caught_up_wall = self.leader_end_time.mono, self.leader_end_time.wall
         self.leader_end = leader_end
+        self.leader_end_time = now
         self.end = end
 
     def alive(self, now: Now) -> None:

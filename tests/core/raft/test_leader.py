@@ -67,5 +67,6 @@ def test_a_replica_is_caught_up_when_it_reaches_where_the_leader_was(leader):
     position = leader.record_fetch(B, THREE, 1000, Now(200, 200))
     position.fetched(40, 50, Now(200, 200))
     assert position.caught_up_at is None
+    leader.record_fetch(B, THREE, 1000, Now(300, 300))
     position.fetched(50, 60, Now(300, 300))
-    assert position.caught_up_at == 200
+    assert (position.caught_up_at, position.caught_up_wall) == (200, 200)
