@@ -1,0 +1,295 @@
+"""These walkthroughs check the requests that a real broker sends to its controller, which is scripted."""
+
+from operator import methodcaller
+from typing import Any, Final
+
+from odradek.core.errors import ErrorCode
+from odradek.core.wire import brokers
+from odradek.core.wire.envelope import DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse
+from odradek.core.wire.frames import decode_request, encode_request, encode_response, payload
+from odradek.core.wire.metadata import MetadataRequest
+from odradek.core.wire.placement import ListPartitionReassignmentsRequest
+from odradek.core.wire.producers import AllocateProducerIdsRequest, AllocateProducerIdsResponse, InitProducerIdRequest
+from odradek.core.wire.registry import NAMES
+from odradek.core.wire.structs import encode_versioned
+from odradek.core.wire.topics import CreateTopicsRequest, CreateTopicsResponse
+from odradek.core.wire.versions import ApiVersion, ApiVersionsRequest, ApiVersionsResponse
+from odradek.sim.clients.contents import filled
+from odradek.sim.plans.plan import PORT
+from odradek.sim.walkthroughs.replication.peers import (
+    SOON_MS,
+    Caller,
+    Incoming,
+    api_versions,
+    expect_delay,
+    expect_error,
+    in_turn,
+)
+from odradek.sim.walkthroughs.replication.scripted_brokers import assigned_topic
+from odradek.sim.walkthroughs.replication.scripted_controller import ScriptedController
+from odradek.sim.walkthroughs.replication.scripted_quorum import ScriptedQuorum
+from odradek.sim.walkthroughs.sandbox import Sandbox
+
+HEARTBEAT_MS: Final = 700
+RETRY_MS: Final = 100
+NO_CONTROLLER_MS: Final = 2000
+"""How long a broker that shuts down waits for a controller that does not respond."""
+HANDOVER_MS: Final = 3000
+"""How long it waits for a controller that responds, but does not let it go."""
+IDLE_MS: Final = 3000
+DIAL_MS: Final = 1000
+RECONNECT_MS: Final = 700
+"""A time after which every backoff of a connection is over."""
+
+
+def _next(controller: ScriptedController, kind: type, delay_ms: int) -> Incoming:
+    """Return the broker's next request of this class, which must come after this delay."""
+    since_ms = controller.sandbox.now_ms
+    request = controller.take(kind)
+    expect_delay(controller.sandbox, f"the next {kind.__name__}", since_ms, delay_ms)
+    return request
+
+
+def _expect_shutdown(controller: ScriptedController, why: str, delay_ms: int) -> None:
+    host = controller.node.host
+    since_ms = controller.sandbox.now_ms
+    host.stop()
+    controller.sandbox.run_until(lambda: host.node is None)
+    expect_delay(controller.sandbox, f"the end of a broker {why}", since_ms, delay_ms, delay_ms + RETRY_MS)
+    controller.sandbox.sleep(SOON_MS)
+
+
+def broker_keeps_its_registration(sandbox: Sandbox) -> None:
+    """A broker serves clients only when it is unfenced, sends heartbeats at its interval, and registers again if the
+    controller has forgotten it. It stops when the controller allows that, or after a bounded wait. It halts if the
+    cluster will never accept it."""
+    controller = ScriptedController(
+        sandbox, {"broker.heartbeat.interval.ms": HEARTBEAT_MS}, {"stop_ms_max": 2 * HANDOVER_MS}
+    )
+    node = controller.node
+    heartbeat, registration = brokers.BrokerHeartbeatRequest, brokers.BrokerRegistrationRequest
+    stale = brokers.BrokerHeartbeatResponse(error_code=ErrorCode.STALE_BROKER_EPOCH)
+    _expect_shutdown(controller, "that may go", 0)
+    for why, response, delay_ms in (
+        ("that may not go", brokers.BrokerHeartbeatResponse(is_fenced=False), HANDOVER_MS),
+        ("that is no longer registered", stale, NO_CONTROLLER_MS),
+        ("without a controller", None, NO_CONTROLLER_MS),
+    ):
+        controller.handlers[heartbeat] = controller.accept_heartbeat
+        node.start()
+        node.settle()
+        controller.handlers[heartbeat] = (
+            controller.inbox.append if response is None else methodcaller("respond", response)
+        )
+        _expect_shutdown(controller, why, delay_ms)
+
+    del controller.handlers[registration]
+    node.start()
+    _expect_shutdown(controller, "that has not registered", 0)
+    node.start()
+    request = controller.take(registration)
+    sandbox.expect("the previous epoch after a clean stop", request.body.previous_broker_epoch, controller.broker_epoch)
+    request.respond(brokers.BrokerRegistrationResponse(error_code=ErrorCode.DUPLICATE_BROKER_REGISTRATION))
+    _next(controller, registration, RETRY_MS).disconnect()
+    _next(controller, registration, RETRY_MS).respond(brokers.BrokerRegistrationResponse(broker_epoch=99))
+    _next(controller, heartbeat, RETRY_MS).respond(brokers.BrokerHeartbeatResponse(is_fenced=True))
+    _next(controller, heartbeat, RETRY_MS).respond(stale)
+    sandbox.require(not node.host.accepts(PORT), "a fenced broker accepts clients")
+    controller.accept_registration(_next(controller, registration, 0))
+    controller.accept_heartbeat(controller.take(heartbeat))
+    _next(controller, heartbeat, HEARTBEAT_MS).respond(
+        brokers.BrokerHeartbeatResponse(error_code=ErrorCode.NOT_CONTROLLER)
+    )
+    controller.accept_heartbeat(_next(controller, heartbeat, RETRY_MS))
+    _next(controller, heartbeat, HEARTBEAT_MS).respond(stale)
+    node.may_halt = True
+    fatal = sandbox.rng.choice(
+        (ErrorCode.INCONSISTENT_CLUSTER_ID, ErrorCode.INVALID_REGISTRATION, ErrorCode.UNSUPPORTED_VERSION)
+    )
+    _next(controller, registration, 0).respond(brokers.BrokerRegistrationResponse(error_code=fatal))
+    sandbox.eventually(f"the broker has halted for {fatal.name}", lambda: fatal.name in (node.host.halted or ""))
+    node.host.wipe()
+    node.start()
+    sandbox.expect("the previous epoch of an empty disk", controller.take(registration).body.previous_broker_epoch, -2)
+
+
+def _forward(controller: ScriptedController, name: str) -> Caller:
+    """Send a request that the broker must forward, on a new connection."""
+    client = Caller(controller.node, PORT)
+    client.send(assigned_topic(name, [(2,)]), controller.rng.randint(2, 7))
+    return client
+
+
+def _answer(envelope: Incoming, client: Caller, name: str) -> None:
+    """Respond to a forwarded request. The client must get that response."""
+    inner = decode_request(memoryview(envelope.body.request_data))
+    client.sandbox.expect("the forwarded request", inner.body, assigned_topic(name, [(2,)]))
+    response = filled(CreateTopicsResponse, inner.api_version, name=name, error_code=ErrorCode.POLICY_VIOLATION)
+    frame = encode_response(inner.api_key, inner.api_version, inner.correlation_id, response)
+    envelope.respond(EnvelopeResponse(response_data=payload(frame)))
+    client.sandbox.expect("the forwarded response", client.receive(SOON_MS), response)
+
+
+def _expect_closed(controller: ScriptedController, request: Incoming, after: str, delay_ms: int = 0) -> None:
+    since_ms = controller.sandbox.now_ms
+    controller.sandbox.run_until(lambda: request.conn not in controller.connections)
+    expect_delay(controller.sandbox, f"the end of a connection after {after}", since_ms, delay_ms)
+
+
+def _check_greetings(controller: ScriptedController) -> None:
+    """A connection is used only after a valid ApiVersions response, which may be that of an older node (KIP-511)."""
+    usual = controller.handlers.pop(ApiVersionsRequest)
+    client = _forward(controller, "greeted")
+    _expect_closed(controller, controller.take(ApiVersionsRequest), "no versions", DIAL_MS)
+    request = controller.take(ApiVersionsRequest)
+    request.respond(ApiVersionsResponse(error_code=ErrorCode.INVALID_REQUEST))
+    _expect_closed(controller, request, "an error instead of versions")
+    request = controller.take(ApiVersionsRequest)
+    request.correlation_id += 1
+    request.respond(api_versions())
+    _expect_closed(controller, request, "versions with a wrong correlation id")
+    for version, highest in ((4, 2), (2, 9), (1, 0), (0, 0)):
+        request = controller.take(ApiVersionsRequest)
+        controller.sandbox.expect("the version of ApiVersions", request.version, version)
+        request.version = 0
+        served = (ApiVersion(api_key=request.key, max_version=highest),)
+        request.respond(ApiVersionsResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, api_keys=served))
+    _expect_closed(controller, request, "the refusal of every version")
+    request = controller.take(ApiVersionsRequest)
+    request.respond(ApiVersionsResponse())
+    controller.expect_none(EnvelopeRequest, RECONNECT_MS)
+    controller.handlers[ApiVersionsRequest] = usual
+    request.disconnect()
+    request = controller.take(EnvelopeRequest)
+    request.correlation_id += 1
+    request.respond(EnvelopeResponse())
+    _expect_closed(controller, request, "a response with a wrong correlation id")
+    request = controller.take(EnvelopeRequest)
+    _answer(request, client, "greeted")
+    request.conn.send(False, request.response)
+    _expect_closed(controller, request, "a response without a request")
+
+
+def _check_producer_ids(controller: ScriptedController) -> None:
+    """Producers that wait together share one request for a block, and each id is handed out once."""
+    producers = [Caller(controller.node, PORT) for _ in range(3)]
+
+    def request_ids() -> Incoming:
+        for producer in producers:
+            producer.send(InitProducerIdRequest(transactional_id=None), 4)
+        request = controller.take(AllocateProducerIdsRequest, SOON_MS)
+        controller.expect_none(AllocateProducerIdsRequest)
+        return request
+
+    def expect_ids(*promised: int) -> None:
+        ids = sorted(producer.receive(SOON_MS).producer_id for producer in producers)
+        controller.sandbox.expect("the producer ids", ids, list(promised))
+
+    request_ids().respond(AllocateProducerIdsResponse(error_code=ErrorCode.NOT_CONTROLLER))
+    expect_ids(-1, -1, -1)
+    request_ids().respond(AllocateProducerIdsResponse(producer_id_start=10, producer_id_len=2))
+    controller.take(AllocateProducerIdsRequest).respond(
+        AllocateProducerIdsResponse(producer_id_start=50, producer_id_len=2)
+    )
+    expect_ids(10, 11, 50)
+    request_ids().disconnect()
+    expect_ids(-1, -1, 51)
+
+
+def _requests_reach_the_controller(sandbox: Sandbox) -> None:
+    """A broker forwards a client's request until a controller takes it or the client leaves, and returns the response
+    unchanged. It bounds the requests in flight, and closes a connection that is idle or sends nonsense. For a topic
+    that it creates by itself, it names only the defaults that its own file sets."""
+    limits = {
+        "link_requests_in_flight": 2,
+        "link_requests_waiting": 1,
+        "link_idle_ms_max": IDLE_MS,
+        "dial_ms_max": DIAL_MS,
+    }
+    controller = ScriptedController(sandbox, {"auto.create.topics.enable": "true"}, limits)
+    _check_greetings(controller)
+    sandbox.sleep(RECONNECT_MS)
+    lost_before = len(controller.node.logged("request to the controller lost"))
+    client = _forward(controller, "abandoned")
+    for delay_ms in (0, 100, 200, 400, 400):
+        _next(controller, EnvelopeRequest, delay_ms).respond(EnvelopeResponse(error_code=ErrorCode.NOT_CONTROLLER))
+    client.close()
+    controller.expect_none(EnvelopeRequest, RECONNECT_MS)
+    for refusal in (EnvelopeResponse(), EnvelopeResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, response_data=b"?")):
+        client = _forward(controller, "refused")
+        controller.take(EnvelopeRequest).respond(refusal)
+        client.expect_waiting("a request that the controller did not take")
+        sandbox.require(not client.is_connected, "a client stays connected whose request the controller did not take")
+
+    clients = {}
+    for name in ("first", "second", "queued", "crowded-out"):
+        clients[name] = _forward(controller, name)
+        sandbox.sleep(SOON_MS)
+    sandbox.sleep(IDLE_MS + RECONNECT_MS)
+    sandbox.expect("the requests in flight", len(controller.waiting(EnvelopeRequest)), 2)
+    sandbox.expect(
+        "the logged failures", len(controller.node.logged("request to the controller lost")), lost_before + 2
+    )
+    for name, client in clients.items():
+        request = controller.take(EnvelopeRequest, RECONNECT_MS)
+        _answer(request, client, name)
+    _expect_closed(controller, request, "its last use", IDLE_MS)
+    _check_producer_ids(controller)
+
+    for partitions, replicas in ((4, None), (None, 2)):
+        controller.node.restart(settings={"num.partitions": partitions, "default.replication.factor": replicas})
+        controller.client.send(filled(MetadataRequest, 12, name="automatic"))
+        request = controller.take(CreateTopicsRequest)
+        (topic,) = request.body.topics
+        sandbox.expect(
+            "the shape of an automatic topic",
+            (topic.num_partitions, topic.replication_factor),
+            (partitions or -1, replicas or -1),
+        )
+        request.disconnect()
+        expect_error(
+            sandbox, "a topic that was not created", controller.client.receive(), ErrorCode.LEADER_NOT_AVAILABLE
+        )
+
+
+def _envelope(body: Any, **changes: Any) -> EnvelopeRequest:
+    api = NAMES[type(body).__name__.removesuffix("Request")]
+    fields: dict[str, Any] = {
+        "request_data": payload(encode_request(api.key, api.highest, 1, "client", body)),
+        "request_principal": encode_versioned(DefaultPrincipalData(type="User", name="ANONYMOUS"), 0),
+        "client_host_address": bytes(4),
+    }
+    return EnvelopeRequest(**fields | changes)
+
+
+def _standby_controller_defers(sandbox: Sandbox) -> None:
+    """A controller that is not active refuses envelopes, so that their brokers try again, and names what is wrong with
+    an invalid one (KIP-590). It registers with the active controller, and halts if that will never accept it."""
+    cluster = ScriptedQuorum(sandbox, (0, 2))
+    creation = assigned_topic("orders", [(2,)])
+    for envelope, error in (
+        (_envelope(creation), ErrorCode.NOT_CONTROLLER),
+        (_envelope(ListPartitionReassignmentsRequest(), client_host_address=bytes(16)), ErrorCode.NOT_CONTROLLER),
+        (_envelope(creation, request_principal=None), ErrorCode.PRINCIPAL_DESERIALIZATION_FAILURE),
+        (_envelope(creation, client_host_address=bytes(5)), ErrorCode.INVALID_REQUEST),
+        (_envelope(creation, request_data=b"?"), ErrorCode.UNSUPPORTED_VERSION),
+        (_envelope(brokers.BrokerHeartbeatRequest()), ErrorCode.INVALID_REQUEST),
+        (_envelope(InitProducerIdRequest()), ErrorCode.INVALID_REQUEST),
+    ):
+        cluster.caller.expect(envelope, error)
+    active = cluster.peers[0]
+    kind = brokers.ControllerRegistrationRequest
+    del active.handlers[kind]
+    for epoch in (1, 2):
+        cluster.announce(0, epoch)
+    active.take(kind, SOON_MS).disconnect()
+    for error in (ErrorCode.NOT_CONTROLLER, ErrorCode.UNSUPPORTED_VERSION):
+        active.expect_none(kind, 1000 - SOON_MS)
+        active.take(kind, 2 * SOON_MS).respond(brokers.ControllerRegistrationResponse(error_code=error))
+    cluster.node.may_halt = True
+    sandbox.eventually("the controller has halted", lambda: "UNSUPPORTED_VERSION" in (cluster.node.host.halted or ""))
+
+
+def active_controller_is_reached(sandbox: Sandbox) -> None:
+    """The requests of brokers and of standby controllers end at the active controller."""
+    in_turn(sandbox, _requests_reach_the_controller, _standby_controller_defers)

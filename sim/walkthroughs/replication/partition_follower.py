@@ -1,0 +1,349 @@
+"""These walkthroughs check a real follower of a scripted leader: its fetches, its truncations, and the records that it
+sets aside after an unclean election."""
+
+import json
+from typing import Any, Final
+
+from odradek.core.errors import ErrorCode
+from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER, Loss
+from odradek.core.types import MS
+from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchResponse, PartitionData
+from odradek.core.wire.losses import DismissLossesRequest
+from odradek.core.wire.node_state import DescribeNodeStateRequest
+from odradek.sim.walkthroughs.cluster import Settings
+from odradek.sim.walkthroughs.replication.peers import NODE, SOON_MS, Incoming, expect_delay, in_turn
+from odradek.sim.walkthroughs.replication.scripted_controller import TOPIC_ID, ScriptedController, partition_change
+from odradek.sim.walkthroughs.replication.scripted_quorum import (
+    ScriptedLog,
+    batch_of,
+    fetch_response,
+    metadata_fetch,
+    result_of,
+)
+from odradek.sim.walkthroughs.sandbox import Sandbox
+
+LEADER: Final = 0
+SESSION: Final = 7
+BACKOFFS_MS: Final = (20, 40, 80, 160, 300, 300)
+"""The pauses after errors in a row. They double up to `replica.fetch.backoff.ms`."""
+BATCH_BYTES: Final = len(batch_of([bytes(9)] * 2, 0, 0))
+KEPT_MS: Final = 100_000
+EXPIRY_CHECK_MS: Final = 60_000
+
+
+class FollowedTopic(ScriptedController):
+    """A topic of two partitions that the real broker follows, and their scripted leader. All batches have two records.
+
+    The leader responds only during `synchronize`. It keeps no fetch session, and sends a few batches at a time.
+    """
+
+    def __init__(self, sandbox: Sandbox, settings: Settings) -> None:
+        limits = {"recent_batches": 2, "replica_batches_per_step": 2, "full_retry_ms": 500}
+        super().__init__(sandbox, {"log.segment.delete.delay.ms": 0, **settings}, limits)
+        self.leader = self.brokers[LEADER]
+        self.logs = [ScriptedLog(), ScriptedLog()]
+        self.epoch = 0
+        self.committed = [0, 0]
+        self.starts = [0, 0]
+        self.create_topic(LEADER, len(self.logs))
+
+    def append(self, index: int, batches: int) -> None:
+        log = self.logs[index]
+        for _ in range(batches):
+            log.extend(batch_of([self.rng.randbytes(9)] * 2, log.end, self.epoch, self.sandbox.now_ms))
+
+    def elect(self, leader: int = LEADER, unclean: bool = False) -> None:
+        self.epoch += 1
+        fields = {"leader_recovery_state": int(unclean), "unclean_epoch": self.epoch if unclean else -1}
+        self.commit(*(partition_change(index, leader=leader, isr=(leader,), **fields) for index in (0, 1)))
+
+    def _result(self, position: FetchPartition) -> PartitionData:
+        index = position.partition
+        log = self.logs[index]
+        offset = position.fetch_offset
+        result = PartitionData(
+            partition_index=index,
+            high_watermark=self.committed[index],
+            log_start_offset=self.starts[index],
+            records=b"",
+        )
+        shared = log.end_of_epoch(position.last_fetched_epoch)
+        if position.current_leader_epoch < self.epoch:
+            result.error_code = ErrorCode.FENCED_LEADER_EPOCH
+        elif offset < self.starts[index]:
+            result.error_code = ErrorCode.OFFSET_OUT_OF_RANGE
+        elif shared.epoch >= 0 and (shared.epoch < position.last_fetched_epoch or shared.end_offset < offset):
+            result.diverging_epoch = shared
+        elif position.partition_max_bytes:
+            result.records = log.read(offset, offset + 2 * self.rng.randint(1, 4))
+        return result
+
+    def serve(self) -> bool:
+        """Respond to one fetch. Returns whether it shows that the follower has the leader's logs."""
+        request = self.leader.take(FetchRequest)
+        positions = request.body.topics[0].partitions
+        results = tuple(map(self._result, positions))
+        request.respond(fetch_response(LEADER, self.epoch, topic_id=TOPIC_ID, partitions=results))
+        self.sandbox.sleep(SOON_MS)
+        spans = {position.partition: (position.log_start_offset, position.fetch_offset) for position in positions}
+        agrees = not any(result.error_code or result.diverging_epoch for result in results)
+        return agrees and spans == {index: (self.starts[index], log.end) for index, log in enumerate(self.logs)}
+
+    def synchronize(self) -> None:
+        """Serve the follower until it has caught up. A consumer must then get the committed records from it."""
+        self.sandbox.require(any(self.serve() for _ in range(40)), "the follower does not catch up")
+        for index, log in enumerate(self.logs):
+            served = ScriptedLog(self.starts[index])
+            while True:
+                request = metadata_fetch(-1, self.epoch, served.end, -1, topic_id=TOPIC_ID, partition=index)
+                result = result_of(self.client.expect(request))
+                if not result.records:
+                    break
+                served.extend(bytes(result.records))
+            span = (self.starts[index], self.committed[index])
+            self.sandbox.expect(
+                "the follower's start and high watermark", (result.log_start_offset, result.high_watermark), span
+            )
+            self.sandbox.expect("the records at the follower", served.read(0), log.read(*span))
+
+    def crash(self) -> None:
+        self.node.host.pause(SOON_MS + 1)
+        self.sandbox.sleep(SOON_MS)
+        self.leader.disconnect()
+        self.node.crash()
+        self.node.settle()
+
+    def losses(self) -> tuple[list[Loss], int]:
+        """Return the losses that the broker lists, and the number of those that it only counts."""
+        state = json.loads(bytes(self.client.expect(DescribeNodeStateRequest()).state))
+        return [Loss(*fields) for fields in state["losses"]], state["unlisted_losses"]
+
+
+def _follower_copies_its_leader(sandbox: Sandbox) -> None:
+    """After any clean elections, deletions and crashes, a follower has exactly the log of its leader, serves the
+    committed part of it (KIP-279, KIP-392), and reports no loss."""
+    topic = FollowedTopic(sandbox, {})
+    rng = sandbox.rng
+    for number in range(36):
+        is_new_epoch = sandbox.happens(0.6)
+        if is_new_epoch:
+            topic.elect()
+        for index, log in enumerate(topic.logs):
+            if is_new_epoch:
+                log.truncate(rng.choice(log.boundaries(topic.committed[index])))
+            topic.append(index, rng.randint(0, 5))
+            if sandbox.happens():
+                topic.committed[index] = rng.choice(log.boundaries(topic.committed[index]))
+                topic.starts[index] = max(topic.starts[index], topic.committed[index] - rng.choice((0, 1, 2, 3, 9)))
+        if number % 12 == 11:
+            topic.crash()
+        if sandbox.happens(0.7):
+            topic.synchronize()
+    sandbox.expect("the losses after clean elections", topic.losses(), ([], 0))
+
+
+class FetchSession(ScriptedController):
+    """The leader's side of the real follower's fetch session (KIP-227), for a topic of two partitions."""
+
+    def __init__(self, sandbox: Sandbox) -> None:
+        super().__init__(sandbox, {"replica.fetch.backoff.ms": BACKOFFS_MS[-1], "replica.socket.timeout.ms": 2000})
+        self.leader = self.brokers[LEADER]
+        self.create_topic(LEADER, 2)
+        self.next_epoch = 0
+
+    def expect_fetch(self, offsets: dict[int, int], forgotten: tuple[int, ...] = (), delay_ms: int = 0) -> Incoming:
+        """Check that the next fetch names these offsets by partition, and removes `forgotten` from the session."""
+        since_ms = self.sandbox.now_ms
+        request = self.leader.take(FetchRequest)
+        body = request.body
+        named = {position.partition: position.fetch_offset for topic in body.topics for position in topic.partitions}
+        removed = [topic.partitions for topic in body.forgotten_topics_data]
+        promised = (self.next_epoch, offsets, [forgotten] if forgotten else [])
+        self.sandbox.expect(
+            "the session epoch, offsets and removals of a fetch", (body.session_epoch, named, removed), promised
+        )
+        expect_delay(self.sandbox, "the follower's next fetch", since_ms, delay_ms)
+        self.next_epoch += 1
+        return request
+
+    def respond(self, request: Incoming, **fields: Any) -> None:
+        """Respond about partition 0, or without `fields` about none."""
+        request.respond(fetch_response(LEADER, 0, topic_id=TOPIC_ID, session_id=SESSION, **fields or {"responses": ()}))
+
+    def refuse(self, request: Incoming, error: ErrorCode) -> None:
+        request.respond(FetchResponse(error_code=error))
+        self.next_epoch = 0
+
+
+def _follower_names_only_changes(sandbox: Sandbox) -> None:
+    """A follower's fetch names only the partitions that changed, and an offset only when it is durable. After an error
+    the follower pauses that partition, twice as long each time. It begins a lost session again at once."""
+    session = FetchSession(sandbox)
+    for delay_ms in (0, *BACKOFFS_MS[:-1]):
+        session.refuse(session.expect_fetch({0: 0, 1: 0}, delay_ms=delay_ms), ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
+    session.respond(session.expect_fetch({0: 0, 1: 0}, delay_ms=BACKOFFS_MS[-1]))
+    request = session.expect_fetch({})
+    session.node.host.timed_disk.hung_until = sandbox.world.now + 200 * MS
+    session.respond(request, records=batch_of([b"a"], 0, 0, sandbox.now_ms))
+    request = session.expect_fetch({0: 1}, delay_ms=200)
+    valid = batch_of([b"b"], 1, 0, sandbox.now_ms)
+    failures: list[dict[str, Any]] = [
+        {"error_code": ErrorCode.NOT_LEADER_OR_FOLLOWER, "records": valid},
+        {"error_code": ErrorCode.UNKNOWN_LEADER_EPOCH, "log_start_offset": 5},
+        {"error_code": ErrorCode.OFFSET_OUT_OF_RANGE, "log_start_offset": 1},
+        {"error_code": ErrorCode.OFFSET_MOVED_TO_TIERED_STORAGE},
+        {"records": valid[:-1] + b"\x01"},
+        {"records": batch_of([b"c"], 0, 0, sandbox.now_ms)},
+    ]
+    for fields, delay_ms in zip(sandbox.rng.sample(failures, len(failures)), BACKOFFS_MS, strict=True):
+        session.respond(request, **fields)
+        held = session.expect_fetch({}, forgotten=(0,))
+        request = session.expect_fetch({0: 1}, delay_ms=delay_ms)  # This second fetch does not wait for the first.
+        session.respond(held)
+    sandbox.expect("the lines about refused records", len(session.node.logged("records of the leader not appended")), 1)
+    for error, pauses in ((ErrorCode.INVALID_FETCH_SESSION_EPOCH, False), (ErrorCode.UNKNOWN_SERVER_ERROR, True)):
+        session.refuse(request, error)
+        sandbox.sleep(BACKOFFS_MS[0] // 2)
+        sandbox.expect(f"whether a follower pauses after {error.name}", not session.leader.inbox, pauses)
+        session.respond(session.expect_fetch({0: 1, 1: 0}))
+        request = session.expect_fetch({})
+    session.respond(request, error_code=ErrorCode.FENCED_LEADER_EPOCH)
+    held = session.expect_fetch({}, forgotten=(0,))
+    session.leader.expect_none(FetchRequest, 2 * BACKOFFS_MS[-1])
+    session.commit(partition_change(leader=LEADER))
+    request = session.expect_fetch({0: 1})
+    session.commit(partition_change(leader=LEADER))
+    session.leader.expect_none(FetchRequest)  # At most two fetches are in flight.
+    session.respond(held)
+    session.respond(request, records=valid)  # These records are for the follower of an earlier epoch.
+    session.respond(session.expect_fetch({0: 1}))
+    request = session.expect_fetch({})
+    session.commit(partition_change(leader=2))
+    session.brokers[2].peek(FetchRequest, 0)
+    session.respond(request, records=valid)
+    session.expect_fetch({}, forgotten=(0,))
+    sent_ms = sandbox.now_ms
+    session.leader.peek(FetchRequest)
+    expect_delay(sandbox, "the fetch after one without a response", sent_ms, 2500, 2700)
+    session.next_epoch = 0
+    session.expect_fetch({1: 0})
+
+
+def follower_keeps_up(sandbox: Sandbox) -> None:
+    """A follower copies its leader's log, with no more fetches than that needs."""
+    in_turn(sandbox, _follower_copies_its_leader, _follower_names_only_changes)
+
+
+class LossyTopic(FollowedTopic):
+    """This adds a model of the losses that the broker must list, and of the files that it must keep."""
+
+    def __init__(self, sandbox: Sandbox, batches_max: int) -> None:
+        settings = {"log.set.aside.bytes": batches_max * BATCH_BYTES, "log.set.aside.ms": KEPT_MS}
+        super().__init__(sandbox, settings)
+        self.batches_max = batches_max
+        self.listed: list[tuple[int, int, int, bytes]] = []
+        """The partition, first offset, end offset and saved bytes of each loss."""
+        self.files: list[bytes] = []
+        self.unlisted = 0
+
+    def lose(self, batches: dict[int, int], crashes: bool = False) -> None:
+        """Elect a leader that lacks the last committed batches of some partitions. After a crash, the follower no
+        longer knows that they were committed."""
+        for index, count in batches.items():
+            self.append(index, count + 1)
+            self.committed[index] = self.logs[index].end
+        self.synchronize()
+        if crashes:
+            self.crash()
+        self.elect(unclean=True)
+        for index, count in batches.items():
+            log = self.logs[index]
+            first = self.committed[index] = log.end - 2 * count
+            saved = log.read(first)[: self.batches_max * BATCH_BYTES - sum(map(len, self.files))]
+            self.listed.append((index, first, log.end, saved))
+            self.files += [saved] if saved else []
+            log.truncate(first)
+        self.synchronize()
+        self.compare("an unclean election")
+
+    def drop_files(self) -> None:
+        self.files.clear()
+        self.listed = [(index, first, end, b"") for index, first, end, _ in self.listed]
+
+    def dismiss(self, position: int) -> None:
+        """Dismiss the loss at this position of `listed`."""
+        dismissed = self.listed.pop(position)[:3]
+        numbers = [loss.number for loss in self.losses()[0] if (loss.partition, loss.first, loss.end) == dismissed]
+        self.client.expect(DismissLossesRequest(numbers=(*numbers, -1)))
+        self.compare("a dismissal")
+
+    def compare(self, after: str) -> None:
+        disk = self.node.host.disk
+        losses, unlisted = self.losses()
+        files = {
+            name: disk.read(name, 0, size) or b"" for name, size in disk.listing() if name.startswith(SET_ASIDE_FOLDER)
+        }
+        self.sandbox.expect(f"the saved records after {after}", sorted(files.values()), sorted(self.files))
+        shown = [(loss.partition, loss.first, loss.end, files.get(loss.file, loss.file.encode())) for loss in losses]
+        self.sandbox.expect(f"the losses after {after}", sorted(shown), sorted(self.listed))
+        self.sandbox.expect(f"the unlisted losses after {after}", unlisted, self.unlisted)
+        for loss in losses:
+            if loss.file:
+                self.sandbox.expect(
+                    "the end of the saved records", loss.kept_end, loss.first + 2 * len(files[loss.file]) // BATCH_BYTES
+                )
+
+
+def lost_records_are_set_aside(sandbox: Sandbox) -> None:
+    """Before a follower truncates committed records, it saves as many as `log.set.aside.bytes` allows. Each loss is
+    listed until it is dismissed, also after crashes. Its file stays until `log.set.aside.ms` has passed or the disk is
+    full. A replica that is elected uncleanly reports that once."""
+    topic = LossyTopic(sandbox, batches_max=10)
+    host = topic.node.host
+    topic.client.expect(DismissLossesRequest(numbers=(1,)))
+    began_ms = sandbox.now_ms
+    topic.lose({0: sandbox.rng.randint(3, 5), 1: sandbox.rng.randint(1, 3)})
+    topic.lose({0: 7}, crashes=True)
+    topic.lose({1: 1})
+    topic.dismiss(3)
+    topic.dismiss(0)
+    host.disk.replace(f"{SET_ASIDE_FOLDER}interrupted.log", b"a copy that a crash has interrupted")
+    topic.crash()
+    sandbox.sleep(began_ms + KEPT_MS - sandbox.now_ms)
+    topic.compare("a crash")
+    sandbox.sleep(EXPIRY_CHECK_MS)
+    topic.drop_files()
+    topic.compare("log.set.aside.ms")
+
+    topic.lose({0: 1})
+    host.disk.remove(topic.losses()[0][-1].file)
+    topic.drop_files()
+    topic.node.restart()
+    topic.compare("the removal of a file")
+    topic.lose({1: 2})
+    host.disk.replace(LOSSES_FILE, b"{")
+    topic.listed.clear()
+    topic.unlisted = 1
+    for _ in range(2):
+        topic.crash()
+        topic.compare("damage to the list")
+    topic.lose({0: 1, 1: 1})
+    topic.dismiss(0)
+
+    sandbox.sleep(500)
+    host.disk.capacity = 0
+    topic.append(0, 1)
+    topic.serve()
+    topic.client.expect(DismissLossesRequest(unlisted=True), ErrorCode.KAFKA_STORAGE_ERROR)
+    topic.unlisted = 0
+    topic.drop_files()
+    topic.compare("a full disk")
+    host.disk.capacity = host.capacity
+    sandbox.sleep(6000)
+    topic.crash()
+    topic.synchronize()
+    topic.elect(NODE, unclean=True)
+    topic.listed += [(index, log.end, -1, b"") for index, log in enumerate(topic.logs)]
+    topic.compare("its own unclean election")
+    topic.crash()
+    topic.compare("a crash of the elected replica")

@@ -1,0 +1,435 @@
+"""These walkthroughs check the real leader of a partition, whose followers and controller are scripted."""
+
+from typing import Any, Final
+
+from odradek.core.errors import ErrorCode
+from odradek.core.wire.fetch import FetchRequest, ReplicaState
+from odradek.core.wire.placement import AlterPartitionRequest, AlterPartitionResponse
+from odradek.sim.clients import messages
+from odradek.sim.plans.plan import PORT
+from odradek.sim.walkthroughs.client import records_deletion
+from odradek.sim.walkthroughs.connections import errors_in
+from odradek.sim.walkthroughs.replication.peers import (
+    NEVER_MS,
+    NODE,
+    SOON_MS,
+    Caller,
+    Incoming,
+    expect_delay,
+    expect_error,
+    first_error,
+    in_turn,
+)
+from odradek.sim.walkthroughs.replication.scripted_controller import (
+    BROKER_EPOCH,
+    BROKERS,
+    OTHER_RACK,
+    TOPIC,
+    TOPIC_ID,
+    ScriptedController,
+    fencing,
+    partition_change,
+    topic_setting,
+)
+from odradek.sim.walkthroughs.replication.scripted_quorum import (
+    ScriptedLog,
+    batch_of,
+    fetch_response,
+    message,
+    metadata_fetch,
+    result_of,
+    with_error,
+)
+from odradek.sim.walkthroughs.sandbox import Sandbox
+
+PARTITION: Final = (TOPIC, 0)
+CONSUMER: Final = -1
+LAG_MS: Final = 1000
+RETRY_MS: Final = 50
+"""The pause after an AlterPartition request has failed."""
+CONFIRMATION_MS: Final = 1000
+"""How long a fetch waits for the replicas to confirm their leader."""
+
+
+class LedPartition(ScriptedController):
+    """A partition that the real broker leads, with the log and the metadata that it must have."""
+
+    def __init__(self, sandbox: Sandbox, lag_ms: int = NEVER_MS) -> None:
+        selector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
+        super().__init__(sandbox, {"replica.lag.time.max.ms": lag_ms, "replica.selector.class": selector})
+        self.create_topic(NODE)
+        self.log = ScriptedLog()
+        self.isr = {NODE, *BROKERS}
+        self.leader_epoch = 0
+        self.partition_epoch = 0
+
+    def produce_request(self, acks: int) -> Any:
+        """Build a request for one more batch, and add that to the expected log."""
+        values = [self.rng.randbytes(9)] * self.rng.randint(1, 2)
+        self.log.extend(batch_of(values, self.log.end, self.leader_epoch, self.sandbox.now_ms))
+        return messages.produce(PARTITION, batch_of(values, 0, -1, self.sandbox.now_ms), acks, TOPIC_ID, NEVER_MS)
+
+    def append(self) -> None:
+        self.client.expect(self.produce_request(1))
+        self.sandbox.sleep(SOON_MS)
+
+    def fetch_at(self, node: int, offset: int, broker_epoch: int = BROKER_EPOCH, **changes: Any) -> Any:
+        state = None if node == CONSUMER else ReplicaState(replica_id=node, replica_epoch=broker_epoch)
+        fields = {"topic_id": TOPIC_ID, "replica_state": state, "log_start_offset": 0} | changes
+        return metadata_fetch(
+            node, self.leader_epoch, offset, self.log.epoch_before(offset) if offset else -1, **fields
+        )
+
+    def catch_up(self, *nodes: int, **changes: Any) -> None:
+        for node in nodes:
+            self.client.expect(self.fetch_at(node, self.log.end, **changes))
+
+    def expect_proposal(self, isr: set[int], ms: int = RETRY_MS + SOON_MS) -> Incoming:
+        request = self.take(AlterPartitionRequest, ms)
+        proposed = result_of(request.body)
+        members = sorted(member.broker_id for member in proposed.new_isr_with_epochs)
+        shown = (members, proposed.leader_epoch, proposed.partition_epoch)
+        self.sandbox.expect(
+            "the proposed ISR and its epochs", shown, (sorted(isr), self.leader_epoch, self.partition_epoch)
+        )
+        for member in proposed.new_isr_with_epochs:
+            epochs = (self.broker_epoch,) if member.broker_id == NODE else (BROKER_EPOCH, -1)
+            self.sandbox.require(member.broker_epoch in epochs, f"an ISR is proposed with {member}")
+        return request
+
+    def respond(self, request: Incoming, error: ErrorCode = ErrorCode.NONE) -> None:
+        state = {
+            "isr": tuple(sorted(self.isr)),
+            "leader_epoch": self.leader_epoch,
+            "partition_epoch": self.partition_epoch,
+        }
+        request.respond(with_error(message(AlterPartitionResponse, topic_id=TOPIC_ID, error_code=error, **state)))
+
+    def change_isr(self, isr: set[int], **fields: Any) -> Any:
+        """Change the expected metadata, and return the record that announces that."""
+        self.isr = isr
+        self.partition_epoch += 1
+        return partition_change(isr=tuple(sorted(isr)), **fields)
+
+    def grant(self, isr: set[int], ms: int = SOON_MS) -> None:
+        """Expect the proposal of this ISR, and commit it."""
+        request = self.expect_proposal(isr, ms)
+        record = self.change_isr(isr)
+        self.respond(request)
+        self.commit(record)
+
+
+class ModelledPartition(LedPartition):
+    """This adds a model of the high watermark and of the leader's proposals (KIP-497). No follower lags for long."""
+
+    def __init__(self, sandbox: Sandbox) -> None:
+        super().__init__(sandbox)
+        self.min_isr = 1
+        self.high_watermark = 0
+        self.fenced: set[int] = set()
+        self.proposal: Incoming | None = None
+        self.proposed: set[int] = set()
+        self.producers: dict[Caller, int] = {}
+        """The producers with `acks=all` that wait, each with the end offset of its batch."""
+        self._forget_followers()
+
+    def _forget_followers(self) -> None:
+        self.epoch_start = self.log.end
+        self.ends: dict[int, int] = {}
+        self.ends_at_last_fetch: dict[int, int] = {}
+        """Where the leader's log ended at the last fetch of each follower."""
+        self.caught_up = set(self.isr)
+
+    @property
+    def is_under_min_isr(self) -> bool:
+        return len(self.isr) < min(self.min_isr, 1 + len(BROKERS))
+
+    def compare(self) -> None:
+        eligible = (self.caught_up & self.ends.keys()) - self.fenced
+        awaited = (self.isr | eligible) - {NODE}
+        if not self.is_under_min_isr:
+            on_all = min((self.ends.get(node, 0) for node in awaited), default=self.log.end)
+            self.high_watermark = max(self.high_watermark, on_all)
+        joining = {
+            node for node in eligible - self.isr if self.ends[node] >= max(self.high_watermark, self.epoch_start)
+        }
+        if joining and self.proposal is None:
+            self.proposed = self.isr | joining
+            self.proposal = self.expect_proposal(self.proposed)
+        self.expect_none(AlterPartitionRequest)
+        for producer, end in list(self.producers.items()):
+            promised = [""] if end <= self.high_watermark else []
+            if self.is_under_min_isr:
+                promised = [ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND.name]
+            self.sandbox.expect(
+                f"the errors for the batch before {end}", [*map(errors_in, producer.responses)], promised
+            )
+            if promised:
+                del self.producers[producer]
+        self._consume()
+
+    def _consume(self) -> None:
+        offset = self.rng.choice([at for at in self.log.boundaries() if at <= self.high_watermark][-2:])
+        rack = self.rng.choice(("", "rack1", "unknown", OTHER_RACK))
+        result = result_of(self.client.expect(self.fetch_at(CONSUMER, offset, rack_id=rack)))
+        near = {node: end for node, end in self.ends.items() if node in self.isr and rack == OTHER_RACK}
+        best = [node for node, end in near.items() if end == max(near.values())] or [-1]
+        named = result.preferred_read_replica
+        self.sandbox.require(named in best, f"a consumer in the rack {rack!r} is sent to {named}, not to one of {best}")
+        self.sandbox.expect("the high watermark", result.high_watermark, self.high_watermark)
+        committed = b"" if near else self.log.read(offset, self.high_watermark)
+        self.sandbox.expect("the records for a consumer", bytes(result.records), committed)
+
+    def produce(self) -> None:
+        if self.is_under_min_isr:
+            end = self.log.end
+            self.client.expect(self.produce_request(-1), ErrorCode.NOT_ENOUGH_REPLICAS)
+            self.log.truncate(end)
+            self.append()
+        else:
+            producer = Caller(self.node, PORT)
+            producer.send(self.produce_request(-1))
+            self.producers[producer] = self.log.end
+
+    def replicate(self) -> None:
+        node = self.rng.choice(BROKERS)
+        least = self.ends.get(node, self.high_watermark if node in self.isr else 0)
+        offset = self.ends[node] = self.rng.choice(self.log.boundaries(least)[-3:])
+        if offset >= self.ends_at_last_fetch.get(node, self.log.end):
+            self.caught_up.add(node)
+        self.ends_at_last_fetch[node] = self.log.end
+        result = result_of(self.client.expect(self.fetch_at(node, offset)))
+        self.sandbox.expect("the records for a follower", bytes(result.records), self.log.read(offset))
+
+    def fence_or_unfence(self) -> None:
+        if self.fenced and self.sandbox.happens(0.8):
+            node = self.rng.choice(sorted(self.fenced))
+            self.fenced.remove(node)
+            self.commit(fencing(node, False))
+        else:
+            node = self.rng.choice(BROKERS)
+            self.fenced.add(node)
+            self.commit(self.change_isr(self.isr - {node}), fencing(node, True))
+            self._refuse_outdated_proposal()
+
+    def _refuse_outdated_proposal(self) -> None:
+        if self.proposal is not None:
+            self.respond(
+                self.proposal, self.rng.choice((ErrorCode.INVALID_UPDATE_VERSION, ErrorCode.UNKNOWN_SERVER_ERROR))
+            )
+            self.proposal = None
+
+    def accept_proposal(self) -> None:
+        """The leader must act on the response, and not again on the metadata that follows."""
+        if self.proposal is not None:
+            record = self.change_isr(self.proposed)
+            self.respond(self.proposal)
+            self.proposal = None
+            self.compare()
+            self.commit(record)
+
+    def change_min_isr(self) -> None:
+        self.min_isr = self.rng.choice((1, 2, 2, 3, 4))
+        self.commit(topic_setting("min.insync.replicas", self.min_isr))
+
+    def begin_leader_epoch(self) -> None:
+        self.leader_epoch += 1
+        self.commit(self.change_isr(self.isr, leader=NODE))
+        self._forget_followers()
+        self._refuse_outdated_proposal()
+        for producer in self.producers:
+            expect_error(
+                self.sandbox, "a batch of an earlier epoch", producer.receive(0), ErrorCode.NOT_LEADER_OR_FOLLOWER
+            )
+        self.producers.clear()
+
+
+def high_watermark_follows_the_model(sandbox: Sandbox) -> None:
+    """A record is committed, acknowledged and shown to consumers exactly when a large enough ISR, and the followers
+    that are about to join it, have it. A follower is proposed for the ISR as soon as it may join. A consumer is sent to
+    the most advanced in-sync follower of its rack."""
+    model = ModelledPartition(sandbox)
+    weights = {
+        model.produce: 22,
+        model.replicate: 40,
+        model.fence_or_unfence: 14,
+        model.accept_proposal: 12,
+        model.change_min_isr: 7,
+        model.begin_leader_epoch: 5,
+    }
+    for operation in sandbox.rng.choices(list(weights), list(weights.values()), k=220):
+        operation()
+        model.compare()
+
+
+def _send_fetches_that_do_not_count(led: LedPartition) -> None:
+    led.append()
+    led.leader_epoch += 1
+    led.commit(led.change_isr(led.isr, leader=NODE))
+    led.append()
+    led.catch_up(2)
+    end = led.log.end
+    for request, error in (
+        (led.fetch_at(NODE, end), ErrorCode.CLUSTER_AUTHORIZATION_FAILED),
+        (led.fetch_at(7, end), ErrorCode.CLUSTER_AUTHORIZATION_FAILED),
+        (led.fetch_at(0, end, BROKER_EPOCH - 1), ErrorCode.NOT_LEADER_OR_FOLLOWER),
+        (led.fetch_at(0, end, current_leader_epoch=-1), ErrorCode.NOT_LEADER_OR_FOLLOWER),
+        (led.fetch_at(0, end, current_leader_epoch=0), ErrorCode.FENCED_LEADER_EPOCH),
+        (led.fetch_at(0, end, current_leader_epoch=2), ErrorCode.UNKNOWN_LEADER_EPOCH),
+        (led.fetch_at(0, end, session_id=77, session_epoch=1), ErrorCode.FETCH_SESSION_ID_NOT_FOUND),
+        (led.fetch_at(0, end, last_fetched_epoch=2), ErrorCode.OFFSET_OUT_OF_RANGE),
+        (led.fetch_at(0, end + 1, last_fetched_epoch=-1), ErrorCode.OFFSET_OUT_OF_RANGE),
+    ):
+        led.client.expect(request, error)
+    for version in (6, 7):
+        refusal = ErrorCode.CLUSTER_AUTHORIZATION_FAILED
+        response = led.client.expect(message(FetchRequest, version, replica_id=7, topic=TOPIC), refusal, version)
+        led.sandbox.expect("the top-level error", response.error_code, first_error((version == 7, refusal)))
+    for offset, epoch in ((end, 0), (end + 1, 1)):
+        result = result_of(led.client.expect(led.fetch_at(0, offset, last_fetched_epoch=epoch)))
+        led.sandbox.expect("the end of a diverging epoch", result.diverging_epoch, led.log.end_of_epoch(epoch))
+    _expect_high_watermark(led, 0)
+
+
+def _expect_high_watermark(led: LedPartition, offset: int) -> None:
+    result = result_of(led.client.expect(led.fetch_at(CONSUMER, 0)))
+    led.sandbox.expect("the high watermark", result.high_watermark, offset)
+
+
+def _refuse_proposals(led: LedPartition, isr: set[int]) -> None:
+    """The leader repeats a proposal whose fate is open, and waits for the metadata if it has outdated epochs."""
+    led.respond(led.expect_proposal(isr), ErrorCode.UNKNOWN_SERVER_ERROR)
+    led.expect_none(AlterPartitionRequest)
+    led.expect_proposal(isr).respond(AlterPartitionResponse(error_code=ErrorCode.NOT_CONTROLLER))
+    led.expect_none(AlterPartitionRequest)
+    led.expect_proposal(isr).disconnect()
+    led.respond(led.expect_proposal(isr, 3 * RETRY_MS), ErrorCode.INELIGIBLE_REPLICA)
+    led.respond(led.expect_proposal(isr, LAG_MS), ErrorCode.INVALID_UPDATE_VERSION)
+    led.expect_none(AlterPartitionRequest, LAG_MS)
+    led.commit(led.change_isr(led.isr))
+
+
+def _isr_holds_who_keeps_up(sandbox: Sandbox) -> None:
+    """A follower leaves the ISR when it has not caught up for `replica.lag.time.max.ms`, has lost its log, or has a
+    full disk, and the high watermark waits for it until the controller agrees. A follower that is always one fetch
+    behind stays. Invalid fetches do not count. A leader with a full disk resigns."""
+    led = LedPartition(sandbox, LAG_MS)
+    everyone = set(led.isr)
+    _send_fetches_that_do_not_count(led)
+    led.catch_up(0, 2)
+    for _ in range(7):
+        offset = led.log.end
+        led.append()
+        led.catch_up(2)
+        led.client.expect(led.fetch_at(0, offset))
+        led.expect_none(AlterPartitionRequest, LAG_MS // 4)
+    led.catch_up(0)
+    led.expect_none(AlterPartitionRequest, 2 * LAG_MS)
+    led.catch_up(0, 2)
+    caught_up_ms = sandbox.now_ms
+    committed = led.log.end
+    led.append()
+    led.catch_up(2)
+    led.peek(AlterPartitionRequest)
+    expect_delay(sandbox, "the removal of a lagging follower", caught_up_ms, LAG_MS, LAG_MS * 3 // 2)
+    _refuse_proposals(led, {NODE, 2})
+    _expect_high_watermark(led, committed)
+    led.grant({NODE, 2})
+    _expect_high_watermark(led, led.log.end)
+
+    damaged = led.fetch_at(0, 0, partition_max_bytes=0)
+    for report in (led.fetch_at(0, 0), led.fetch_at(0, committed, partition_max_bytes=0), damaged):
+        led.catch_up(0)
+        led.grant(everyone)
+        result = result_of(led.client.expect(report, first_error((report is damaged, ErrorCode.REPLICA_NOT_AVAILABLE))))
+        sandbox.expect(
+            "whether a follower gets records", bool(result.records), result_of(report).partition_max_bytes > 0
+        )
+        led.grant({NODE, 2})
+    for eligible in ((0,), ()):
+        led.commit(led.change_isr(led.isr, eligible_leader_replicas=eligible))
+        led.client.expect(damaged, first_error((eligible, ErrorCode.REPLICA_NOT_AVAILABLE)))
+    changes = [led.node.metric(f"kafka_server_replicamanager_isr{kind}_total") for kind in ("shrinks", "expands")]
+    sandbox.expect("the metrics of ISR changes", changes, [4, 3])
+
+    led.commit(topic_setting("min.insync.replicas", 2))
+    sandbox.sleep(LAG_MS)
+    end = led.log.end
+    led.node.host.disk.capacity = 0
+    led.client.expect(led.produce_request(-1), ErrorCode.KAFKA_STORAGE_ERROR)
+    led.expect_none(AlterPartitionRequest)  # One follower is too few to commit.
+    led.client.expect(led.fetch_at(0, end))
+    led.expect_proposal(set(BROKERS))
+
+
+def _confirm(led: LedPartition, node: int, error: ErrorCode = ErrorCode.OFFSET_OUT_OF_RANGE) -> None:
+    """Respond to the fetch by which the leader learns whether a replica knows a later epoch."""
+    led.brokers[node].take(FetchRequest, 200).respond(fetch_response(-1, -1, topic_id=TOPIC_ID, error_code=error))
+
+
+def _check_confirmations(led: LedPartition) -> None:
+    sandbox = led.sandbox
+    reader = Caller(led.node, PORT)
+    beyond = led.fetch_at(CONSUMER, 99, last_fetched_epoch=-1, current_leader_epoch=-1)
+    for last_word, error in (
+        (ErrorCode.UNKNOWN_LEADER_EPOCH, ErrorCode.OFFSET_OUT_OF_RANGE),
+        (ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.NOT_LEADER_OR_FOLLOWER),
+    ):
+        reader.send(beyond)
+        _confirm(led, 0)
+        _confirm(led, 2, ErrorCode.UNKNOWN_TOPIC_ID)
+        reader.expect_waiting("a fetch beyond the end of an unconfirmed leader", 350)
+        _confirm(led, 2, last_word)
+        expect_error(sandbox, f"a fetch after a replica's {last_word.name}", reader.receive(SOON_MS), error)
+        for peer in led.brokers.values():
+            peer.expect_none(FetchRequest, 200)
+    sent_ms = sandbox.now_ms
+    reader.expect(beyond, ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    expect_delay(sandbox, "the response of a leader whose replicas are silent", sent_ms, CONFIRMATION_MS)
+
+
+def _leader_waits_for_its_replicas(sandbox: Sandbox) -> None:
+    """A leader reports an offset as out of range only when its ISR has confirmed that it still leads. It answers
+    DeleteRecords when every live replica has deleted, or every replica while the ISR is too small. A follower's waiting
+    fetch ends at once for new records, and for a commit that it asks about (KIP-1166)."""
+    led = LedPartition(sandbox)
+    follower = Caller(led.node, PORT)
+    for _ in range(3):
+        follower.send(led.fetch_at(0, led.log.end, min_bytes=1, max_wait_ms=900))
+        follower.expect_waiting("a fetch at the end of the log")
+        committed = led.log.end
+        led.append()
+        sandbox.expect(
+            "the records for a waiting follower", result_of(follower.receive(0)).records, led.log.read(committed)
+        )
+        follower.send(led.fetch_at(0, led.log.end, min_bytes=1, max_wait_ms=900, high_watermark=committed))
+        follower.expect_waiting("a fetch that knows the high watermark")
+        led.catch_up(2)
+        sandbox.expect(
+            "the commit for a waiting follower", result_of(follower.receive(SOON_MS)).high_watermark, led.log.end
+        )
+    _check_confirmations(led)
+
+    admin = Caller(led.node, PORT)
+    for start in (1, 2, 3):
+        admin.send(records_deletion(PARTITION, start))
+        sandbox.sleep(200)
+        led.catch_up(0, log_start_offset=start)
+        led.catch_up(2, log_start_offset=start - 1)
+        admin.expect_waiting("a DeleteRecords that a replica has not followed")
+        if start == 2:
+            led.commit(led.change_isr({NODE, 0}), fencing(2, True))
+            led.commit(topic_setting("min.insync.replicas", 3))
+        else:
+            led.catch_up(2, log_start_offset=start)
+        sandbox.expect("the low watermark", result_of(admin.receive(SOON_MS)).low_watermark, start)
+    led.catch_up(2, log_start_offset=2)
+    led.commit(fencing(2, False))
+    led.expect_none(AlterPartitionRequest)  # The election of this replica would bring a deleted record back.
+    led.catch_up(2, log_start_offset=3)
+    led.grant({NODE, *BROKERS})
+
+
+def leader_relies_on_its_isr(sandbox: Sandbox) -> None:
+    """A leader keeps only sound followers in its ISR, and waits for them where a response depends on them."""
+    in_turn(sandbox, _isr_holds_who_keeps_up, _leader_waits_for_its_replicas)

@@ -1,0 +1,375 @@
+"""These walkthroughs check a real leader of the metadata quorum: what it commits and serves, and how voters change."""
+
+from typing import Any, Final
+
+from odradek.core.errors import ErrorCode
+from odradek.core.wire import quorum
+from odradek.core.wire.cluster import DescribeClusterRequest
+from odradek.core.wire.versions import ApiVersionsRequest, SupportedFeatureKey
+from odradek.sim.plans.plan import QUORUM_PORT
+from odradek.sim.walkthroughs.replication.peers import (
+    NODE,
+    SOON_MS,
+    Caller,
+    Incoming,
+    Peer,
+    api_versions,
+    expect_delay,
+    expect_error,
+    host_of,
+)
+from odradek.sim.walkthroughs.replication.scripted_brokers import controller_registration
+from odradek.sim.walkthroughs.replication.scripted_quorum import (
+    BACKOFF_MS,
+    ELECTION_TIMEOUT,
+    NO_DIRECTORY,
+    ScriptedLog,
+    ScriptedQuorum,
+    acknowledge,
+    directory_of,
+    message,
+    metadata_fetch,
+    result_of,
+)
+from odradek.sim.walkthroughs.sandbox import Sandbox
+
+OBSERVERS: Final = (5, 6, 7)
+OBSERVERS_MAX: Final = 2
+OBSERVER_SESSION_MS: Final = 300_000
+ANONYMOUS: Final = -1
+"""The replica id of a reader whose progress the leader does not track."""
+
+
+class Progress:
+    """What DescribeQuorum must show of a replica, and where the leader's log ended at its last valid fetch."""
+
+    def __init__(self) -> None:
+        self.end = self.fetched_ms = self.caught_up_ms = -1
+        self.leader_end = self.leader_end_ms = -1
+
+
+class ModelledLeader(ScriptedQuorum):
+    """A real leader, and what it must know of its scripted replicas."""
+
+    def __init__(self, sandbox: Sandbox, others: tuple[int, ...]) -> None:
+        super().__init__(sandbox, others, {ELECTION_TIMEOUT: 200}, {"raft_observers": OBSERVERS_MAX}, elects=True)
+        self.voters = sorted((NODE, *others))
+        self.log = ScriptedLog()
+        """A copy of the leader's log."""
+        self.begin_epoch()
+
+    def begin_epoch(self) -> None:
+        self.sandbox.eventually("the error of DescribeQuorum", lambda: self.describe().error_code, 0, 2000)
+        self.epoch: int = self.describe().leader_epoch
+        self.epoch_start = self.log.end
+        self.high_watermark = 0
+        self.progress: dict[int, Progress] = {}
+        self.decisions: dict[Caller, int] = {}
+        """The requests that wait for a commit, each with the end offset of its record."""
+        self.read_log()
+
+    def fetch_at(self, node: int, offset: int, **changes: Any) -> Any:
+        return metadata_fetch(node, self.epoch, offset, self.log.epoch_before(offset), **changes)
+
+    def read_log(self) -> None:
+        self.sandbox.sleep(SOON_MS)
+        self.log.extend(bytes(result_of(self.caller.call(self.fetch_at(ANONYMOUS, self.log.end))).records))
+
+    def _track(self, node: int) -> Progress:
+        if node in self.voters or len(self.progress.keys() - self.voters) < OBSERVERS_MAX:
+            self.progress.setdefault(node, Progress())
+        return self.progress.get(node, Progress())
+
+    def fetch(self, node: int, offset: int) -> None:
+        progress = self._track(node)
+        if offset == self.log.end:
+            progress.caught_up_ms = self.sandbox.now_ms
+        elif offset >= progress.leader_end >= 0:
+            progress.caught_up_ms = progress.leader_end_ms
+        progress.end = offset
+        progress.leader_end = self.log.end
+        progress.fetched_ms = progress.leader_end_ms = self.sandbox.now_ms
+        ends = [self.log.end if voter == NODE else self._track(voter).end for voter in self.voters]
+        on_majority = max(end for end in ends if 2 * sum(other >= end for other in ends) > len(ends))
+        if on_majority > self.epoch_start:
+            self.high_watermark = max(self.high_watermark, on_majority)
+        bound = self.rng.choice([{}, {"max_bytes": 1}, {"partition_max_bytes": 1}])
+        result = result_of(self.caller.expect(self.fetch_at(node, offset, max_wait_ms=5, **bound)))
+        self.sandbox.expect("the high watermark in a Fetch response", result.high_watermark, self.high_watermark)
+        self.sandbox.expect(
+            "the corrections of a valid fetch", (result.diverging_epoch, result.snapshot_id), (None, None)
+        )
+        if offset < self.log.end:
+            first_batch = self.log.read(offset, self.log.boundaries(offset)[1])
+            served = bytes(result.records)
+            fits = served.startswith(first_batch) and (first_batch if bound else self.log.read(offset)).startswith(
+                served
+            )
+            self.sandbox.require(fits, f"a fetch from {offset} with {bound} gets {len(served)} other bytes")
+        self.read_log()
+
+    def catch_up(self, *nodes: int) -> None:
+        for node in nodes:
+            self.fetch(node, self.log.end)
+
+    def fetch_some(self) -> None:
+        node = self.rng.choice([*self.peers, self.rng.choice(OBSERVERS)])
+        least = self.progress.get(node, Progress()).end
+        self.fetch(node, self.rng.choice(self.log.boundaries(least)[-3:]))
+
+    def fetch_diverging(self) -> None:
+        """Fetch with a log that has more records of an epoch than the leader's, or an epoch that the leader lacks."""
+        node = self.rng.choice(list(self.peers))
+        epoch = self.rng.randint(1, self.epoch)
+        shared = self.log.end_of_epoch(epoch)
+        self._track(node).fetched_ms = self.sandbox.now_ms
+        request = metadata_fetch(node, self.epoch, shared.end_offset + (shared.epoch == epoch), epoch)
+        result = result_of(self.caller.expect(request))
+        self.sandbox.expect("the response to a diverging log", (result.diverging_epoch, result.records), (shared, b""))
+
+    def decide(self) -> None:
+        """The leader acts as the controller only when a record of its epoch is committed."""
+        if self.high_watermark <= self.epoch_start:
+            self.caller.expect(controller_registration(9), ErrorCode.NOT_CONTROLLER)
+            return
+        caller = Caller(self.node)
+        caller.send(controller_registration(9))
+        self.read_log()
+        self.decisions[caller] = self.log.end
+
+    def compare(self) -> None:
+        expect = self.sandbox.expect
+        for caller, end in self.decisions.items():
+            errors = [response.error_code for response in caller.responses]
+            expect(f"the responses about the record before {end}", errors, [0] if end <= self.high_watermark else [])
+        state = self.describe()
+        expect("the high watermark", state.high_watermark, self.high_watermark)
+        expect("the voters", [voter.replica_id for voter in state.current_voters], self.voters)
+        observers = sorted({NODE, *self.progress} - set(self.voters))
+        expect("the observers", [observer.replica_id for observer in state.observers], observers)
+        own = Progress()
+        own.end = self.log.end
+        own.fetched_ms = own.caught_up_ms = self.sandbox.now_ms
+        for shown in (*state.current_voters, *state.observers):
+            model = own if shown.replica_id == NODE else self._track(shown.replica_id)
+            offsets_ms = (
+                shown.last_fetch_timestamp - model.fetched_ms,
+                shown.last_caught_up_timestamp - model.caught_up_ms,
+            )
+            if shown.log_end_offset != model.end or max(map(abs, offsets_ms)) > SOON_MS // 3:
+                self.sandbox.fail(f"DescribeQuorum shows {shown}, but {vars(model)} is promised")
+
+
+def quorum_commits_with_a_majority(sandbox: Sandbox) -> None:
+    """The high watermark is the offset that a majority of the voters has, once that includes a record of the leader's
+    epoch, and a decision is answered just then. Observers, invalid fetches and diverging logs do not count.
+    DescribeQuorum shows each replica's progress. A fetch waits for records, a commit or its timeout."""
+    leader = ModelledLeader(sandbox, (0, 2, 3, 4)[: sandbox.rng.randint(2, 4)])
+    operations = (leader.fetch_some, leader.fetch_diverging, leader.decide)
+    for term in range(3):
+        if term:
+            leader.crash()
+            leader.begin_epoch()
+        for node in leader.peers:
+            leader.fetch(node, leader.epoch_start)
+        for operation in sandbox.rng.choices(operations, (5, 2, 2), k=35):
+            operation()
+            leader.compare()
+    _send_invalid_requests(leader)
+    leader.compare()
+    sandbox.sleep(OBSERVER_SESSION_MS + SOON_MS)
+    leader.progress = {node: progress for node, progress in leader.progress.items() if node in leader.voters}
+    leader.catch_up(8, *leader.peers, *leader.peers)
+    leader.compare()
+    _check_waiting_fetches(leader)
+
+
+def _send_invalid_requests(leader: ModelledLeader) -> None:
+    expect = leader.caller.expect
+    mistakes = (
+        ("max_wait_ms", -1),
+        ("fetch_offset", -1),
+        ("last_fetched_epoch", -1),
+        ("last_fetched_epoch", leader.epoch + 1),
+    )
+    for field, value in mistakes:
+        expect(leader.fetch_at(2, leader.log.end, **{field: value}), ErrorCode.INVALID_REQUEST)
+    expect(leader.fetch_at(NODE, 0), ErrorCode.INVALID_REQUEST)
+    expect(leader.fetch_at(2, 0, current_leader_epoch=leader.epoch - 1), ErrorCode.FENCED_LEADER_EPOCH)
+    expect(leader.fetch_at(2, 0, current_leader_epoch=leader.epoch + 1), ErrorCode.UNKNOWN_LEADER_EPOCH)
+    expect(leader.fetch_at(ANONYMOUS, 0, replica_state=None), version=13)
+    unknown = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    for count, top_level in (
+        (0, unknown),
+        (2, ErrorCode.NONE),
+        (198, ErrorCode.NONE),
+        (199, ErrorCode.INVALID_REQUEST),
+    ):
+        request = message(quorum.DescribeQuorumRequest)
+        request.topics[0].partitions *= count
+        response = expect(request, top_level or unknown)
+        leader.sandbox.expect(f"the top-level error for {count} partitions", response.error_code, top_level)
+    expect(DescribeClusterRequest(endpoint_type=1), ErrorCode.MISMATCHED_ENDPOINT_TYPE)
+    expect(DescribeClusterRequest(endpoint_type=3), ErrorCode.UNSUPPORTED_ENDPOINT_TYPE)
+
+
+def _check_waiting_fetches(leader: ModelledLeader) -> None:
+    sandbox = leader.sandbox
+    first, second, third = (Caller(leader.node) for _ in range(3))
+
+    def wait_at(caller: Caller, node: int) -> None:
+        caller.send(leader.fetch_at(node, leader.log.end, max_wait_ms=700, high_watermark=leader.high_watermark))
+        sandbox.sleep(SOON_MS)
+
+    wait_at(first, 5)
+    wait_at(second, 5)
+    first.receive(0)  # A replica's next fetch ends the wait of its last one.
+    sent_ms = sandbox.now_ms
+    wait_at(first, 6)
+    wait_at(third, 7)
+    third.receive(0)  # Only `OBSERVERS_MAX` fetches may wait.
+    first.receive()
+    expect_delay(sandbox, "the response to an idle fetch", sent_ms, 700)
+    wait_at(first, 5)
+    leader.decide()
+    sandbox.expect("the records for a waiting fetch", result_of(first.receive(0)).records, leader.log.batches[-1].data)
+    wait_at(first, 5)
+    leader.catch_up(*leader.peers)
+    sandbox.expect("the commit for a waiting fetch", result_of(first.receive(0)).high_watermark, leader.log.end)
+
+
+def _voter_change(kind: type, node: int, **changes: Any) -> Any:
+    fields = {
+        "voter_id": node,
+        "voter_directory_id": directory_of(node),
+        "name": "CONTROLLER",
+        "host": host_of(node),
+        "port": QUORUM_PORT,
+        "k_raft_version_feature": quorum.KRaftVersionFeature(max_supported_version=1),
+    }
+    return message(kind, **fields | changes)
+
+
+class Newcomer(Peer):
+    """A controller that wants to become a voter. `versions` is its response to the leader's check."""
+
+    def __init__(self, sandbox: Sandbox, node: int) -> None:
+        super().__init__(sandbox, node)
+        self.versions = api_versions()
+        self.supports(0, 1)
+        self.handlers[ApiVersionsRequest] = self._report_versions
+        self.handlers[quorum.BeginQuorumEpochRequest] = acknowledge
+
+    def supports(self, lowest: int, highest: int, feature: str = "kraft.version") -> None:
+        self.versions.supported_features = (SupportedFeatureKey(name=feature, min_version=lowest, max_version=highest),)
+
+    def _report_versions(self, request: Incoming) -> None:
+        request.respond(self.versions)
+
+
+def _refuse_invalid_changes(leader: ModelledLeader) -> None:
+    add, remove, update = quorum.AddRaftVoterRequest, quorum.RemoveRaftVoterRequest, quorum.UpdateRaftVoterRequest
+    too_new = quorum.KRaftVersionFeature(min_supported_version=2, max_supported_version=2)
+    mistakes: list[tuple[tuple[type, ...], dict[str, Any], ErrorCode]] = [
+        ((add, remove, update), {"cluster_id": "other"}, ErrorCode.INCONSISTENT_CLUSTER_ID),
+        ((add, remove, update), {"voter_id": -1}, ErrorCode.INVALID_REQUEST),
+        ((add, remove, update), {"voter_directory_id": NO_DIRECTORY}, ErrorCode.INVALID_REQUEST),
+        ((add, update), {"listeners": ()}, ErrorCode.INVALID_REQUEST),
+        ((add,), {"voter_directory_id": directory_of(9)}, ErrorCode.DUPLICATE_VOTER),
+        ((remove, update), {"voter_directory_id": directory_of(9)}, ErrorCode.VOTER_NOT_FOUND),
+        ((remove, update), {"voter_id": 9}, ErrorCode.VOTER_NOT_FOUND),
+        ((update,), {"current_leader_epoch": leader.epoch - 1}, ErrorCode.FENCED_LEADER_EPOCH),
+        ((update,), {"k_raft_version_feature": quorum.KRaftVersionFeature()}, ErrorCode.INVALID_REQUEST),
+        ((update,), {"k_raft_version_feature": too_new}, ErrorCode.INVALID_REQUEST),
+        ((update,), {}, ErrorCode.NONE),
+    ]
+    for kinds, changes, error in mistakes:
+        for kind in kinds:
+            leader.caller.expect(_voter_change(kind, 0, **{"current_leader_epoch": leader.epoch} | changes), error)
+    leader.compare()
+
+
+def _refuse_unfit_newcomer(leader: ModelledLeader, newcomer: Newcomer, addition: Any) -> None:
+    expect = leader.caller.expect
+    expect(addition, ErrorCode.REQUEST_TIMED_OUT)  # It has never fetched.
+    leader.fetch(2, 0)
+    expect(addition, ErrorCode.REQUEST_TIMED_OUT)  # It has not caught up.
+    leader.catch_up(2)
+    for lowest, highest, feature in ((0, 0, "kraft.version"), (2, 2, "kraft.version"), (0, 1, "other.version")):
+        newcomer.supports(lowest, highest, feature)
+        expect(addition, ErrorCode.INVALID_REQUEST)
+    newcomer.supports(1, 1)
+    newcomer.versions.error_code = ErrorCode.UNKNOWN_SERVER_ERROR
+    expect(addition, ErrorCode.REQUEST_TIMED_OUT)
+    newcomer.versions.error_code = ErrorCode.NONE
+    expect(_voter_change(quorum.AddRaftVoterRequest, 2, host="nowhere"), ErrorCode.REQUEST_TIMED_OUT)
+    expect(addition, ErrorCode.REQUEST_TIMED_OUT)  # The leader backs off from a node that it could not reach.
+    leader.sandbox.sleep(BACKOFF_MS)
+    leader.compare()
+
+
+def voters_change_one_at_a_time(sandbox: Sandbox) -> None:
+    """A controller becomes a voter only if it responds, supports the quorum's version and has caught up. A new voter
+    set counts at once, and no other change begins before it is committed. A leader that removes itself leads until
+    then, without counting itself (KIP-853)."""
+    leader = ModelledLeader(sandbox, (0,))
+    admin = Caller(leader.node)
+    removal = _voter_change(quorum.RemoveRaftVoterRequest, 0)
+
+    def begin(request: Any, voters: list[int]) -> None:
+        admin.send(request)
+        leader.voters = voters
+        leader.read_log()
+        leader.compare()
+        leader.caller.expect(removal, ErrorCode.REQUEST_TIMED_OUT)
+
+    def commit(*nodes: int) -> None:
+        for node in nodes:
+            admin.expect_waiting("an uncommitted change of the voters")
+            leader.catch_up(node)
+        expect_error(sandbox, "a committed change of the voters", admin.receive(0), ErrorCode.NONE)
+
+    leader.catch_up(0, 0)
+    leader.crash()
+    leader.begin_epoch()
+    admin.expect(removal, ErrorCode.REQUEST_TIMED_OUT)
+    leader.catch_up(0, 0)
+    _refuse_invalid_changes(leader)
+    addition = _voter_change(quorum.AddRaftVoterRequest, 2)
+    _refuse_unfit_newcomer(leader, Newcomer(sandbox, 2), addition)
+    begin(addition, [0, 1, 2])
+    commit(sandbox.rng.choice((0, 2)))
+
+    for node, waits in ((3, True), (4, False)):
+        Newcomer(sandbox, node)
+        leader.catch_up(node)
+        sent_ms = sandbox.now_ms
+        begin(
+            _voter_change(quorum.AddRaftVoterRequest, node, timeout_ms=400, ack_when_committed=waits),
+            [*leader.voters, node],
+        )
+        error = ErrorCode.REQUEST_TIMED_OUT if waits else ErrorCode.NONE
+        expect_error(sandbox, "an addition that is not committed", admin.receive(), error)
+        expect_delay(sandbox, "the response to AddRaftVoter", sent_ms, 400 if waits else SOON_MS)
+        leader.catch_up(0, node)
+
+    begin(
+        _voter_change(quorum.UpdateRaftVoterRequest, 4, current_leader_epoch=leader.epoch, host="moved"), leader.voters
+    )
+    sandbox.expect(
+        "the leader's address in an UpdateRaftVoter response", admin.receive(0).current_leader.host, host_of(NODE)
+    )
+    hosts = [voter.host for voter in admin.expect(DescribeClusterRequest(endpoint_type=2)).brokers]
+    sandbox.expect("the addresses of the voters", hosts, [*map(host_of, range(4)), "moved"])
+    leader.catch_up(0, 2)
+    begin(_voter_change(quorum.RemoveRaftVoterRequest, 4), [0, 1, 2, 3])
+    commit(4, 2, 3)
+    begin(_voter_change(quorum.RemoveRaftVoterRequest, NODE, voter_directory_id=leader.directory_id), [0, 2, 3])
+    leader.catch_up(2)
+    del leader.peers[0].handlers[quorum.EndQuorumEpochRequest]
+    leader.caller.call(leader.fetch_at(3, leader.log.end))
+    expect_error(sandbox, "the removal of the leader", admin.receive(SOON_MS), ErrorCode.NONE)
+    acknowledge(leader.peers[0].take(quorum.EndQuorumEpochRequest, SOON_MS))
+    admin.expect(removal, ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    del leader.peers[0].handlers[quorum.VoteRequest]
+    leader.peers[0].expect_none(quorum.VoteRequest, 1000)

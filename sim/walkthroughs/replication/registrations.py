@@ -1,0 +1,312 @@
+"""These walkthroughs check how a real controller registers, fences and releases brokers, and raises features."""
+
+from typing import Any, Final
+
+from odradek.core.errors import ErrorCode
+from odradek.core.quorum.features import FEATURES
+from odradek.core.types import NodeId
+from odradek.core.wire.brokers import UnregisterBrokerRequest, UnregisterControllerRequest
+from odradek.core.wire.features import FeatureUpdateKey, UpdateFeaturesRequest
+from odradek.core.wire.producers import AllocateProducerIdsRequest
+from odradek.core.wire.quorum import DescribeQuorumRequest
+from odradek.core.wire.versions import ApiVersionsRequest
+from odradek.sim.plans.plan import QUORUM_PORT
+from odradek.sim.walkthroughs.replication.peers import (
+    NODE,
+    ONLY_CONTROLLER,
+    SOON_MS,
+    Caller,
+    RealNode,
+    expect_delay,
+    first_error,
+    in_turn,
+)
+from odradek.sim.walkthroughs.replication.scripted_brokers import (
+    FeatureRanges,
+    ScriptedBroker,
+    assigned_topic,
+    controller_registration,
+)
+from odradek.sim.walkthroughs.replication.scripted_quorum import message, metadata_fetch, result_of
+from odradek.sim.walkthroughs.sandbox import Sandbox
+
+SESSION_MS: Final = 4000
+HEARTBEAT_MS: Final = 1000
+SESSIONS: Final = {"broker.session.timeout.ms": SESSION_MS, "broker.heartbeat.interval.ms": HEARTBEAT_MS}
+OWN_FEATURE: Final = "odradek.version"
+NEEDED_LEVELS: Final = {"transaction.version": 2, "group.version": 3, "share.version": 3, "streams.version": 3}
+"""The level of `odradek.version` that each feature of Kafka needs."""
+UPGRADE: Final = 1
+SAFE_DOWNGRADE: Final = 2
+
+
+def _fetch_metadata(broker: ScriptedBroker, lag: int = 0) -> int:
+    """Report that the broker knows all committed metadata but the last `lag` records. Returns the high watermark."""
+    state = result_of(broker.caller.expect(message(DescribeQuorumRequest)))
+    end: int = state.high_watermark
+    epoch = state.leader_epoch
+    broker.caller.expect(metadata_fetch(broker.node, epoch, end, epoch, high_watermark=end - lag))
+    return end
+
+
+def _is_fenced(broker: ScriptedBroker) -> bool:
+    return broker.controller.image.brokers[NodeId(broker.node)].fenced
+
+
+def _expect_heartbeat(broker: ScriptedBroker, flags: str, **changes: Any) -> None:
+    """Send a heartbeat. `flags` names the fields of the response that must be true."""
+    response = broker.heartbeat(**changes)
+    shown = [flag for flag in ("is_caught_up", "is_fenced", "should_shut_down") if getattr(response, flag)]
+    sandbox = broker.controller.sandbox
+    sandbox.expect(f"the response to a heartbeat with {changes}", " ".join(shown), flags)
+    sandbox.expect("whether the metadata has the broker as fenced", _is_fenced(broker), response.is_fenced)
+
+
+def _expect_fencing(broker: ScriptedBroker, why: str, since_ms: int, delay_ms: int) -> None:
+    sandbox = broker.controller.sandbox
+    sandbox.run_until(lambda: _is_fenced(broker))
+    expect_delay(sandbox, f"the fencing of a broker {why}", since_ms, delay_ms)
+
+
+def _leaders(node: RealNode) -> list[int]:
+    return [partition.leader for partition in node.image.topics["orders"].partitions]
+
+
+def _registrations_are_checked(sandbox: Sandbox) -> None:
+    """A controller refuses a broker that does not fit the cluster. A new process replaces a live one only if it has
+    the same directory and no older connection. Only the registered process gets producer ids, each block once."""
+    node = RealNode(sandbox, {**ONLY_CONTROLLER, **SESSIONS}, {"brokers_max": 2})
+    first = ScriptedBroker(node, 0).join()
+    broker = ScriptedBroker(node, 2)
+    admin = Caller(node)
+    admin.expect(broker.registration(cluster_id="other"), ErrorCode.INCONSISTENT_CLUSTER_ID)
+    admin.expect(broker.registration(features=()), ErrorCode.UNSUPPORTED_VERSION)
+    admin.expect(broker.registration(listeners=()), ErrorCode.INVALID_REGISTRATION)
+    for directories in ((), ((99).to_bytes(16, "big"),), (broker.directory,) * 2, (first.directory,)):
+        admin.expect(broker.registration(log_dirs=directories), ErrorCode.INVALID_REGISTRATION)
+    broker.heartbeat(ErrorCode.STALE_BROKER_EPOCH)
+    admin.expect(UnregisterBrokerRequest(broker_id=2), ErrorCode.BROKER_ID_NOT_REGISTERED)
+    admin.expect(AllocateProducerIdsRequest(broker_id=2), ErrorCode.BROKER_ID_NOT_REGISTERED)
+
+    broker.directory = (100).to_bytes(16, "big")  # Smaller ids are reserved (KIP-858).
+    incarnation = sandbox.rng.randbytes(16)
+    broker.register(incarnation_id=incarnation)
+    admin.expect(ScriptedBroker(node, 3).registration(), ErrorCode.INVALID_REGISTRATION)
+    _expect_heartbeat(broker, "is_fenced", current_metadata_offset=broker.epoch - 1)
+    _expect_heartbeat(broker, "is_caught_up is_fenced", want_fence=True)
+    _expect_heartbeat(broker, "is_caught_up is_fenced should_shut_down", want_shut_down=True)
+    _expect_heartbeat(broker, "is_caught_up", current_metadata_offset=broker.epoch)
+    repeated = admin.expect(broker.registration(incarnation_id=incarnation))
+    sandbox.expect("a repeated registration", (repeated.broker_epoch, _is_fenced(broker)), (broker.epoch, False))
+
+    duplicate = ErrorCode.DUPLICATE_BROKER_REGISTRATION
+    new_disk = (sandbox.rng.randbytes(16),)
+    broker.caller.expect(broker.registration(log_dirs=new_disk), duplicate)
+    broker.caller.close()
+    sandbox.sleep(SOON_MS)
+    admin.expect(broker.registration(), duplicate)  # The admin's connection is older than the broker's.
+    broker.join()
+    broker.heartbeat(ErrorCode.STALE_BROKER_EPOCH, broker_epoch=repeated.broker_epoch)
+    admin.expect(assigned_topic("orders", [(2, 0)], {"min.insync.replicas": 2}))
+    sandbox.sleep(SESSION_MS + SOON_MS)
+    admin.expect(broker.registration(), duplicate)
+    broker.epoch = admin.expect(broker.registration(log_dirs=new_disk)).broker_epoch
+    broker.heartbeat()
+    sandbox.expect("the leader while only a replica with a new disk runs", _leaders(node), [-1])
+
+    admin.expect(AllocateProducerIdsRequest(broker_id=2, broker_epoch=broker.epoch - 1), ErrorCode.STALE_BROKER_EPOCH)
+    for start in (0, 1000, 2000):
+        block = admin.expect(AllocateProducerIdsRequest(broker_id=2, broker_epoch=broker.epoch))
+        sandbox.expect("a block of producer ids", (block.producer_id_start, block.producer_id_len), (start, 1000))
+        node.maybe_crash()
+
+
+def _silent_brokers_are_fenced(sandbox: Sandbox) -> None:
+    """A broker is fenced when its session ends. If its last connection for metadata closes, it is fenced unless it
+    fetches again within half a heartbeat interval, and at once if its address refuses connections. A new controller
+    gives each broker one interval to fetch, and a whole session."""
+    node = RealNode(sandbox, SESSIONS)
+    broker = ScriptedBroker(node, 0).join()
+    other = ScriptedBroker(node, 2).join()
+    joined_ms = sandbox.now_ms
+    sandbox.sleep(sandbox.rng.randint(200, 2000))
+    broker.heartbeat()
+    renewed_ms = sandbox.now_ms
+    _expect_fencing(other, "without heartbeats", joined_ms, SESSION_MS)
+    _expect_fencing(broker, "after its last heartbeat", renewed_ms, SESSION_MS)
+    fencing_offset = _fetch_metadata(broker) - 1
+    _expect_heartbeat(broker, "", current_metadata_offset=fencing_offset - 1)
+    _expect_heartbeat(broker, "is_caught_up", current_metadata_offset=fencing_offset)
+
+    for closes_first in (False, True):
+        old_connection, broker.caller = broker.caller, Caller(node)
+        if closes_first:
+            old_connection.close()
+            sandbox.sleep(HEARTBEAT_MS // 4)
+        _fetch_metadata(broker)
+        old_connection.close()
+        sandbox.sleep(HEARTBEAT_MS)
+        sandbox.require(not _is_fenced(broker), "a broker is fenced that fetches on a new connection")
+    broker.caller.close()
+    _expect_fencing(broker, "that fetches no more", sandbox.now_ms, HEARTBEAT_MS // 2)
+    other.heartbeat()
+    _fetch_metadata(other)
+    other.listener.is_up = False
+    other.caller.close()
+    _expect_fencing(other, "whose process has ended", sandbox.now_ms, 100)
+
+    other.listener.is_up = True
+    for each in (broker, other):
+        each.heartbeat()
+    node.host.kill()
+    node.host.start()
+    sandbox.run_until(lambda: node.host.accepts(QUORUM_PORT) and node.image.brokers)
+    elected_ms = sandbox.now_ms
+    sandbox.sleep(SOON_MS)
+    _fetch_metadata(broker)
+    _expect_fencing(other, "that does not fetch from a new controller", elected_ms, HEARTBEAT_MS)
+    _expect_fencing(broker, "that sends a new controller no heartbeat", elected_ms, SESSION_MS)
+
+
+def only_live_brokers_belong(sandbox: Sandbox) -> None:
+    """A broker is a member of the cluster from a valid registration until it falls silent."""
+    in_turn(sandbox, _registrations_are_checked, _silent_brokers_are_fenced)
+
+
+def leadership_is_handed_over(sandbox: Sandbox) -> None:
+    """A change of a topic is answered when every live broker knows it, or at its timeout. A broker may shut down when
+    the others know its successors. When it is back in sync, the next periodic check returns its partitions to it, in
+    batches, unless `auto.leader.rebalance.enable` is false."""
+    settings = {"leader.imbalance.check.interval.seconds": 2, "auto.leader.rebalance.enable": "false"}
+    node = RealNode(sandbox, {**ONLY_CONTROLLER, **settings}, {"elections_per_balance": 2})
+    leaving, successor, idle = brokers = [ScriptedBroker(node, number).join() for number in (0, 2, 3)]
+    admin = Caller(node)
+    sent_ms = sandbox.now_ms
+    admin.expect(assigned_topic("unnoticed", [(2,)], timeout_ms=300))
+    expect_delay(sandbox, "the response about a topic that no broker knows", sent_ms, 300)
+    admin.send(assigned_topic("unnoticed", [(2,)], timeout_ms=300))
+    admin.receive(SOON_MS)
+    admin.send(assigned_topic("orders", [(0, 2)] * 4, timeout_ms=5000))
+    sandbox.sleep(SOON_MS)
+    for broker in sandbox.rng.sample(brokers, 3):
+        _fetch_metadata(broker, lag=1)
+        admin.expect_waiting("a CreateTopics that a live broker does not know")
+        _fetch_metadata(broker)
+    admin.receive(SOON_MS)
+
+    _expect_heartbeat(idle, "is_caught_up is_fenced should_shut_down", want_shut_down=True)
+    both = {0: -1, 2: -1}
+    for lag in (2, 1, 0):
+        _expect_heartbeat(leaving, "is_caught_up", want_shut_down=True)
+        sandbox.expect("the leaders during a controlled shutdown", _leaders(node), [2] * 4)
+        successor.caller.expect(successor.isr_change("orders", 0, both, 3), ErrorCode.INELIGIBLE_REPLICA)
+        _fetch_metadata(successor, lag)
+    _expect_heartbeat(leaving, "is_caught_up is_fenced should_shut_down", want_shut_down=True)
+    _expect_heartbeat(leaving, "is_caught_up is_fenced")
+    admin.expect(UnregisterBrokerRequest(broker_id=0))
+    successor.caller.expect(successor.isr_change("orders", 0, both, 3), ErrorCode.INELIGIBLE_REPLICA)
+
+    leaving.join()
+    for index in (1, 2, 3):
+        successor.caller.expect(successor.isr_change("orders", index, both, 3))
+    sandbox.sleep(2100)
+    node.restart(settings={"auto.leader.rebalance.enable": "true"})
+    sandbox.sleep(1800)
+    sandbox.expect("the leaders before the first check", _leaders(node), [2] * 4)
+    for leaders in ([2, 0, 0, 2], [2, 0, 0, 0]):
+        sandbox.eventually("the leaders after a batch of elections", lambda: _leaders(node), leaders, 250)
+    sandbox.sleep(SOON_MS)
+    successor.caller.expect(successor.isr_change("orders", 0, both, 3))
+    sandbox.sleep(1700)
+    sandbox.expect("the leaders between two checks", _leaders(node), [2, 0, 0, 0])
+    sandbox.sleep(2500)
+    sandbox.expect("the logged elections", [line["partitions"] for line in node.logged("leaders elected")], [2, 1, 1])
+
+
+def _release(level: int) -> dict[str, tuple[int, int]]:
+    """Return the features of the release whose highest level of `odradek.version` is `level`."""
+    known = {name: levels for name, levels in FEATURES.items() if NEEDED_LEVELS.get(name, 1) <= level}
+    return known | {OWN_FEATURE: (1, level)}
+
+
+class ModelledFeatures:
+    """A real controller, and the feature levels that its cluster must have."""
+
+    def __init__(self, sandbox: Sandbox) -> None:
+        self.sandbox = sandbox
+        self.node = RealNode(sandbox, ONLY_CONTROLLER, {"brokers_max": 2})
+        self.admin = Caller(self.node)
+        self.levels = {name: highest for name, (_, highest) in _release(1).items()} | {"kraft.version": 1}
+        self.releases: dict[int, FeatureRanges] = {NODE: FEATURES}
+        """The features of each registered node."""
+        self.raised = 0
+        """How often a level was raised."""
+
+    def _is_invalid(self, update: FeatureUpdateKey, own_level: int) -> bool:
+        wanted = update.max_version_level
+        current = self.levels.get(update.feature, 0)
+        highest = min(release.get(update.feature, (0, 0))[1] for release in self.releases.values())
+        may_rise = update.upgrade_type == UPGRADE and own_level >= NEEDED_LEVELS.get(update.feature, 1)
+        return wanted != current and not (current < wanted <= highest and may_rise)
+
+    def update(self, wanted: dict[str, int], validate_only: bool, upgrade_type: int = UPGRADE) -> None:
+        updates = tuple(
+            FeatureUpdateKey(feature=name, max_version_level=level, upgrade_type=upgrade_type)
+            for name, level in wanted.items()
+        )
+        own_level = (self.levels | wanted)[OWN_FEATURE]
+        is_invalid = any(self._is_invalid(update, own_level) for update in updates)
+        request = UpdateFeaturesRequest(feature_updates=updates, validate_only=validate_only)
+        error = first_error((is_invalid, ErrorCode.INVALID_UPDATE_VERSION))
+        self.admin.expect(request, error, self.sandbox.rng.randint(1, 2))
+        if not is_invalid and not validate_only:
+            self.raised += sum(level > self.levels.get(name, 0) for name, level in wanted.items())
+            self.levels |= {name: level for name, level in wanted.items() if level}
+
+    def try_updates(self) -> None:
+        """Validate the levels beside the current ones, and then compare the cluster with the model."""
+        for name in (*FEATURES, "kraft.version", "unknown.version"):
+            for step in (-1, 0, 1):
+                self.update({name: self.levels.get(name, 0) + step}, validate_only=step > 0)
+        for step in (0, 1):
+            self.update({OWN_FEATURE: self.levels[OWN_FEATURE] + step}, False, SAFE_DOWNGRADE)
+        response = self.admin.call(ApiVersionsRequest(client_software_name="a", client_software_version="1"))
+        shown = {feature.name: feature.max_version_level for feature in response.finalized_features}
+        self.sandbox.expect(
+            "the finalized features", {name: level for name, level in shown.items() if level}, self.levels
+        )
+        self.sandbox.expect("the logged upgrades", len(self.node.logged("a feature level was raised")), self.raised)
+
+
+def features_wait_for_every_node(sandbox: Sandbox) -> None:
+    """A cluster begins with the levels that its first broker supports. A level rises only if every registered node
+    supports it, and not before the level of `odradek.version` that it needs. It never falls, and then keeps older
+    nodes out. An unregistered controller holds back no upgrade."""
+    model = ModelledFeatures(sandbox)
+    admin = model.admin
+    broker = ScriptedBroker(model.node, 2)
+    broker.features = model.releases[2] = _release(1)
+    broker.register()
+    model.try_updates()
+    twice = (FeatureUpdateKey(feature=OWN_FEATURE, max_version_level=1),) * 2
+    admin.expect(UpdateFeaturesRequest(feature_updates=twice), ErrorCode.INVALID_REQUEST)
+    admin.expect(UnregisterControllerRequest(controller_id=NODE), ErrorCode.INVALID_REQUEST)
+    for level in (2, 3, 4):
+        upgrade = {name: 1 for name, needed in NEEDED_LEVELS.items() if needed == level} | {OWN_FEATURE: level}
+        broker.features = model.releases[2] = _release(level)
+        broker.register()
+        model.releases[7] = _release(level - 1)
+        admin.expect(controller_registration(7, model.releases[7]))
+        admin.expect(controller_registration(8), ErrorCode.INVALID_REGISTRATION)
+        model.update(upgrade, validate_only=False)
+        admin.expect(UnregisterControllerRequest(controller_id=7))
+        del model.releases[7]
+        sandbox.expect(
+            "whether a record that needs level 3 is written", 7 not in model.node.image.controllers, level > 3
+        )
+        model.try_updates()
+        model.update(upgrade, validate_only=False)
+        admin.expect(controller_registration(7, _release(level - 1)), ErrorCode.UNSUPPORTED_VERSION)
+    model.node.crash()
+    admin.expect(UnregisterControllerRequest(controller_id=7), ErrorCode.CONTROLLER_ID_NOT_REGISTERED)
+    model.try_updates()

@@ -1,0 +1,161 @@
+"""These walkthroughs check the only voter of a quorum: its snapshots, and its behaviour when its disk fails it."""
+
+from typing import Any, Final
+
+from odradek.core.errors import ErrorCode
+from odradek.core.metadata import snapshots
+from odradek.core.raft.ballot import ELECTION_FILE
+from odradek.core.raft.ports import SnapshotId
+from odradek.core.wire.quorum import RemoveRaftVoterRequest, VoteRequest
+from odradek.core.wire.snapshots import FetchSnapshotRequest, FetchSnapshotRequestSnapshotId
+from odradek.core.wire.topics import DeleteTopicsRequest
+from odradek.sim.walkthroughs.client import topic_growth
+from odradek.sim.walkthroughs.replication.peers import NODE, SOON_MS, Caller
+from odradek.sim.walkthroughs.replication.scripted_brokers import ScriptedBroker, assigned_topic
+from odradek.sim.walkthroughs.replication.scripted_quorum import (
+    BACKOFF_MS,
+    ELECTION_TIMEOUT,
+    ScriptedQuorum,
+    message,
+    metadata_fetch,
+    result_of,
+    voters_with,
+)
+from odradek.sim.walkthroughs.sandbox import Sandbox
+
+SNAPSHOT_BYTES: Final = 1500
+"""The growth of the metadata log after which a snapshot is taken."""
+FULL_RETRY_MS: Final = 500
+
+
+def _only_snapshot(cluster: ScriptedQuorum) -> tuple[SnapshotId, bytes]:
+    cluster.sandbox.sleep(SOON_MS)
+    disk = cluster.node.host.disk
+    stored = [
+        (snapshot, disk.read(name, 0, size) or b"")
+        for name, size in disk.listing()
+        if (snapshot := snapshots.snapshot_in(name))
+    ]
+    cluster.sandbox.expect("the number of snapshots on the disk", len(stored), 1)
+    return stored[0]
+
+
+def _check_serving(cluster: ScriptedQuorum) -> None:
+    expect = cluster.sandbox.expect
+    snapshot, data = _only_snapshot(cluster)
+    epoch = cluster.describe().leader_epoch
+    for position in ((0, 0), (snapshot.end - 1, snapshot.epoch), snapshot):
+        offered = result_of(cluster.caller.expect(metadata_fetch(-1, epoch, *position))).snapshot_id
+        shown = offered and (offered.end_offset, offered.epoch)
+        expect(f"the snapshot for a log that ends at {position}", shown, None if position == snapshot else snapshot)
+    diverged = result_of(cluster.caller.expect(metadata_fetch(-1, epoch, snapshot.end, snapshot.epoch - 1)))
+    cluster.sandbox.require(diverged.snapshot_id, "no snapshot is offered for a log that ends in an earlier epoch")
+
+    def request(end: int = snapshot.end, **fields: Any) -> Any:
+        wanted = FetchSnapshotRequestSnapshotId(end_offset=end, epoch=snapshot.epoch)
+        return message(FetchSnapshotRequest, current_leader_epoch=epoch, snapshot_id=wanted, **fields)
+
+    cluster.caller.expect(request(snapshot.end - 1, replica_id=5), ErrorCode.SNAPSHOT_NOT_FOUND)
+    for start in (-1, len(data)):
+        cluster.caller.expect(request(position=start, replica_id=5), ErrorCode.POSITION_OUT_OF_RANGE)
+    for replica, start in ((-1, 0), (NODE, cluster.rng.randrange(len(data))), (0, len(data) - 1)):
+        size = cluster.rng.randint(2, 200)
+        chunk = result_of(cluster.caller.expect(request(position=start, max_bytes=size, replica_id=replica)))
+        shown = (chunk.size, chunk.position, bytes(chunk.unaligned_records))
+        expect("a chunk of the snapshot", shown, (len(data), start, data[start : start + size]))
+    expect("the observers", [observer.replica_id for observer in cluster.describe().observers], [0])
+
+
+def _refuse_damaged_files(cluster: ScriptedQuorum) -> None:
+    host = cluster.node.host
+    snapshot_file = snapshots.file_of(_only_snapshot(cluster)[0])
+    cluster.node.stop()
+    cluster.node.may_halt = True
+    for name in (ELECTION_FILE, snapshot_file):
+        intact = host.disk.read(name, 0, 1 << 20) or b""
+        for damaged in (intact[:-1], intact[:7] + bytes([intact[7] ^ 1]) + intact[8:]):
+            host.disk.replace(name, damaged)
+            cluster.node.start()
+            cluster.sandbox.require(host.halted, f"a node runs although {name} is damaged")
+        host.disk.replace(name, intact)
+    cluster.node.may_halt = False
+    cluster.node.start()
+
+
+def snapshots_bound_the_log(sandbox: Sandbox) -> None:
+    """The leader takes a snapshot when its log has grown by the limit and by the size of the last snapshot. It serves
+    that snapshot to replicas whose logs end before it, and restores the same metadata from it after a crash. It does
+    not start with a damaged snapshot or a damaged vote."""
+    cluster = ScriptedQuorum(sandbox, (), limits={"metadata_snapshot_bytes": SNAPSHOT_BYTES})
+    ScriptedBroker(cluster.node, 2).join()
+    for name, partitions, is_due in (("a", 1, False), ("b", 90, True), ("c", 40, False), ("d", 900, True)):
+        before = _only_snapshot(cluster)[0].end
+        cluster.caller.expect(assigned_topic(name, [(2,)] * partitions, {"retention.ms": 1000 + partitions}))
+        promised = cluster.describe().high_watermark if is_due else before
+        sandbox.expect(f"the end of the snapshot after the topic {name}", _only_snapshot(cluster)[0].end, promised)
+        if name in ("b", "c"):
+            _check_serving(cluster)
+        if name == "c":
+            _refuse_damaged_files(cluster)
+    image = cluster.node.image
+    cluster.crash()
+    restored = cluster.node.image
+    sandbox.expect(
+        "the partitions after a crash",
+        [entry[1:] for entry in restored.partitions()],
+        [entry[1:] for entry in image.partitions()],
+    )
+    sandbox.expect(
+        "the brokers and features after a crash", (restored.brokers, restored.features), (image.brokers, image.features)
+    )
+
+
+def full_controller_recovers(sandbox: Sandbox) -> None:
+    """While the controller's disk is full, a change fails with KAFKA_STORAGE_ERROR and leaves no trace, and a vote is
+    not sent before it is durable. With free space, the controller goes on by itself."""
+    cluster = ScriptedQuorum(sandbox, (), {ELECTION_TIMEOUT: 200}, {"full_retry_ms": FULL_RETRY_MS})
+    host = cluster.node.host
+    admin = cluster.caller
+    ScriptedBroker(cluster.node, 2).join()
+    admin.expect(assigned_topic("orders", [(2,)]))
+    last_voter = message(RemoveRaftVoterRequest, voter_id=NODE, voter_directory_id=cluster.directory_id)
+    admin.expect(last_voter, ErrorCode.VOTER_NOT_FOUND)
+    changes = (assigned_topic("new", [(2,)]), topic_growth("orders", 2), DeleteTopicsRequest(topic_names=("orders",)))
+    for change in changes:
+        sandbox.sleep(FULL_RETRY_MS)
+        host.disk.capacity = 0
+        for _ in range(2):
+            admin.expect(change, ErrorCode.KAFKA_STORAGE_ERROR, 3)
+        host.disk.capacity = host.capacity
+        sandbox.sleep(3 * FULL_RETRY_MS)
+        admin.expect(change, version=3)
+    sandbox.sleep(FULL_RETRY_MS)
+    host.disk.capacity = 0
+    candidate = Caller(cluster.node)
+    candidate.send(message(VoteRequest, replica_id=2, replica_epoch=9))
+    candidate.expect_waiting("a Vote request whose epoch is not durable", 2 * FULL_RETRY_MS)
+    host.disk.capacity = host.capacity
+    candidate.receive(FULL_RETRY_MS + SOON_MS)
+    sandbox.sleep(3 * FULL_RETRY_MS)
+    admin.expect(assigned_topic("last", [(2,)]))
+    cluster.crash()
+    sandbox.expect("the topics", sorted(cluster.node.image.topics), ["last", "new"])
+
+
+def recovered_voter_leads(sandbox: Sandbox) -> None:
+    """A recovery of the quorum leaves one voter with a snapshot far beyond its log. That voter drops its log, and leads
+    in an epoch after the snapshot's. While the log refuses appends, it pauses instead of running again and again."""
+    cluster = ScriptedQuorum(sandbox, ())
+    node = cluster.node
+    for recovery in range(1, 9):
+        snapshot = SnapshotId(1000 * recovery, 1000 * recovery)
+        data = snapshots.encode(snapshot, voters_with(cluster.directory_id, ()), 1, node.image.records())
+        node.stop()
+        node.host.disk.replace(snapshots.file_of(snapshot), data)
+        node.start()
+        sandbox.sleep(BACKOFF_MS)
+        state = cluster.describe()
+        sandbox.require(state.high_watermark > snapshot.end, f"after {snapshot}, the quorum is at {state}")
+        # The first attempt takes one epoch, and each further one takes two.
+        epochs = state.leader_epoch - snapshot.epoch
+        sandbox.require(epochs in (1, 3), f"the only voter needs {epochs} epochs to lead")
