@@ -271,6 +271,12 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "wiped-under-a-dead-leader": _without(
         "core.quorum.partitions", "= catching_up.index(node) if", "= 0 if", "AckedSurvives"
     ),
+    "sole-voter-runs-in-a-loop": _without(
+        "core.raft.raft", "max(retry_at, self.election_deadline(now))", "None", "RecoveredVoterLeads"
+    ),
+    "caught-up-while-behind": _without(
+        "core.raft.leader", "self.leader_end_time.wall", "self.last_fetch_wall", "QuorumCommitsWithAMajority"
+    ),
     "woken-again-and-again": _without(
         "core.log.commit",
         "(other := self.recorder.deferred.deadline)",
