@@ -29,7 +29,7 @@ class GroupConfig:
     """Maximum length of the metadata string of one committed offset, in UTF-8 bytes."""
 
     batch_bytes_max: int = 1_048_588
-    """`max.message.bytes` of `__consumer_offsets`: no appended batch is larger."""
+    """`max.message.bytes` of `__consumer_offsets`: no batch of several records is larger."""
 
 
 def group_config(config: BrokerConfig) -> GroupConfig:

@@ -134,7 +134,8 @@ class ShardContext:
     ) -> None:
         """Apply the changes and append them as one batch; the replies wait until it is committed.  With a `producer`
         (id and epoch) they are offsets in its transaction."""
-        assert self.fits(changes)
+        # The tombstone or the empty generation of a group with a long id may not fit, and cannot be rejected.
+        assert len(changes) == 1 or self.fits(changes)
         ledger = self.ledger
         undo: list[tuple[Any, Any]] = []
         for name, value, _ in changes:

@@ -79,8 +79,14 @@ def test_replies_to_no_change_at_all_wait_for_earlier_ones() -> None:
 def test_a_batch_that_does_not_fit_is_a_bug() -> None:
     t = turn(batch_bytes_max=BATCH_OVERHEAD)
     with pytest.raises(AssertionError):
-        t.write([change(0)])
+        t.write([change(0), change(1)])
     assert restated(t.ledger) == []
+
+
+def test_a_tombstone_that_fits_into_no_batch_is_written_alone() -> None:
+    t = turn(batch_bytes_max=BATCH_OVERHEAD)
+    t.write_split([change(0, None), change(1, None)])
+    assert [len(act.records) for act in t.out.acts if isinstance(act, ShardAppend)] == [1, 1]
 
 
 def test_no_timer_is_set_for_the_present_instant() -> None:
