@@ -11,6 +11,7 @@ from odradek.core.features.groups.classic.group import Group
 from odradek.core.features.groups.classic.states import GroupState
 from odradek.core.features.groups.drafts import apply_record
 from odradek.core.features.groups.kinds import AnyGroup, rules_of
+from odradek.core.features.groups.memory_budget import CoordinatorMemory
 from odradek.core.features.groups.shard_context import ShardContext
 from odradek.core.features.groups.state_records import RECORD_KINDS
 from odradek.core.wire.groups import (
@@ -101,7 +102,7 @@ def listed_committed(ctx: ShardContext, body: ListGroupsResponse, request: ListG
 
 def committed(ctx: ShardContext, group_id: str) -> tuple[AnyGroup, Enum] | None:
     """Return a group and its state as the committed records give them; None if it does not exist there. The members of
-    a classic group are always the current ones."""
+    a group that is still classic are the current ones."""
     group = ctx.table.groups.get(group_id)
     records = ctx.uncommitted.records(ctx.ledger, group_id)
     if records:
@@ -124,6 +125,8 @@ def _committed_classic(ctx: ShardContext, group_id: str, group: Group | None) ->
     if stored is None and not ctx.uncommitted.offsets(ctx.ledger, group_id).held:
         return None
     if group is None:
-        group = Group(group_id, 0, 0, ctx.ledger.memory_budget)
-        group.protocol_type = None if stored is None else stored.protocol_type
+        # The group was deleted or has changed its type.  This copy is not charged to the node's memory budget.
+        group = Group(group_id, 0, 0, CoordinatorMemory(0))
+        if stored is not None:
+            group.restore(stored, 0)
     return group, group.state

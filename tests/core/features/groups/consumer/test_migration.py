@@ -3,7 +3,9 @@ from random import Random
 import pytest
 
 from odradek.core.coordinator.host import ShardHost
+from odradek.core.coordinator.out import ShardOut
 from odradek.core.errors import ErrorCode
+from odradek.core.features.groups.shard import NEVER
 from odradek.core.limits import Limits
 from tests.support.consumers import ClassicConsumer, Consumer, Scene, owned_by
 from tests.support.exchanges import commit, committed
@@ -104,3 +106,16 @@ def test_no_partition_has_two_owners_whatever_members_and_the_log_do(seed, monke
     assert scene.shard.memory_budget.used == sum(scene.shard.ledger.weights.values()) + sum(
         [group.weight for group in scene.shard.groups.values()]
     )
+
+
+def test_an_upgrade_that_is_not_committed_shows_the_classic_group_with_its_members(monkeypatch):
+    scene = Scene()
+    old = classic_pair(scene)
+    monkeypatch.setattr(ShardHost, "_run_committed_steps", lambda *_: None)
+    scene.joined("a")
+    used = scene.shard.memory_budget.used
+
+    group, state = scene.shard.seen_committed(scene.shard.context(NEVER, ShardOut()), "g")
+
+    assert (state.value, sorted(group.members)) == ("Stable", sorted(member.id for member in old))
+    assert scene.shard.memory_budget.used == used
