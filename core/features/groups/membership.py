@@ -245,6 +245,8 @@ class ExclusiveMembership(Membership[Group, Member, Metadata]):
             raise Refused(ErrorCode.FENCED_INSTANCE_ID, "Another member has taken this instance id.")
         old_metadata: Metadata = predecessor.metadata
         inheritance = self._inheritance(predecessor, metadata)
+        if not inheritance.keeps_assignment:
+            self._report_released(draft, group, predecessor)
         self._erase(draft, group, predecessor.id)
         draft.put(group.KINDS.member_metadata, member_id, metadata)
         draft.put(group.KINDS.member_target, member_id, inheritance.target)

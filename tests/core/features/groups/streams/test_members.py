@@ -43,3 +43,15 @@ def test_reported_offsets_are_shown_and_go_with_their_member():
     member.leave()
 
     assert (shown.task_offsets[0].offset, len(shown.task_end_offsets), scene.group.weight) == (9, 2, weight)
+
+
+def test_the_history_shows_no_reader_of_tasks_that_a_static_successor_does_not_get():
+    scene = StreamsScene()
+    scene.settle(first := scene.joined("a1", instance_id="i", process_id="old"))
+    first.leave(-2)
+    scene.joined("b")
+
+    successor = scene.joined("a2", instance_id="i", process_id="new")
+
+    standstills = scene.group.history.standstills.partitions
+    assert sorted({index for (_, index), entry in standstills.items() if entry.since is None}) == successor.active
