@@ -22,7 +22,7 @@ LEAVES, PAUSES = -1, -2
 ROUNDS_MAX: Final = 10
 
 
-def _named(cluster: SandboxCluster, assignment: Any) -> set[NamedPartition]:
+def named_partitions(cluster: SandboxCluster, assignment: Any) -> set[NamedPartition]:
     by_id = cluster.image.topics_by_id
     known = [topic for topic in assignment.topic_partitions if bytes(topic.topic_id) in by_id]
     return {(by_id[bytes(topic.topic_id)].name, index) for topic in known for index in topic.partitions}
@@ -47,7 +47,7 @@ class ConsumerMember(Connections):
         response = self.succeed(self.next_heartbeat, GROUP_COORDINATOR)
         self.sandbox.require(response.assignment is not None, f"a full heartbeat of {self.name} gets no assignment")
         self.next_heartbeat.member_epoch = response.member_epoch
-        self.assigned = _named(self.cluster, response.assignment)
+        self.assigned = named_partitions(self.cluster, response.assignment)
         if revokes:
             self.next_heartbeat.topic_partitions = tuple(
                 ConsumerGroupHeartbeatRequestTopicPartitions(topic_id=topic.topic_id, partitions=topic.partitions)
@@ -141,7 +141,7 @@ class ShareMember(Connections):
         """Send a heartbeat, and return the assigned partitions."""
         response = self.succeed(self.next_heartbeat, GROUP_COORDINATOR)
         self.next_heartbeat.member_epoch = response.member_epoch
-        return _named(self.cluster, response.assignment)
+        return named_partitions(self.cluster, response.assignment)
 
     def join(self) -> "ShareMember":
         """Send heartbeats until the member has its partition."""

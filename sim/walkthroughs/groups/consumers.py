@@ -1,14 +1,12 @@
 """These walkthroughs check the promises about consumer groups (`docs/using/consumer-groups.md`)."""
 
-import json
-from typing import Any, Final
+from typing import Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.quorum.names import OFFSETS_TOPIC
 from odradek.core.types import MS
 from odradek.core.wire.commits import OffsetDeleteRequest
-from odradek.core.wire.consumer_groups import ConsumerGroupDescribeRequest
 from odradek.core.wire.group_history import DescribeGroupHistoryRequest
 from odradek.core.wire.groups import DeleteGroupsRequest
 from odradek.core.wire.placement import AlterPartitionReassignmentsRequest
@@ -24,42 +22,12 @@ from odradek.sim.walkthroughs.client import (
     topic_creation,
     topic_growth,
 )
-from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, errors_in
+from odradek.sim.walkthroughs.groups.client import GROUP, GROUP_DELETION, PARTITIONS, TOPIC, GroupClient
 from odradek.sim.walkthroughs.members import PAUSES, ClassicMember, ConsumerMember, reconcile
 from odradek.sim.walkthroughs.sandbox import MARGIN_MS, Sandbox
 
-GROUP, TOPIC = "billing", "orders"
-PARTITIONS: Final = [(TOPIC, index) for index in range(4)]
 SESSION: Final = "consumer.session.timeout.ms"
-GROUP_DELETION: Final = DeleteGroupsRequest(groups_names=(GROUP,))
-
-
-class GroupClient(SandboxClient):
-    """A client of a new cluster that has the topic `TOPIC`. `options` are those of the cluster."""
-
-    def __init__(self, sandbox: Sandbox, settings: Settings | None = None, **options: Any) -> None:
-        minimums = {"group.consumer.min.session.timeout.ms": 2000, "group.consumer.min.heartbeat.interval.ms": 1000}
-        super().__init__(SandboxCluster(sandbox, {**minimums, **(settings or {})}, **options))
-        self.create_topic(TOPIC, len(PARTITIONS))
-
-    def member(self, name: str, *topics: str, **fields: Any) -> ConsumerMember:
-        """Return a member of `GROUP` that has not joined yet. By default it subscribes to `TOPIC`."""
-        return ConsumerMember(self.cluster, GROUP, name, topics or [TOPIC], **fields)
-
-    def described(self) -> Any:
-        return self.succeed(ConsumerGroupDescribeRequest(group_ids=(GROUP,)), GROUP_COORDINATOR).groups[0]
-
-    def member_ids(self) -> list[str]:
-        return sorted(member.member_id for member in self.described().members)
-
-    def history(self) -> Any:
-        """Return the document behind `odradek group explain`."""
-        return json.loads(bytes(self.succeed(DescribeGroupHistoryRequest(group_id=GROUP), GROUP_COORDINATOR).history))
-
-    def require_event(self, text: str) -> None:
-        texts = [event_text for _, event_text, _ in self.history()["events"]]
-        self.sandbox.require(text in texts, f"the history lacks {text!r}: {texts}")
 
 
 def group_passes_its_states(sandbox: Sandbox) -> None:
