@@ -366,9 +366,10 @@ class FetchCall:
         if partition.fetch_offset >= end:
             return 0
         bytes_left = min(self.body.max_bytes, self.broker.limits.fetch_bytes_max) - taken
-        budget, at_least_one = max(0, min(bytes_left, partition.partition_max_bytes)), taken == 0
+        partition_max_bytes = max(0, partition.partition_max_bytes)
+        budget, at_least_one = max(0, min(bytes_left, partition_max_bytes)), taken == 0
         if not at_least_one and (budget <= 0 or (taken > MIB and bytes_left * FULL_PART < taken)):
-            self.passed_over.append((log, partition.fetch_offset, partition.partition_max_bytes))
+            self.passed_over.append((log, partition.fetch_offset, partition_max_bytes))
             return 0
         whole = self.rounds < PROBES_MAX // 2
         result: Slice | SelectedBatches | Probe | Unchecked
@@ -380,7 +381,7 @@ class FetchCall:
             result = checked.read(log, partition.fetch_offset, budget, end, at_least_one, self.since, whole)
         if isinstance(result, (Slice, SelectedBatches)):
             if result.size >= self.broker.limits.read_ahead_bytes_min and result.next < end:
-                self.further.append((log, result.next, partition.partition_max_bytes))
+                self.further.append((log, result.next, partition_max_bytes))
             return self._take(replica, result, data)
         self._probe(replica, result, out)
         return result.wanted if isinstance(result, Unchecked) else 0

@@ -57,6 +57,13 @@ def test_partitions_without_room_in_a_response_are_checked_first_and_only_as_man
     assert reads == [lab.node.broker.leader_of("t", 1).log.active.file]
 
 
+def test_a_negative_limit_of_a_partition_counts_as_zero():
+    lab, client, _ = half_read()
+    assert values(fetch(client, "t", 0, part_bytes=-1000)) == VALUES[:1]
+    lab.sleep(1)
+    assert values(fetch(client, "t", 1)) == VALUES[1:]
+
+
 def test_nothing_is_read_ahead_of_a_small_slice():
     lab, _, reads = half_read(least=600)
     lab.sleep(1)
