@@ -123,6 +123,10 @@ class DeleteRecordsCall:
         ):
             self.broker.timers.set(self.call, disk_until)
             return
+        self.time_out(out)
+
+    def time_out(self, out: Out) -> None:
+        """Respond now, with REQUEST_TIMED_OUT for the partitions that are still awaited."""
         for leader, _, result in self.awaited.values():
             result.error_code = ErrorCode.REQUEST_TIMED_OUT
             result.low_watermark = leader.low_watermark
@@ -178,4 +182,4 @@ def _delete(began: Instant, broker: Broker, call: Call, now: Now, out: Out) -> N
     if not deleting.awaited:
         deleting.respond(out)
     elif not broker.park(call, deleting, began + max(0, body.timeout_ms) * MS):
-        deleting.expire(now, out)
+        deleting.time_out(out)

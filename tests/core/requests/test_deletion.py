@@ -4,6 +4,7 @@ import pytest
 
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
+from odradek.core.limits import Limits
 from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from tests.support.exchanges import (
     EARLIEST,
@@ -144,6 +145,17 @@ def test_a_deletion_stops_waiting_when_its_connection_closes() -> None:
     client.close()
     assert not lab.node.broker.topics["t"].leaders[0].low_watermark_waits
     lab.release()
+
+
+def test_a_deletion_that_cannot_wait_times_out_and_leaves_no_timer() -> None:
+    lab, client = booted(limits=Limits(parked_requests=3))
+    create(client, "t", 2)
+    produce(client, "t", batch(b"x"))
+    for _ in range(3):
+        lab.connect().send(fetching("t", (1, 0), wait_ms=500), 12)
+    assert delete_records(client, "t", 1).error_code == ErrorCode.REQUEST_TIMED_OUT
+    lab.sleep(2_000)
+    assert listed(client, "t", EARLIEST).offset == 1
 
 
 def test_a_missing_partition_of_a_compacted_topic_is_unknown() -> None:
