@@ -2,6 +2,41 @@
 
 from typing import Final
 
+from odradek.sim.walkthroughs.requests import (
+    compression,
+    describing,
+    fetching,
+    long_requests,
+    offsets,
+    overload,
+    producing,
+    protocol,
+    replicated,
+    validation,
+)
 from odradek.sim.walkthroughs.sandbox import ScriptsByFeature
 
-SCRIPTS: Final[ScriptsByFeature] = {}
+SCRIPTS: Final[ScriptsByFeature] = {
+    "requests": (
+        compression.compressed_batches_are_checked,
+        compression.topics_convert_codecs,
+        describing.topics_are_described,
+        describing.topics_are_created_on_demand,
+        fetching.fetches_return_the_log,
+        fetching.fetches_wait_for_their_bytes,
+        fetching.fetch_sessions_are_bounded,
+        long_requests.long_work_takes_turns,
+        long_requests.long_lists_are_served_in_pieces,
+        offsets.offsets_describe_the_log,
+        overload.overload_slows_clients_down,
+        producing.connections_keep_their_order,
+        producing.produces_wait_as_requested,
+        protocol.advertised_versions_are_served,
+        protocol.malformed_frames_close_connections,
+        protocol.clients_negotiate_versions,
+        replicated.requests_wait_for_other_brokers,
+        validation.batch_headers_are_checked,
+        validation.malformed_records_are_rejected,
+        validation.topic_settings_judge_records,
+    ),
+}

@@ -1,0 +1,334 @@
+"""These walkthroughs check Fetch: its limits and errors, its wait, and its sessions."""
+
+from collections import Counter
+from typing import Any, Final
+
+from odradek.core.errors import ErrorCode
+from odradek.core.wire.fetch import (
+    FetchPartition,
+    FetchRequest,
+    FetchResponse,
+    FetchTopic,
+    ForgottenTopic,
+    PartitionData,
+)
+from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.clients.contents import codes
+from odradek.sim.clients.messages import BY_NAME
+from odradek.sim.walkthroughs.requests.connection import ANY, DISK_MS
+from odradek.sim.walkthroughs.requests.log_model import LogModel
+from odradek.sim.walkthroughs.requests.modelled import ALL_BYTES, Entries, ModelledCluster, position
+from odradek.sim.walkthroughs.sandbox import Sandbox
+
+LEADER_EPOCH_SINCE: Final = 9
+LAST_EPOCH_SINCE: Final = 12
+HIGH_WATERMARK_SINCE: Final = 18
+PARTITIONS_MAX: Final = 14
+WAIT_MS: Final = 200
+EVICTION_MS: Final = 120_000
+"""A fetch session that has been idle for this time may be replaced."""
+
+
+def _results(response: FetchResponse) -> dict[NamedPartition, PartitionData]:
+    return {
+        (topic.topic, result.partition_index): result for topic in response.responses for result in topic.partitions
+    }
+
+
+def _size(response: FetchResponse) -> int:
+    return sum(len(result.records or b"") for result in _results(response).values())
+
+
+def _draw_position(model: ModelledCluster, partition: NamedPartition, version: int) -> tuple[str, FetchPartition]:
+    rng = model.rng
+    log = model.logs.get(partition) or model.logs[max(model.logs)]
+    inside = rng.randint(log.start, log.end)
+    offset = rng.choice(
+        [log.start - 1, log.start, inside, inside, log.last_stable_offset, log.end, log.end, log.end + 1]
+    )
+    size = sum(len(batch.data) for batch in log.batches_between(offset, log.end)[: rng.randint(1, 3)])
+    name, entry = position(
+        partition, offset, partition_max_bytes=rng.choice([-ALL_BYTES, 0, size - 1, size, size, ALL_BYTES])
+    )
+    if version >= LEADER_EPOCH_SINCE:
+        entry.current_leader_epoch = rng.choice([-1, -1, log.epoch, log.epoch + rng.choice([-1, 1])])
+    if version >= LAST_EPOCH_SINCE and model.sandbox.happens(0.3):
+        entry.last_fetched_epoch = rng.randint(0, log.epoch + 1)
+    return name, entry
+
+
+def _check_drawn_fetches(model: ModelledCluster, count: int) -> None:
+    """Send drawn fetches to a node that has served none yet, and compare its metrics with their responses."""
+    rng = model.rng
+    candidates = [*model.logs, ("payments", -1), ("payments", 5), ("missing", 0)]
+    fetched: Counter[str] = Counter()
+    for _ in range(count):
+        version = rng.choice([rng.randint(4, 18), 12, 13, 16])
+        partitions = rng.sample(candidates, rng.choice([1, 3, 7, 8, len(candidates)]))
+        if model.sandbox.happens(0.15):
+            partitions.append(partitions[0])
+        if model.sandbox.happens():
+            partitions.sort()
+        positions = [_draw_position(model, partition, version) for partition in partitions]
+        isolation_level = rng.randrange(2)
+        size = _size(model.fetch(positions, version, isolation_level=isolation_level).response)
+        max_bytes = rng.choice([0, size // 2, size - 1, size, ALL_BYTES])
+        exchange = model.fetch(positions, version, isolation_level=isolation_level, max_bytes=max_bytes)
+        exchange.request.topics += (FetchTopic(topic="empty", topic_id=model.topic_id("empty")),)
+        model.client.check(*exchange)
+        for (name, _), result in _results(exchange.response).items():
+            if name == "orders" and result.high_watermark >= 0:
+                fetched.update(totalfetchrequests=1, bytesout=len(result.records or b""))
+    model.check_metrics("orders", **fetched)
+
+
+def fetches_return_the_log(sandbox: Sandbox) -> None:
+    """In every version, and with few or many partitions, a fetch returns the whole batches that fit its limits, and at
+    least one. Offsets and epochs that do not fit the log get their errors, and the metrics count what was sent."""
+    rng = sandbox.rng
+    limits = {
+        "fetch_partitions_max": PARTITIONS_MAX,
+        "recovery_read_bytes": 512,
+        "read_ahead_bytes_min": 300,
+        "fetch_trust_ms": 2,
+    }
+    model = ModelledCluster(sandbox, {"fetch.max.bytes": 1024}, limits)
+    partitions = model.create_topic("orders", 5) + model.create_topic("payments", 5)
+    for epoch in range(2):
+        if epoch:
+            model.restart()
+            model.open_transaction(partitions[1])
+        for partition in partitions[1:] * 2:
+            model.produce(partition, model.admin.new_records(rng.randint(1, 3)))
+        model.client.check(*model.deletion([(rng.choice(partitions[2:]), rng.randint(1, 2))]))
+        _check_drawn_fetches(model, 60 if epoch else 20)
+    positions = [position(("orders", index), 0) for index in range(PARTITIONS_MAX + 1)]
+    model.client.check(*model.fetch(positions[1:]))
+    model.client.check(model.fetch(positions).request, FetchResponse(error_code=ErrorCode.INVALID_REQUEST), BY_NAME)
+    model.client.check(*model.fetch([], max_wait_ms=WAIT_MS, min_bytes=1))
+
+
+class ModelledConsumer:
+    """A consumer that knows when the response to its fetch is due, and what it must contain."""
+
+    def __init__(self, model: ModelledCluster, version: int, *, with_session: bool, isolation_level: int = 0) -> None:
+        self.model = model
+        self.client = model.connect()
+        self.version = version
+        self.request = FetchRequest(isolation_level=isolation_level, session_epoch=0 if with_session else -1)
+        """The last request or, after its response, the template of the next one."""
+        self.positions: dict[NamedPartition, FetchPartition] = {}
+        self._known: dict[NamedPartition, PartitionData] = {}
+        """The last result of each partition of the session."""
+
+    def send(self, positions: Entries[FetchPartition], wait_ms: int = 0, min_bytes: int = 1) -> None:
+        """Fetch at these positions. In a session, the request names only what has changed (KIP-227)."""
+        before = self.positions if self.request.session_id else {}
+        self.positions = {(name, entry.partition): entry for name, entry in positions}
+        self._known = {partition: self._known[partition] for partition in before if partition in self.positions}
+        self.request.topics = self.model.fetch_topics(
+            (partition[0], entry) for partition, entry in self.positions.items() if entry != before.get(partition)
+        )
+        self.request.forgotten_topics_data = tuple(
+            ForgottenTopic(topic=name, topic_id=self.model.topic_id(name), partitions=(index,))
+            for name, index in before
+            if (name, index) not in self.positions
+        )
+        self.request.max_wait_ms = wait_ms
+        self.request.min_bytes = min_bytes
+        self.client.send(self.request, self.version)
+
+    def _full_response(self) -> Any:
+        positions = [(name, entry) for (name, _), entry in self.positions.items()]
+        return self.model.fetch(positions, self.version, isolation_level=self.request.isolation_level).response
+
+    def is_due(self) -> bool:
+        """Whether the fetch has enough bytes, or news on which the consumer must act."""
+        response = self._full_response()
+        has_news = any(
+            result.error_code
+            or result.diverging_epoch
+            or result.high_watermark > self.positions[partition].high_watermark
+            or self._known.get(partition, result).log_start_offset not in (-1, result.log_start_offset)
+            for partition, result in _results(response).items()
+        )
+        return has_news or self.request.max_wait_ms <= 0 or _size(response) >= self.request.min_bytes
+
+    def receive(self, after_ms: int | None = 0) -> None:
+        """Check the response, which has one topic at most. In a session, its partitions may have any order."""
+        results = _results(self._full_response())
+        promised = [result for partition, result in sorted(results.items()) if self._is_news(partition, result)]
+        session_id = ANY if self.request.session_epoch == 0 else self.request.session_id
+        response = self.client.expect(FetchResponse(session_id=session_id, responses=ANY), after_ms)
+        actual = [result for _, result in sorted(_results(response).items())]
+        self.model.sandbox.expect(
+            f"the partitions in the response to epoch {self.request.session_epoch}", actual, promised
+        )
+        if response.session_id:
+            self._known = results
+            self.request.session_id = response.session_id
+            self.request.session_epoch += 1
+
+    def _is_news(self, partition: NamedPartition, result: PartitionData) -> bool:
+        known = self._known.get(partition)
+        if known is None or known.error_code or result.error_code or result.records or result.diverging_epoch:
+            return True
+        return (known.high_watermark, known.log_start_offset) != (result.high_watermark, result.log_start_offset)
+
+    def expect_error(self, error: ErrorCode) -> None:
+        self.client.expect(FetchResponse(error_code=error), 0)
+
+
+def _disturb(entry: FetchPartition, log: LogModel, consumer: ModelledConsumer) -> None:
+    """Sometimes change an entry that waits at the end of a log into one that has records or news."""
+    match consumer.model.rng.randrange(12):
+        case 0:
+            entry.fetch_offset += 1
+        case 1:
+            entry.current_leader_epoch = log.epoch + 1
+        case 2:
+            entry.fetch_offset += 1
+            entry.last_fetched_epoch = log.epoch
+        case 3 | 4 | 5 if consumer.version >= HIGH_WATERMARK_SINCE:
+            entry.high_watermark = log.end - consumer.model.rng.randrange(2)
+        case 6 | 7 | 8:
+            entry.fetch_offset = max(log.start, log.end - 1)
+
+
+def _check_waits(model: ModelledCluster, consumers: dict[ModelledConsumer, list[NamedPartition]]) -> None:
+    """Let each consumer fetch its partitions once, while the first partitions of the topic change."""
+    rng = model.rng
+    size = len(model.new_batch())
+    for consumer, partitions in consumers.items():
+        limit = rng.choice([size, ALL_BYTES, ALL_BYTES, ALL_BYTES])
+        chosen = partitions[rng.choice([0, 0, 1]) :]
+        positions = [position(partition, model.logs[partition].end, partition_max_bytes=limit) for partition in chosen]
+        _disturb(positions[0][1], model.logs[chosen[0]], consumer)
+        min_bytes = rng.choice([0, 1, 1, size, size + 1, 2 * size, 2 * size + 1, ALL_BYTES])
+        consumer.send(positions, WAIT_MS if model.sandbox.happens(0.9) else rng.choice([0, -1]), min_bytes)
+    waiting = list(consumers)
+    for step in range(5):
+        partition = ("orders", rng.choice([0, 0, 1, 2, 3]))
+        if step and model.sandbox.happens(0.8):
+            model.produce(partition)
+        elif step:
+            model.client.check(*model.deletion([(partition, model.logs[partition].end - rng.choice([0, 2]))]))
+        model.sandbox.sleep(2)
+        for consumer in list(waiting):
+            if consumer.is_due() != bool(consumer.client.frames):
+                model.sandbox.fail(
+                    f"the response comes too {'late' if consumer.is_due() else 'early'}: {consumer.request}"
+                )
+            if consumer.client.frames:
+                consumer.receive(after_ms=None)
+                waiting.remove(consumer)
+    for consumer in waiting:
+        consumer.receive(WAIT_MS)
+
+
+def fetches_wait_for_their_bytes(sandbox: Sandbox) -> None:
+    """A fetch waits exactly until it has `min_bytes`, an error or other news, or until `max_wait_ms` is over. In a
+    session it gets only the partitions that have changed. A consumer that leaves holds nothing in the node."""
+    model = ModelledCluster(sandbox, limits={"fetch_trust_ms": 100})
+    partitions = model.create_topic("orders", 9)
+    model.open_transaction(partitions[2])
+    consumers = {
+        ModelledConsumer(model, version, with_session=with_session, isolation_level=isolation_level): partitions[:count]
+        for version, with_session, isolation_level, count in (
+            (HIGH_WATERMARK_SINCE, False, 1, 3),
+            (HIGH_WATERMARK_SINCE, False, 0, 9),
+            (BY_NAME, True, 0, 3),
+            (BY_NAME + 1, True, 1, 9),
+        )
+    }
+    for _ in range(24):
+        _check_waits(model, consumers)
+
+    ends = [position(partition, model.logs[partition].end) for partition in partitions]
+    for positions in (ends, ends[:1]):
+        model.begin(model.fetch(positions, max_wait_ms=WAIT_MS, min_bytes=1)).close()
+        model.check_nothing_is_held()
+    starts = [position(partition, model.logs[partition].start) for partition in partitions]
+    sandbox.sleep(WAIT_MS)
+    model.begin(model.fetch(starts, max_wait_ms=WAIT_MS, min_bytes=ALL_BYTES)).close()
+    model.check_nothing_is_held()
+
+    for consumer, wanted in consumers.items():
+        consumer.send(ends[: len(wanted)])
+        consumer.receive()
+        consumer.send(ends[: len(wanted)], WAIT_MS, ALL_BYTES)
+    model.delete_topic("orders")
+    for consumer in consumers:
+        response = consumer.client.expect(ANY, 0)
+        sandbox.require(codes(response), "a fetch that waits for a deleted topic gets no error")
+
+
+def _check_rotation(model: ModelledCluster, partitions: list[NamedPartition]) -> None:
+    """A session whose responses have room for one batch serves its partitions in turn."""
+    request = model.fetch([position(partition, 0) for partition in partitions], max_bytes=1, session_epoch=0).request
+    for epoch, partition in enumerate(partitions * 2, 1):
+        response = model.client.check(request, ANY, BY_NAME)
+        served = [partition for partition, result in _results(response).items() if result.records]
+        model.sandbox.expect(f"the partitions with records in response {epoch} of a session", served, [partition])
+        request = FetchRequest(max_bytes=1, session_id=response.session_id, session_epoch=epoch)
+    for session_id, epoch, version, error in (
+        (request.session_id, request.session_epoch - 1, BY_NAME, ErrorCode.INVALID_FETCH_SESSION_EPOCH),
+        (request.session_id, request.session_epoch + 1, BY_NAME, ErrorCode.INVALID_FETCH_SESSION_EPOCH),
+        (request.session_id, request.session_epoch, BY_NAME + 1, ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR),
+        (request.session_id ^ 1, request.session_epoch, BY_NAME, ErrorCode.FETCH_SESSION_ID_NOT_FOUND),
+        (request.session_id, -1, BY_NAME, ErrorCode.NONE),
+        (request.session_id, request.session_epoch, BY_NAME, ErrorCode.FETCH_SESSION_ID_NOT_FOUND),
+    ):
+        model.client.check(
+            FetchRequest(session_id=session_id, session_epoch=epoch), FetchResponse(error_code=error), version
+        )
+
+
+def fetch_sessions_are_bounded(sandbox: Sandbox) -> None:
+    """Sessions serve their partitions in turn, and reject wrong epochs. The cache keeps its bounds on sessions and
+    partitions: a further consumer is served without a session, unless another session has been idle for two minutes."""
+    settings = {"max.incremental.fetch.session.cache.slots": 3, "log.retention.check.interval.ms": 60_000}
+    model = ModelledCluster(sandbox, settings, {"fetch_partitions_max": 9, "fetch_session_partitions": 12})
+    partitions = model.create_topic("orders", 10)
+    for partition in partitions[:3]:
+        model.produce(partition)
+    _check_rotation(model, partitions[:3])
+    ends = [position(partition, model.logs[partition].end) for partition in partitions]
+
+    def poll(count: int, consumer: ModelledConsumer | None = None, *, in_session: bool = True) -> ModelledConsumer:
+        consumer = consumer or ModelledConsumer(model, sandbox.rng.choice([7, 13]), with_session=True)
+        consumer.send(ends[:count])
+        consumer.receive()
+        sandbox.expect(f"a fetch of {count} partitions has a session", consumer.request.session_id != 0, in_session)
+        return consumer
+
+    def lose_session(count: int, consumer: ModelledConsumer) -> None:
+        consumer.send(ends[:count])
+        consumer.expect_error(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
+
+    lose_session(10, poll(9, poll(8)))
+    active = poll(9)
+    poll(4, in_session=False)
+    lose_session(4, poll(3, poll(2, poll(3))))
+    idle = poll(1)
+    emptied = poll(0, poll(1))
+    poll(1, in_session=False)
+    sandbox.sleep(EVICTION_MS - DISK_MS)
+    poll(9, active)
+    poll(1, in_session=False)
+    sandbox.sleep(DISK_MS)
+    newest = poll(2)
+    lose_session(1, idle)
+    poll(1, emptied)
+
+    metrics = model.cluster.metrics()
+    promised = {
+        "numincrementalfetchsessions": 3,
+        "numincrementalfetchpartitionscached": 12,
+        "incrementalfetchsessionevictions_total": 1,
+    }
+    actual = {name: metrics.value(f"kafka_server_fetchsessioncache_{name}") for name in promised}
+    sandbox.expect("the metrics of the cache", actual, promised)
+    for consumer in (active, emptied, newest):
+        model.client.check(*model.fetch(ends[:8], session_id=consumer.request.session_id))
+        lose_session(1, consumer)

@@ -1,0 +1,210 @@
+"""These walkthroughs check that a long request blocks no other client, and gets the same results as short ones."""
+
+from collections import Counter
+from typing import Any, Final
+
+from odradek.core.errors import ErrorCode
+from odradek.core.quorum.image import TOPIC_RESOURCE
+from odradek.core.records.batch import GZIP, HEADER_BYTES, LZ4, NONE, SNAPPY, ZSTD
+from odradek.core.records.build import Record
+from odradek.core.wire import configs, producers, topics
+from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.walkthroughs.requests.batches import batch_of, batch_of_size, body_of, compressed
+from odradek.sim.walkthroughs.requests.connection import DISK_MS
+from odradek.sim.walkthroughs.requests.describing import topic_metadata
+from odradek.sim.walkthroughs.requests.modelled import TIMEOUT_MS, Exchange, ModelledCluster, rejection
+from odradek.sim.walkthroughs.requests.offsets import list_offsets, lookup
+from odradek.sim.walkthroughs.sandbox import Sandbox
+
+RECORDS: Final = 1600
+"""The number of records in a long batch. To check one is one unit of work."""
+
+COMPUTATIONS_MAX: Final = 2
+LIMITS: Final = {
+    "work_per_turn": 100,
+    "computations_max": COMPUTATIONS_MAX,
+    "request_work_floor": 2 * RECORDS - 1,
+    "request_work_per_byte": 0,
+    "request_work_per_lookup": 0,
+}
+PAUSES: Final = range(3, 30)
+"""How often a node may pause a request whose work is that of five to twenty turns."""
+
+TOPICS_PER_PIECE: Final = 250
+
+
+def _check_pauses(model: ModelledCluster, case: str, exchange: Exchange, allowed: range = PAUSES) -> None:
+    """Require that the node pauses a request, and drops it if its client leaves meanwhile."""
+    model.client.check(*exchange, case=case)
+    model.sandbox.require(model.client.pauses in allowed, f"the node pauses {case} {model.client.pauses} times")
+    model.begin(exchange).close()
+    model.check_nothing_is_held()
+
+
+def _check_competing_producers(model: ModelledCluster, partitions: list[NamedPartition], long_batch: bytes) -> None:
+    """Send a long batch to each partition at the same instant. A short batch of another connection overtakes it."""
+    short_batch = model.new_batch(1)
+    overtaking = model.append(partitions[0], short_batch)
+    leaving = [
+        (model.connect(), model.append(partitions[0], long_batch, ErrorCode.NETWORK_EXCEPTION)) for _ in range(2)
+    ]
+    leaving.append((model.connect(), model.append(partitions[0], long_batch, acks=0)))
+    staying = []
+    for partition in partitions[1:]:
+        client = model.connect()
+        staying += [(client, model.append(partition, batch)) for batch in (long_batch, short_batch)]
+    staying.append((model.client, overtaking))
+    for client, exchange in (leaving[0], *staying[:-1], *leaving[1:], staying[-1]):
+        client.send(exchange.request, exchange.version)
+    for client, _ in leaving:
+        client.close()
+    lanes = model.cluster.running["w1"].broker.scheduler.lanes
+
+    def holds_too_many() -> bool:
+        return sum(task.partial is not None for lane in lanes.values() for task in lane) > COMPUTATIONS_MAX
+
+    model.sandbox.require(not model.sandbox.run_until(holds_too_many, DISK_MS), "too many paused batches are in memory")
+    for client, exchange in staying:
+        client.expect(exchange.response)
+
+
+def _check_budgets(model: ModelledCluster, records: list[Record], long_batch: bytes) -> None:
+    """The work that one request may take suffices to begin with two long batches, or with one long search."""
+    first, second = model.create_topic("strict", 2, {"message.timestamp.before.max.ms": 60_000})
+    timestamps = [record.timestamp for record in records]
+    malformed = batch_of(records, SNAPPY, b"malformed")
+    results = [
+        ("strict", (long_batch, model.logs[first].append(long_batch, timestamps))),
+        ("strict", (long_batch, model.logs[second].append(long_batch, timestamps))),
+        ("strict", (long_batch, rejection(0, ErrorCode.REQUEST_TIMED_OUT))),
+        ("orders", (malformed, model.logs["orders", 0].append(malformed))),
+    ]
+    model.client.check(*model.produce_exchange(results))
+    model.client.check(*list_offsets(model, [lookup(first, timestamps[0]), lookup(second, timestamps[0])]))
+    searches = list_offsets(model, [lookup(first, timestamps[-1]), lookup(second, timestamps[-1])])
+    late = searches.response.topics[0].partitions[1]
+    late.error_code = ErrorCode.REQUEST_TIMED_OUT
+    late.offset = late.timestamp = late.leader_epoch = -1
+    _check_pauses(model, "a search by time", searches)
+
+
+def long_work_takes_turns(sandbox: Sandbox) -> None:
+    """A node pauses each kind of long request, and serves other clients meanwhile. It keeps few paused batches in
+    memory, and bounds the work of one request. Of a client that leaves, only a batch with acks=0 is still appended."""
+    model = ModelledCluster(sandbox, limits=LIMITS)
+    partitions = model.create_topic("orders", 5)
+    now_ms = sandbox.now_ms
+    records = [Record(offset, now_ms + (offset > RECORDS // 2), None, None) for offset in range(RECORDS)]
+    body = body_of(records)
+    many_headers = [Record(0, now_ms, None, None, ((b"", None),) * RECORDS)]
+    zeros = batch_of_size(1_000_000, now_ms)[HEADER_BYTES:]
+    codec = sandbox.rng.choice([GZIP, LZ4, ZSTD])
+    for case, batch in {  # The fault of each batch is at its end.
+        "many records": batch_of(records, NONE, body + b"\0"),
+        "many headers": batch_of(many_headers, NONE, body_of(many_headers) + b"\0"),
+        "a large compressed record": batch_of(records[:1], codec, compressed(zeros + b"\0", codec)),
+    }.items():
+        _check_pauses(model, f"a batch with {case}", model.append(partitions[0], batch, ErrorCode.INVALID_RECORD))
+    unknown = [("missing", (b"", rejection(index, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))) for index in range(40)]
+    _check_pauses(model, "a wide Produce", model.produce_exchange(unknown))
+    _check_pauses(model, "a wide ListOffsets", list_offsets(model, [lookup(("orders", index)) for index in range(130)]))
+    names = [f"missing{number}" for number in range(sandbox.rng.choice([126, 127, 256]))]
+    _check_pauses(model, "a wide Metadata", topic_metadata(model, names, sandbox.rng.randint(7, 10)))
+    for short in (
+        topic_metadata(model, names[:15], 9),
+        topic_metadata(model, None, 9),
+        model.produce_exchange(unknown[:3]),
+    ):
+        _check_pauses(model, "a short request", short, range(1))
+    long_batch = batch_of(records, SNAPPY, compressed(body, SNAPPY))
+    _check_competing_producers(model, partitions, long_batch)
+    _check_budgets(model, records, long_batch)
+    model.check_logs()
+
+
+def _in_pieces(model: ModelledCluster, request: Any, version: int | None = None) -> Any:
+    """Send a long request, require that the node pauses it, and return its response."""
+    model.client.send(request, version)
+    response = model.client.receive()
+    model.sandbox.require(model.client.pauses, f"the node does not pause a long {type(request).__name__}")
+    return response
+
+
+def _check_topic_pieces(model: ModelledCluster) -> None:
+    """Most names are invalid, because to create that many topics would take long."""
+    sandbox = model.sandbox
+    invalid = [f"?{number}" for number in range(TOPICS_PER_PIECE)]
+
+    def creation(*names: str) -> topics.CreateTopicsRequest:
+        entries = tuple(topics.CreatableTopic(name=name, num_partitions=1, replication_factor=1) for name in names)
+        return topics.CreateTopicsRequest(topics=entries)
+
+    response = _in_pieces(model, creation("first", "twice", *invalid, "twice", "last"))
+    promised = dict.fromkeys(invalid, ErrorCode.INVALID_TOPIC_EXCEPTION)
+    promised |= {"first": ErrorCode.NONE, "last": ErrorCode.NONE, "twice": ErrorCode.INVALID_REQUEST}
+    results = sorted((topic.name, topic.error_code) for topic in response.topics)
+    sandbox.expect("the results of a long CreateTopics", results, sorted(promised.items()))
+
+    model.hang_disk(2 * DISK_MS)
+    deletion = topics.DeleteTopicsRequest(topic_names=(*invalid[1:], "first", "last"), timeout_ms=TIMEOUT_MS)
+    client = model.begin(Exchange(deletion, None, model.rng.randint(1, 5)))
+    sandbox.sleep(1)
+    client.close()
+    sandbox.sleep(1)
+    sandbox.expect(
+        "the requests that wait for a client that has left", len(model.cluster.running["w1"].broker.parked), 0
+    )
+    sandbox.sleep(4 * DISK_MS)
+    sandbox.expect("the topics after half a DeleteTopics", sorted(model.admin.topics()), ["last", "orders"])
+
+
+def _check_partition_pieces(model: ModelledCluster) -> None:
+    indexes = tuple(range(2501))
+    wanted = (
+        producers.TopicRequest(name="last", partition_indexes=(0,)),
+        producers.TopicRequest(name="orders", partition_indexes=(*indexes, 0)),
+    )
+    response = _in_pieces(model, producers.DescribeProducersRequest(topics=wanted))
+    results = [
+        (topic.name, result.partition_index, result.error_code)
+        for topic in response.topics
+        for result in topic.partitions
+    ]
+    promised = [
+        ("orders", index, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if index else ErrorCode.NONE) for index in indexes
+    ]
+    model.sandbox.expect("the results of a long DescribeProducers", results, [("last", 0, ErrorCode.NONE), *promised])
+
+
+def _check_response_bound(model: ModelledCluster) -> None:
+    """The response has room for only the first of these entries."""
+    names = [f"{number:0500}" for number in range(210)]
+    resources = tuple(
+        configs.DescribeConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=name) for name in names
+    )
+    results = _in_pieces(model, configs.DescribeConfigsRequest(resources=resources)).results
+    model.sandbox.expect("the entries of a long DescribeConfigs", [result.resource_name for result in results], names)
+    errors = list(Counter(result.error_code for result in results))
+    model.sandbox.expect(
+        "the errors of its entries", errors, [ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.POLICY_VIOLATION]
+    )
+
+
+def long_lists_are_served_in_pieces(sandbox: Sandbox) -> None:
+    """A request with a long list gets one result for each entry, and a duplicate is found across pieces. The remaining
+    pieces are dropped if the client leaves, and rejected if the response has grown too large."""
+    model = ModelledCluster(sandbox, limits={"answer_bytes_max": 64_000})
+    model.create_topic("orders")
+    _check_topic_pieces(model)
+    _check_partition_pieces(model)
+    _check_response_bound(model)
+
+    # Each of these requests is short, but together they exceed the work of one turn.
+    resources = (configs.DescribeConfigsResource(resource_type=TOPIC_RESOURCE, resource_name="missing"),) * 50
+    for _ in range(3):
+        model.client.send(configs.DescribeConfigsRequest(resources=resources), 4)
+    first = model.client.receive()
+    sandbox.expect("the pauses of a short DescribeConfigs", model.client.pauses, 0)
+    for _ in range(2):
+        model.client.expect(first)
+    sandbox.require(model.client.pauses, "the node serves a flood of requests without a pause")
