@@ -96,7 +96,7 @@ def fetches_return_the_log(sandbox: Sandbox) -> None:
     partitions = model.create_topic("orders", 5) + model.create_topic("payments", 5)
     for epoch in range(2):
         if epoch:
-            model.restart()
+            model.begin_epoch()
             model.open_transaction(partitions[1])
         for partition in partitions[1:] * 2:
             model.produce(partition, model.admin.new_records(rng.randint(1, 3)))

@@ -132,8 +132,13 @@ class ModelledCluster:
         is_unknown_id = version > BY_NAME and (topic, 0) not in self.logs
         return ErrorCode.UNKNOWN_TOPIC_ID if is_unknown_id else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
-    def restart(self) -> None:
-        self.cluster.restart()
+    def begin_epoch(self) -> None:
+        """Cut the power twice. Each partition then has a new leader epoch, after one without records."""
+        for _ in range(2):
+            now_ms = self.next_millisecond()
+            self.host.power(self.rng.randrange(10))
+            self.host.skew_ms += now_ms - self.host.now.wall  # A power cut sets a simulated clock back.
+            self.cluster.start()
         self.client = self.connect()
         for (name, index), log in self.logs.items():
             log.epoch = self.cluster.image.topics[name].partitions[index].leader_epoch

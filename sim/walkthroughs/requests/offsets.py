@@ -149,7 +149,7 @@ def offsets_describe_the_log(sandbox: Sandbox) -> None:
     (stamped,) = model.create_topic("stamped", 1, {"message.timestamp.type": "LogAppendTime"})
     for round_number in range(12):
         if round_number == 4:
-            model.restart()
+            model.begin_epoch()
         if round_number == 6:
             model.open_transaction(partitions[1])
         for partition in partitions[1:]:
