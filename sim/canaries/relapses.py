@@ -51,6 +51,15 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "alone-with-a-damaged-journal": _without(
         "core.log.recovery", " or beheaded:", ":", "CommitFencedByGen", "EvictedForAReason", "NoDoubleOwnership"
     ),
+    "deletion-that-cannot-wait": _without(
+        "core.requests.deletion", "deleting.time_out(out)", "deleting.expire(now, out)", "AssertionError"
+    ),
+    "negative-limit-read-ahead": _without(
+        "core.requests.fetch",
+        "= max(0, partition.partition_max_bytes)",
+        "= partition.partition_max_bytes",
+        "AssertionError",
+    ),
     "eligible-after-a-garbled-tail": _without(
         "core.log.recovery", "self.garbled = True", "pass", "CandidateCompleteness", "LogEqualsModel"
     ),
