@@ -3,8 +3,34 @@
 from typing import Final
 
 from odradek.sim.canaries.planted import Canary
+from odradek.sim.canaries.walkthroughs.planting import bug
+
+TRANSACTIONS: Final = "features.transactions."
+SCHEMAS: Final = "features.schema_validation."
 
 # fmt: off
 BUGS: Final[tuple[Canary, ...]] = (
+    bug("WX1", "TransactionsFollowModel", "a producer gets an epoch beyond the last",
+        TRANSACTIONS + "rules", "if empty.epoch <= epoch_max else", "if True else"),
+    bug("WX2", "InvalidTransactionsAreRefused", "a second batch overtakes a refused first one",
+        TRANSACTIONS + "produce", "if header.base_sequence != first:", "if False:"),
+    bug("WX3", "UnstoredChangesAreUndone", "a state is listed before it is stored",
+        TRANSACTIONS + "listing", "committed=True", "committed=False"),
+    bug("WX4", "IdsAreListedUntilTheyExpire", "idle ids do not expire",
+        TRANSACTIONS + "shard", "self.forget(expired, now, out)", "pass"),
+    bug("WX5", "TransactionsKeepTheirTotals", "the smallest family loses its ids",
+        TRANSACTIONS + "service", "max(families, ", "min(families, "),
+    bug("WX6", "RequestsWaitForMarkers", "OffsetFetch waits for an open transaction",
+        TRANSACTIONS + "marker_waits", "self._query_coordinators(now, out)", "pass"),
+    bug("WX7", "WritesWaitForVerification", "a verification outlives a marker",
+        TRANSACTIONS + "admission", "if leader in admission.codes:", "if False:"),
+    bug("WX8", "ProducersFollowModel", "the epoch of the coordinator is not remembered",
+        "log.producers", "coordinator_epoch=outcome.coordinator_epoch", "coordinator_epoch=-1"),
+    bug("WX9", "IdleProducersAreForgotten", "the limit on producers has no effect",
+        "log.producer_budget", "if total > self.limit:", "if False:"),
+    bug("WX10", "SchemaIdsNeedTheirSubjects", "an enum of Protobuf counts as a message",
+        SCHEMAS + "registry", "keyword == \"message\" and ", ""),
+    bug("WX11", "RegistryIsSpared", "misses are not limited",
+        SCHEMAS + "lookups", "if result.failure or result.rejection:", "if False:"),
 )
 # fmt: on

@@ -1,7 +1,5 @@
 """These walkthroughs check the promises about share groups (`docs/using/queues.md`)."""
 
-from typing import Final
-
 from odradek.core.errors import ErrorCode
 from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.wire.groups import DeleteGroupsRequest
@@ -10,35 +8,12 @@ from odradek.core.wire.share_offsets import DeleteShareGroupOffsetsRequest
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.operators import alteration
-from odradek.sim.walkthroughs.client import OpenTransaction, SandboxClient, share_reset, topic_creation, topic_growth
-from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
+from odradek.sim.walkthroughs.client import OpenTransaction, share_reset, topic_creation, topic_growth
+from odradek.sim.walkthroughs.cluster import Settings
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR
 from odradek.sim.walkthroughs.members import ShareMember
+from odradek.sim.walkthroughs.queues.client import GROUP, JOBS, LIMIT, LOCK, NOT_HELD, RESET, TOPIC, QueueClient
 from odradek.sim.walkthroughs.sandbox import MARGIN_MS, Sandbox
-
-GROUP, TOPIC = "workers", "jobs"
-JOBS: Final = (TOPIC, 0)
-RESET, LIMIT = "share.auto.offset.reset", "share.delivery.count.limit"
-LOCK: Final = "share.record.lock.duration.ms"
-NOT_HELD: Final = ErrorCode.INVALID_RECORD_STATE
-
-
-class QueueClient(SandboxClient):
-    """A client of a new cluster that has the topic `TOPIC`, and these settings for the group `GROUP`."""
-
-    def __init__(
-        self, sandbox: Sandbox, of_group: Settings, of_brokers: Settings | None = None, nodes: int = 0
-    ) -> None:
-        settings = {"group.share.min.record.lock.duration.ms": 1000, **(of_brokers or {})}
-        super().__init__(SandboxCluster(sandbox, settings, nodes=nodes))
-        self.create_topic(TOPIC, 1, {"segment.bytes": sandbox.rng.choice((4096, 1 << 20))})
-        self.configure(GROUP, {RESET: "earliest", **of_group}, GROUP_RESOURCE)
-
-    def worker(self, name: str, partition: NamedPartition = JOBS) -> ShareMember:
-        """Return a new member of the group that has this partition."""
-        worker = ShareMember(self.cluster, GROUP, name, partition)
-        self.sandbox.at_end.append(worker.close)
-        return worker.join()
 
 
 class QueueModel:

@@ -2,7 +2,16 @@
 
 from typing import Final
 
-from odradek.sim.walkthroughs.queues import delivery
+from odradek.sim.walkthroughs.queues import (
+    bounds,
+    delivery,
+    letters,
+    membership,
+    retries,
+    sessions,
+    stored_state,
+    waiting,
+)
 from odradek.sim.walkthroughs.sandbox import ScriptsByFeature
 
 SCRIPTS: Final[ScriptsByFeature] = {
@@ -17,5 +26,18 @@ SCRIPTS: Final[ScriptsByFeature] = {
         delivery.reset_delivers_again,
         delivery.queue_keeps_its_bounds,
         delivery.workers_share_partitions,
+        bounds.invalid_share_requests_change_nothing,
+        bounds.deliveries_stay_small,
+        letters.every_failure_gets_one_letter,
+        membership.share_members_follow_model,
+        membership.share_offsets_follow_model,
+        retries.retries_pause_as_configured,
+        retries.delay_holds_young_records,
+        sessions.share_sessions_follow_model,
+        stored_state.share_state_follows_model,
+        stored_state.lost_state_skips_no_record,
+        waiting.share_fetch_waits_as_requested,
+        waiting.wide_sessions_deliver_everything,
+        waiting.share_coordinator_outage_is_reported,
     ),
 }
