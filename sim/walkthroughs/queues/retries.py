@@ -1,4 +1,4 @@
-"""These walkthroughs check the promises about pauses and delays (`docs/using/retries.md`)."""
+"""This walkthrough checks the promises about pauses and delays (`docs/using/retries.md`)."""
 
 from typing import Final, NamedTuple
 
@@ -25,7 +25,7 @@ from odradek.sim.walkthroughs.sandbox import Sandbox
 BACKOFF, BACKOFF_MAX = "share.retry.backoff.ms", "share.retry.backoff.max.ms"
 DELAY: Final = "share.delivery.delay.ms"
 LATENCY_MS: Final = 20
-"""A bound on the time that a request of these walkthroughs takes if it does not wait."""
+"""A bound on the time that a request of this walkthrough takes if it does not wait."""
 ROWS_MAX: Final = 50
 
 
@@ -124,9 +124,9 @@ class RetryModel:
         self.sandbox.expect(f"the {state} offsets, with their earlier deliveries", deliveries, promised)
 
 
-def retries_pause_as_configured(sandbox: Sandbox) -> None:
-    """Pauses begin, double and end as `RetryModel` says, and DescribeShareWaits shows them in at most 50 rows. They go
-    on without workers, and end with a reset of the offsets or with the removal of the backoff."""
+def records_wait_as_configured(sandbox: Sandbox) -> None:
+    """Pauses begin, double and end as `RetryModel` says, and DescribeShareWaits shows them. With a delivery delay, no
+    record is delivered before it has its age."""
     model = RetryModel(sandbox)
     operations = [model.deliver] * 14 + [model.produce] * 6 + [model.reconfigure] * 5 + [model.crash]
     for operation in sandbox.rng.sample(operations, len(operations)):
@@ -134,9 +134,14 @@ def retries_pause_as_configured(sandbox: Sandbox) -> None:
             model.produce()
         operation()
         model.check_description()
+    _check_many_pauses(model.client, model.session)
+    _check_delay(model.client, model.session)
 
-    client = model.client
-    session = model.session
+
+def _check_many_pauses(client: QueueClient, session: SessionClient) -> None:
+    """Pauses are shown in at most 50 rows. They go on without workers, and end with a reset of the offsets or with the
+    removal of the backoff."""
+    sandbox = client.sandbox
     session.close()
     start = client.offset(JOBS)
     client.succeed(offsets_reset(GROUP, {JOBS: start}), GROUP_COORDINATOR)
@@ -174,13 +179,15 @@ def retries_pause_as_configured(sandbox: Sandbox) -> None:
     sandbox.expect("the error", described_waits(client, 1).error_code, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
 
-def delay_holds_young_records(sandbox: Sandbox) -> None:
+def _check_delay(client: QueueClient, session: SessionClient) -> None:
     """A batch is delivered when it has reached its age and the batches before it are due, also after a restart. A
     timestamp in the future counts from the first fetch. Markers and deleted batches hold up nothing."""
+    sandbox = client.sandbox
     delay_ms = sandbox.rng.randint(2000, 3000)
     limits = {"recovery_read_bytes": sandbox.rng.choice((512, 1 << 20))}
-    client = QueueClient(sandbox, {DELAY: delay_ms}, nodes=1, partitions=1, limits=limits)
-    session = SessionClient(client, "worker")
+    client.cluster.reconfigure({}, limits=limits)
+    client.configure_group({DELAY: delay_ms})
+    client.succeed(offsets_reset(GROUP, {JOBS: client.offset(JOBS)}), GROUP_COORDINATOR)
 
     def produce(timestamp: int) -> int:
         (record,) = client.append(JOBS, [client.new_records(1, 100)[0]._replace(timestamp=timestamp)])
@@ -198,7 +205,7 @@ def delay_holds_young_records(sandbox: Sandbox) -> None:
 
     timestamps = [sandbox.now_ms - age_ms for age_ms in (5000, 1200, 4000, 800, 400, 600, 0)]
     offsets = [produce(timestamp) for timestamp in timestamps]
-    client.cluster.maybe_crash()
+    client.cluster.crash()
     client.share_position(GROUP, JOBS)
     for offset, timestamp in zip(offsets, timestamps, strict=True):
         check_delivery(offset, timestamp + delay_ms)
@@ -208,10 +215,11 @@ def delay_holds_young_records(sandbox: Sandbox) -> None:
         check_delivery(offset, due_ms)
 
     transaction = OpenTransaction(client, JOBS, 1)
-    (record,) = transaction.records
-    check_delivery(record.offset, record.timestamp + delay_ms)
+    client.configure_group({LOCK: 30_000})
+    held = session.fetch(max_wait_ms=5000)  # It keeps the start offset before the marker.
     transaction.end(commit=True)
     check_delivery(produce(0), 0)
+    session.acknowledge(held)
     produce(sandbox.now_ms)
     old = produce(0)
     sandbox.expect("the records behind a young one", session.fetch(), {})

@@ -251,7 +251,9 @@ def lost_state_skips_no_record(sandbox: Sandbox) -> None:
         client.succeed(
             state_request(client, WRITE, state_epoch=-1, leader_epoch=-1, start_offset=client.offset(JOBS) + lost)
         )
-        cluster.hosts[cluster.leader(JOBS)].power(0)
+        host = cluster.hosts[cluster.leader(JOBS)]
+        host.power(0)
+        host.skew_ms += sandbox.now_ms - host.now.wall  # A power cut sets a simulated clock back.
         cluster.start()
         offsets = [record.offset for record in client.produce(JOBS, new)]
         sandbox.expect(f"the records after {lost} were lost", list(session.fetch(max_wait_ms=1000)), offsets)

@@ -1,4 +1,4 @@
-"""These walkthroughs delay the requests between a transaction coordinator and the leader of a partition.
+"""This walkthrough delays the requests between a transaction coordinator and the leader of a partition.
 
 The coordinator is on broker 1, which also leads `LOCAL`. Broker 2 leads `ORDERS`, and is the group coordinator.
 """
@@ -41,7 +41,7 @@ class SpreadClient(TxnClient):
 
     def __init__(self, sandbox: Sandbox) -> None:
         single = ("min.insync.replicas", "offsets.topic.replication.factor", "default.replication.factor")
-        super().__init__(sandbox, dict.fromkeys(single, 1), nodes=3)
+        super().__init__(sandbox, dict.fromkeys(single, 1), nodes=3, partitions=3)
         self.listed()
         self.groups()
         for partition, broker in ((TRANSACTION_COORDINATOR, 1), (LOCAL, 1), (ORDERS, 2), (GROUP_COORDINATOR, 2)):
@@ -70,10 +70,19 @@ class SpreadClient(TxnClient):
         self.end(producer)
 
 
-def requests_wait_for_markers(sandbox: Sandbox) -> None:
+def slow_links_keep_transactions_apart(sandbox: Sandbox) -> None:
+    """Requests wait for late markers and verifications, for a bounded time, and none ends up in another transaction."""
+    client = SpreadClient(sandbox)
+    _check_late_markers(client)
+    _check_returned_coordinator(client)
+    sandbox.sleep(3000)  # The markers that were held back arrive.
+    _check_late_verifications(client)
+
+
+def _check_late_markers(client: SpreadClient) -> None:
     """After EndTxn, reads and the producer's next requests wait until the markers are written, but each only for its
     promised time. Nothing waits for an open transaction. A new coordinator writes the missing markers."""
-    client = SpreadClient(sandbox)
+    sandbox = client.sandbox
     late_ms = sandbox.rng.randint(300, 700)
     producer = client.begin("fetched")
     with sandbox.takes("OffsetFetch in an open transaction", 0):
@@ -125,27 +134,24 @@ def requests_wait_for_markers(sandbox: Sandbox) -> None:
     for total in ("limits.transactional.ids.bytes", "limits.open.transactions.bytes"):
         used_bytes = client.cluster.metrics(former).value("odradek_limit_used", setting=total)
         sandbox.expect(f"the use of {total} at the former coordinator", used_bytes, 0)
-    _check_returned_coordinator(client)
 
 
 def _check_returned_coordinator(client: SpreadClient) -> None:
     """Move the coordinator back to broker 1, to which the client is still connected. An EndTxn of version 1 on that
     connection may be older than a transaction that another coordinator has begun."""
     inherited, changed, bumping = [client.begin(name) for name in ("inherited", "changed", "bumping")]
-    client.end(changed)
-    client.add(changed, [ORDERS])
     client.move(TRANSACTION_COORDINATOR, 1)
-    client.add(changed, [LOCAL])
+    client.add(changed, [(TOPIC, 2)])
     client.end(changed)
     client.expect(OK, end_request(bumping), version=V2.end)
     client.dropped(end_request(inherited, commit=False), TRANSACTION_COORDINATOR, V1.end)
     client.end(inherited)
 
 
-def writes_wait_for_verification(sandbox: Sandbox) -> None:
+def _check_late_verifications(client: SpreadClient) -> None:
     """The first write of a transaction waits for its coordinator, and later requests do not overtake it. A marker that
     arrives meanwhile voids the verification. Without a coordinator, a first write gets an error that clients retry."""
-    client = SpreadClient(sandbox)
+    sandbox = client.sandbox
     cluster = client.cluster
     verified = client.begin("verified")
     producers = [client.new_producer(f"writer-{number}") for number in range(7)]

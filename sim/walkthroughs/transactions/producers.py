@@ -1,4 +1,4 @@
-"""These walkthroughs check what a partition remembers of its producers: sequence numbers, epochs and transactions."""
+"""This walkthrough checks what a partition remembers of its producers: sequence numbers, epochs and transactions."""
 
 from collections import Counter
 from collections.abc import Callable
@@ -209,7 +209,8 @@ class PartitionModel:
 
 def producers_follow_model(sandbox: Sandbox) -> None:
     """A partition recognises retries of the last five batches, and refuses gaps, old epochs and old markers. Deleted
-    records, crashes and restarts change none of this. A fetch lists the aborted transactions that it overlaps."""
+    records, crashes and restarts change none of this. A fetch lists the aborted transactions that it overlaps.
+    Idle producers are forgotten by their number and by their age."""
     rng = sandbox.rng
     model = PartitionModel(sandbox)
     cluster = model.client.cluster
@@ -232,15 +233,19 @@ def producers_follow_model(sandbox: Sandbox) -> None:
     host.timed_disk.hung_until = sandbox.world.now + 5200 * MS
     with sandbox.takes("WriteTxnMarkers on a hanging disk", 5000):
         model.client.expect(ErrorCode.REQUEST_TIMED_OUT, marker_request(ProducerIdentity("", 999, 0), ORDERS), ORDERS)
+    model.client.delete_topic(TOPIC)
+    _check_forgetting(model.client)
 
 
-def idle_producers_are_forgotten(sandbox: Sandbox) -> None:
+def _check_forgetting(client: TxnClient) -> None:
     """Beyond `limits.producers`, the partition with the most producers forgets those that were idle longest. Others
     are forgotten after `producer.id.expiration.ms`. A producer with an open transaction is never forgotten."""
+    sandbox = client.sandbox
     limit = sandbox.rng.choice((12, 24))
     expiration_ms = 5000
     settings = {"producer.id.expiration.ms": expiration_ms, "producer.id.expiration.check.interval.ms": 200}
-    client = TxnClient(sandbox, settings, {"producers_max": limit})
+    client.cluster.restart(settings=settings, limits={"producers_max": limit})
+    client.create_topic(TOPIC, 2)
     quiet = (TOPIC, 1)
     in_transaction = client.new_producer("open")
     client.expect(OK, client.batch_request(in_transaction), ORDERS)
@@ -267,7 +272,7 @@ def idle_producers_are_forgotten(sandbox: Sandbox) -> None:
     for producer_id in (50, 51):
         produce(producer_id, quiet)
     by_use: list[int] = []
-    for producer_id in range(100, 106 + limit):
+    for producer_id in range(100_000, 100_006 + limit):
         by_use.append(producer_id)
         produce(producer_id)
         by_use.append(by_use.pop(-sandbox.rng.randint(1, min(6, len(by_use)))))

@@ -200,7 +200,8 @@ def unstored_changes_are_undone(sandbox: Sandbox) -> None:
     writer.send(broker_addition(timing_out, ORDERS))
     Connections(cluster).send(init_request(ProducerIdentity("new")), version=V2.init)
     sandbox.sleep(100)
-    sandbox.expect("the empty ids while the disk hangs", len(client.listed(state_filters=("Empty",))), 3)
+    stored = sorted(producer.transactional_id for producer in (idle, timing_out, ending))
+    sandbox.expect("the empty ids while the disk hangs", client.listed(state_filters=("Empty",)), stored)
     with sandbox.takes("a verification while the disk hangs", 200):
         client.expect(OK, broker_addition(timing_out, ORDERS, verify_only=True))
 

@@ -1,4 +1,4 @@
-"""These walkthroughs check the validation of schema ids in Produce requests (`docs/using/schema-validation.md`)."""
+"""This walkthrough checks the validation of schema ids in Produce requests (`docs/using/schema-validation.md`)."""
 
 import json
 from collections.abc import Sequence
@@ -145,12 +145,23 @@ class SchemaClient(SandboxClient):
         )
 
 
-def schema_ids_need_their_subjects(sandbox: Sandbox) -> None:
-    """A key or value is accepted exactly if it is null, or if its id or GUID is registered under the subject of the
-    topic's strategy and context. The error names the positions of the invalid records."""
-    rng = sandbox.rng
+def schema_ids_are_validated(sandbox: Sandbox) -> None:
+    """Only registered ids pass, with a bounded load on the registry. A broker without a registry accepts no id."""
     cluster = RegistryCluster(sandbox)
     client = SchemaClient(cluster)
+    _check_subjects(cluster, client)
+    cluster.restart()
+    cluster.lookups.clear()
+    _check_cache(cluster, client)
+    cluster.restart(settings={URL: None})
+    client.expect(UNCHECKED, 4)
+
+
+def _check_subjects(cluster: RegistryCluster, client: SchemaClient) -> None:
+    """A key or value is accepted exactly if it is null, or if its id or GUID is registered under the subject of the
+    topic's strategy and context. The error names the positions of the invalid records."""
+    sandbox = cluster.sandbox
+    rng = sandbox.rng
     schema_id = 0
     strategies = ("TopicNameStrategy", "RecordNameStrategy", "TopicRecordNameStrategy")
     for strategy, context in zip(strategies, rng.sample(("default", "sales", ".sales"), 3), strict=True):
@@ -180,11 +191,10 @@ def schema_ids_need_their_subjects(sandbox: Sandbox) -> None:
         client.delete_topic(TOPIC)
 
 
-def registry_is_spared(sandbox: Sandbox) -> None:
+def _check_cache(cluster: RegistryCluster, client: SchemaClient) -> None:
     """Registered ids are cached, pass while the registry fails, and are looked up again when old. Requests wait
     for lookups only as long as promised, and keep their order. The lookups in flight and the misses are bounded."""
-    cluster = RegistryCluster(sandbox)
-    client = SchemaClient(cluster)
+    sandbox = cluster.sandbox
     client.create_topic(TOPIC, 1, {"confluent.value.schema.validation": "true"})
     for schema_id in range(100):
         cluster.register(schema_id)
@@ -213,8 +223,6 @@ def registry_is_spared(sandbox: Sandbox) -> None:
     client.expect(OK, 3, takes_ms=SHORT_WAIT_MS)
     client.expect(OK, 3)
     sandbox.sleep(1000)
-    cluster.restart(settings={URL: None})
-    client.expect(UNCHECKED, 4)
 
 
 def _check_outage(cluster: RegistryCluster, client: SchemaClient) -> None:

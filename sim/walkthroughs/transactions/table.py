@@ -10,15 +10,10 @@ SCRIPTS: Final[ScriptsByFeature] = {
         coordinator.transactions_follow_model,
         ids.ids_are_listed_until_they_expire,
         ids.transactions_keep_their_totals,
-        markers.requests_wait_for_markers,
-        markers.writes_wait_for_verification,
+        markers.slow_links_keep_transactions_apart,
         producers.producers_follow_model,
-        producers.idle_producers_are_forgotten,
         refusals.invalid_transactions_are_refused,
         refusals.unstored_changes_are_undone,
     ),
-    "schemas": (
-        schemas.schema_ids_need_their_subjects,
-        schemas.registry_is_spared,
-    ),
+    "schemas": (schemas.schema_ids_are_validated,),
 }
