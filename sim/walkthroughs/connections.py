@@ -12,7 +12,7 @@ from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients.channel import Channel
 from odradek.sim.clients.client import RETRIABLE
 from odradek.sim.clients.contents import codes
-from odradek.sim.plans.plan import PORT
+from odradek.sim.plans.plan import PORT, QUORUM_PORT
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.sandbox import WAIT_MS
 from odradek.sim.world.net import Conn
@@ -35,6 +35,8 @@ class Connections:
 
     The argument `to` of its methods is a partition, whose leader gets the request. With None, any node gets it.
     """
+
+    port: int = PORT
 
     def __init__(self, cluster: SandboxCluster, client_id: str = "application") -> None:
         self.cluster = cluster
@@ -105,7 +107,7 @@ class Connections:
         if key not in self._channels or self._channels[key].conn is None:
             channel = self._channels[key] = Channel(self, node, ignores_responses=False)
             dialled: list[Conn | None] = []
-            self.sandbox.net.dial(self.name, node, PORT, channel, dialled.append)
+            self.sandbox.net.dial(self.name, node, self.port, channel, dialled.append)
             self.sandbox.run_until(lambda: dialled)
             self.sandbox.require(any(dialled), f"{node} accepts no connection")
             channel.conn = dialled[0]
@@ -116,3 +118,9 @@ class Connections:
 
     def broke(self, channel: Channel) -> None:
         self.sandbox.require(not channel.pending, f"{channel.to} closed the connection of {self.name} in a request")
+
+
+class ControllerConnections(Connections):
+    """The connections of one client to the controller listeners of a cluster."""
+
+    port = QUORUM_PORT
