@@ -21,11 +21,15 @@ class ModelPartition:
         self.leader = replicas[0]
         self.leader_epoch = 0
         self.is_recovering = False
+        self.unclean_epoch = -1
+        """The leader epoch that began with the last election of a replica that may lack records."""
         self.isr = set(replicas)
         self.complete = set(replicas)
         """The replicas that are known to have every committed record: the ISR and the ELR."""
         self.catching_up: set[int] = set()
         """The replicas that were added or have lost their logs, and have not been in the ISR since."""
+        self.order_of_loss: list[int] = []
+        """The replicas in the order in which they last entered `catching_up`."""
         self.empty: set[int] = set()
         """Those of `catching_up` that have had no leader to copy from."""
         self.awaited = [self.leader]
@@ -40,9 +44,10 @@ class ModelPartition:
         return set(self.replicas) - self.target
 
     def reassign(self, target: Sequence[int]) -> None:
-        added = set(target) - set(self.replicas)
-        self.catching_up |= added
-        self.empty |= added
+        for node in target:
+            if node not in self.replicas:
+                self.lose_log(node)
+                self.empty.add(node)
         self.target = set(target)
         self.replicas = [*target, *(node for node in self.replicas if node not in target)]
 
@@ -53,6 +58,7 @@ class ModelPartition:
     def lose_log(self, node: int) -> None:
         self.lose_records(node)
         self.catching_up.add(node)
+        self.order_of_loss = [*(other for other in self.order_of_loss if other != node), node]
 
     def elect(
         self, live: Set[int], *, unclean: bool | None = None, preferred: bool = False, cancel: bool = False
@@ -107,9 +113,16 @@ class ModelPartition:
         partly_copied = (self.catching_up - self.empty).intersection(self.awaited)
         candidates = [] if self.complete or len(partly_copied) > 1 else returned
         if unclean and not candidates:
-            best = self._in_order(live - self.catching_up) or self._in_order(live - self.empty) or self._in_order(live)
-            candidates = [node for node in best if node in returned] or best
+            with_log = self._in_order(live - self.catching_up)
+            copying = [node for node in self.order_of_loss if node in live & self.catching_up]
+            candidates = (
+                [node for node in with_log if node in returned]
+                or with_log
+                or [node for node in copying if node not in self.empty]
+                or copying
+            )
         self.leader = candidates[0] if candidates else NO_LEADER
         if candidates:
             self.is_recovering = True
+            self.unclean_epoch = self.leader_epoch + 1
             self.complete.clear()

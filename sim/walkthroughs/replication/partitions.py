@@ -56,6 +56,7 @@ class ModelledController:
         for topic in self.admin.call(DescribeTopicPartitionsRequest(cursor=None)).topics:
             for shown in topic.partitions:
                 model = self.partitions[topic.name, shown.partition_index]
+                state = self.node.image.topics[topic.name].partitions[shown.partition_index]
                 last_known = model.awaited if model.leader == NO_LEADER else []
                 for what, actual, promised in (
                     ("replicas", list(shown.replica_nodes), model.replicas),
@@ -64,6 +65,9 @@ class ModelledController:
                     ("ELR", sorted(shown.eligible_leader_replicas), sorted(model.complete - model.isr)),
                     ("last known ELR", list(shown.last_known_elr), last_known),
                     ("offline replicas", set(shown.offline_replicas), set(model.replicas) - self.live),
+                    ("replicas that catch up", set(state.catching_up), model.catching_up),
+                    ("empty replicas", set(state.empty), model.empty),
+                    ("recovery", (state.recovering, state.unclean_epoch), (model.is_recovering, model.unclean_epoch)),
                 ):
                     if actual != promised:
                         name = f"{topic.name}-{shown.partition_index}"
@@ -110,6 +114,10 @@ class ModelledController:
             self.brokers[node].register()
 
     def crash_controller(self) -> None:
+        """Write enough settings to cause a snapshot, from which the next process must restore the partitions."""
+        for _ in range(3):
+            replicas = ",".join(f"0:{self.rng.randrange(10**9)}" for _ in range(99))
+            self.admin.expect(alteration(TOPIC_RESOURCE, "sync", {"leader.replication.throttled.replicas": replicas}))
         self.node.crash()
         self._elect_missing_leaders()
 
@@ -169,7 +177,7 @@ class ModelledController:
         error = first_error((is_lost and has_no_source, ErrorCode.LEADER_NOT_AVAILABLE))
         directory = LOST_DIRECTORY if is_lost else self.brokers[node].directory
         self._assign_directory(node, (name, index), directory, error)
-        if is_lost and not error and node in model.replicas and model.complete != {node}:
+        if is_lost and not error and node in set(model.replicas) - model.catching_up and model.complete != {node}:
             model.lose_log(node)
             model.elect(self.live - {node})
 
@@ -335,7 +343,7 @@ def elections_follow_the_model(sandbox: Sandbox) -> None:
         cluster.restart_broker: 14,
         cluster.empty_disk: 8,
         cluster.unregister: 8,
-        cluster.crash_controller: 2,
+        cluster.crash_controller: 4,
         cluster.alter_isrs: 40,
         cluster.report_damage: 25,
         cluster.reassign: 25,

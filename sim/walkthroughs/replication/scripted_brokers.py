@@ -78,7 +78,11 @@ class ScriptedBroker:
         self.epoch = epoch
 
     def heartbeat(self, error: ErrorCode = ErrorCode.NONE, **changes: Any) -> Any:
-        fields = {"broker_id": self.node, "broker_epoch": self.epoch, "current_metadata_offset": CAUGHT_UP} | changes
+        fields: dict[str, Any] = {
+            "broker_id": self.node,
+            "broker_epoch": self.epoch,
+            "current_metadata_offset": CAUGHT_UP,
+        } | changes
         return self.caller.expect(brokers.BrokerHeartbeatRequest(**fields), error, self.rng.randint(0, 2))
 
     def join(self) -> "ScriptedBroker":
