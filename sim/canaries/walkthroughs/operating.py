@@ -27,5 +27,9 @@ BUGS: Final[tuple[Canary, ...]] = (
         "connections.accept", "session.calls or session.waited", "session.waited"),
     bug("WO10", "ConnectionsWaitForTheirRate", "a closed connection keeps its turn",
         "connections.accept", "self._rate.closed(session)", "pass"),
+    bug("WO11", "SeparateRolesFormACluster", "a node has the metrics of both roles",
+        "metrics.survey", "if table.role and", "if False and"),
+    bug("WO12", "NodeStopsAtAnyPoint", "a node that is stopping answers from outdated metadata",
+        "node", " or self.broker.outdated", ""),
 )
 # fmt: on

@@ -50,6 +50,19 @@ with confluent.value.schema.validation=true
 errors.deadletterqueue.group.enable=true => INVALID_CONFIG cannot both be true
 """
 
+TIERED_TOPIC: Final = """
+with remote.storage.enable=true
+cleanup.policy=compact => INVALID_CONFIG cleanup.policy=delete
+retention.ms=0 & local.retention.ms=1 => INVALID_CONFIG more than retention.ms
+retention.bytes=5 & local.retention.bytes=-1 => INVALID_CONFIG not be -1
+local.retention.ms=5 & remote.copy.lag.ms=6 => INVALID_CONFIG must not exceed
+local.retention.ms=5 & remote.copy.lag.ms=5 => shows 5
+local.retention.bytes=5 & remote.log.copy.disable=true => INVALID_CONFIG identical value
+remote.log.copy.disable=true => shows true
+remote.storage.enable=false => INVALID_CONFIG without deleting
+"""
+"""This table is for a node that has a bucket."""
+
 INTERNAL_TOPIC: Final = """
 internal.segment.bytes=1023 => INVALID_CONFIG at least 1024
 internal.segment.bytes=1024 => shows 1024

@@ -36,6 +36,7 @@ from odradek.sim.walkthroughs.operating.config_requests import (
 from odradek.sim.walkthroughs.peer import ADDRESS, Peer, error_of, nearby_node
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.security import admin_requests as security
+from odradek.sim.world.bucket import SimulatedBucket
 
 OFFSETS: Final = Resource(TOPIC, "__consumer_offsets")
 BILLING: Final = Resource(GROUP, "billing")
@@ -114,6 +115,8 @@ def invalid_settings_leave_no_trace(sandbox: Sandbox) -> None:
         client.expect(request, error)
     _check_logger(client)
     sandbox.expect("the end of the metadata log after requests without effect", _metadata_end(cluster), end)
+    report = described(client, NODE, "odradek.node.state")
+    sandbox.require(report, "the commands of release 0.3 get no report of the node's state")
     _check_listing(client)
     _check_subscription_limit(client)
 
@@ -124,9 +127,14 @@ def invalid_settings_leave_no_trace(sandbox: Sandbox) -> None:
     client.expect(incremental([BILLING], ("streams.rack.aware.assignment.tags", APPEND, "zone")))
     _check_sources(client)
 
+    client = Peer(SandboxCluster(sandbox, name="tiered", nodes=1, bucket=SimulatedBucket(sandbox.world)))
+    client.expect(topic_creation(ORDERS.name, 1, {}))
+    for case in cases_in(change_cases.TIERED_TOPIC):
+        _check_case(client, ORDERS, case)
+
 
 def _metadata_end(cluster: SandboxCluster) -> int:
-    return cluster.running["w1"].broker.metadata.log.end
+    return cluster.running[f"{cluster.name}1"].broker.metadata.log.end
 
 
 def _check_case(client: Peer, resource: Resource, case: Case) -> None:

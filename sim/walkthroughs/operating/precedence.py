@@ -4,6 +4,7 @@ from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import ErrorCode
 from odradek.core.records.build import Record, build
+from odradek.core.wire.topics import CreateTopicsRequest, DeleteTopicsRequest, DeleteTopicState
 from odradek.sim.clients import messages
 from odradek.sim.walkthroughs.client import SandboxClient, topic_creation
 from odradek.sim.walkthroughs.cluster import SandboxCluster
@@ -21,6 +22,7 @@ from odradek.sim.walkthroughs.operating.config_requests import (
     SET,
     STATIC,
     SUBTRACT,
+    TOPIC,
     Resource,
     described,
     description,
@@ -144,6 +146,8 @@ def settings_follow_their_precedence(sandbox: Sandbox) -> None:
             model.check_description(resource)
         model.check_effect()
     _check_existing_logs(cluster)
+    cluster.restart(limits={"work_per_turn": 30})
+    _check_many_topics(cluster)
 
 
 def _check_existing_logs(cluster: SandboxCluster) -> None:
@@ -161,6 +165,26 @@ def _check_existing_logs(cluster: SandboxCluster) -> None:
         client.configure("", {setting: 100}, BROKER)
         sandbox.sleep(1500)
         sandbox.expect(f"{metric} after {setting} was lowered", cluster.metric(metric), 0)
+
+
+def _check_many_topics(cluster: SandboxCluster) -> None:
+    """New defaults reach every topic, although the node applies them in slices, and they change again meanwhile."""
+    client = Peer(cluster)
+    names = [f"topic{number}" for number in range(66)]
+    entries = [topic_creation(name, 1, {"delete.retention.ms": ms}).topics[0] for ms, name in enumerate(names)]
+    client.expect(CreateTopicsRequest(topics=tuple(entries)))
+    deleted = names.pop()
+    for request in (
+        replacement(NODE, {SIZE.of_broker: 5000}),
+        replacement(NODE, {SIZE.of_broker: 100}),
+        replacement(Resource(TOPIC, deleted), {}),
+        DeleteTopicsRequest(topics=(DeleteTopicState(name=deleted),), timeout_ms=5000),
+    ):
+        Peer(cluster).send(request)
+    cluster.sandbox.sleep(1000)
+    batch = bytes(build([Record(0, cluster.sandbox.now_ms, b"key", bytes(50), ())]))
+    for name in names:
+        client.expect(messages.produce((name, 0), batch, 1), "MESSAGE_TOO_LARGE", messages.BY_NAME)
 
 
 def brokers_share_their_defaults(sandbox: Sandbox) -> None:

@@ -196,6 +196,7 @@ sasl.oauthbearer.allow.unverified.issuer=false & sasl.oauthbearer.expected.issue
 with listeners=A://a:1,C://a:2 & controller.listener.names=C & listener.security.protocol.map=A:SASL_SSL,C:SASL_SSL
 => accepts
 with controller.quorum.voters=0@a:2,1@b:2
+=> refuses needs sasl.username and sasl.password
 sasl.username=u => refuses inter.broker.protocol: this node logs in to listener A
 sasl.password=p => refuses SCRAM-SHA-512 needs sasl.username
 with listener.name.a.scram-sha-512.sasl.jaas.config=ScramLoginModule required username=u;

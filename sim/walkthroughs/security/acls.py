@@ -29,6 +29,7 @@ HOSTS: Final = {
     "*": tuple(CLIENTS),
     "10.0.0.7/24": ("10.0.0.0", "10.0.0.255"),
     "::ffff:10.0.1.0": ("10.0.1.0",),
+    "10.0.0.255": ("10.0.0.255",),
     "::/0": ("2001:db8::1",),
 }
 """The hosts of ACLs, each with the clients that it matches."""

@@ -116,12 +116,15 @@ def logged_in(cluster: SandboxCluster, user: str, address: str = ADDRESS) -> Pee
 
 
 def scram_login(peer: Peer, user: str, password: str, mechanism: int = SHA_256, *, is_token: bool = False) -> bool:
-    """Log in with SCRAM, and return whether both sides have accepted the other."""
+    """Log in with SCRAM, and return whether the node accepts it. If so, the node must know the password too."""
     prover = ScramProver(BY_CODE[mechanism], "nonce", user, partial(salted, mechanism, password), is_token)
     attempt = LoginAttempt(BY_CODE[mechanism].name, prover)
-    try:
-        while attempt.request is not None:
-            attempt.on_response(peer.request(attempt.request))
-    except LoginFailed:
-        return False
+    while attempt.request is not None:
+        response = peer.request(attempt.request)
+        if response.error_code:
+            return False
+        try:
+            attempt.on_response(response)
+        except LoginFailed as failure:
+            peer.sandbox.fail(f"the node accepts the login of {user}, but {failure}")
     return True

@@ -102,6 +102,9 @@ def audit_describes_each_change(sandbox: Sandbox) -> None:
     for check in (_check_topics, _check_settings, _check_partitions, _check_groups, _check_access, _check_cluster):
         check(auditor)
     _check_tokens(Auditor(security.logged_in(cluster, "alice")))
+    cluster.restart(settings={"delegation.token.secret.key": None})
+    line = Line("delegation_token ", None, None, "DELEGATION_TOKEN_AUTH_DISABLED")
+    Auditor(security.logged_in(cluster, "alice")).check(tokens.RenewDelegationTokenRequest(), line)
 
 
 def _check_topics(auditor: Auditor) -> None:
@@ -176,7 +179,8 @@ def _check_partitions(auditor: Auditor) -> None:
         (2, (1,) * 101, Line("partition orders-2", None, {"replicas": [*[1] * 100, "..."]}, MISSING)),
     ):
         check(_request("AlterPartitionReassignments", name="orders", partition_index=index, replicas=replicas), line)
-    check(_request("ElectLeaders", topic_partitions=None))
+    for election_type in (0, 1):
+        check(_request("ElectLeaders", election_type=election_type, topic_partitions=None))
     lines = [
         Line(f"partition orders-{2 + number}", None, {"election": "unclean"}, MISSING) for number in range(LINES_MAX)
     ]
@@ -255,6 +259,11 @@ def _check_cluster(auditor: Auditor) -> None:
         auditor.expect_fields("resource_type resource outcome new", (resource_type, resource, "failure", new))
     auditor.sandbox.sleep(WINDOW_MS)
     auditor.expect_fields("count")
+    auditor.peer.expect(replacement(configs.CLUSTER, {"topic.policy.min.replication.factor": 2}))
+    auditor.new_lines()
+    auditor.peer.request(_request("Metadata", name="c", allow_auto_topic_creation=True))
+    auditor.cluster.settle()
+    auditor.expect_fields("action resource error", ("CreateTopics", "c", "POLICY_VIOLATION"))
 
 
 def _check_tokens(auditor: Auditor) -> None:

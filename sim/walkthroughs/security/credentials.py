@@ -10,6 +10,7 @@ import attrs
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.wire import scram, tokens
 from odradek.core.wire.metadata import MetadataRequest
+from odradek.core.wire.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.peer import Peer, error_of, nearby_node
 from odradek.sim.walkthroughs.sandbox import Sandbox
@@ -65,6 +66,16 @@ def users_log_in_with_their_passwords(sandbox: Sandbox) -> None:
             admin = Peer(cluster)
         _check_users(admin, passwords, rng.choices(SCRAM_USERS, k=rng.randrange(4)))
     logged_in(cluster, "alice").expect(tokens.CreateDelegationTokenRequest(), "DELEGATION_TOKEN_AUTH_DISABLED")
+    _check_scram_messages(cluster)
+
+
+def _check_scram_messages(cluster: SandboxCluster) -> None:
+    """A user may name itself as the authorization id, and a session without an end cannot be renewed."""
+    peer = Peer(cluster, port=SASL_PORT)
+    peer.expect(SaslHandshakeRequest(mechanism="SCRAM-SHA-256"))
+    peer.expect(SaslAuthenticateRequest(auth_bytes=b"n,a=alice,n=alice,r=nonce"))
+    peer.expect(SaslAuthenticateRequest(auth_bytes=b"no proof"), "SASL_AUTHENTICATION_FAILED")
+    logged_in(cluster, "alice").expect(SaslHandshakeRequest(mechanism="PLAIN"), "ILLEGAL_SASL_STATE")
 
 
 def _check_invalid_credentials(admin: Peer) -> None:
@@ -252,6 +263,7 @@ def tokens_last_until_their_expiry(sandbox: Sandbox) -> None:
             model.change(user, token, duration_ms)
         else:
             model.create(user, rng.choice((user, "bob")), duration_ms, *rng.sample(USERS, rng.randrange(2)))
-    if model.stored:
-        cluster.restart(settings={"delegation.token.secret.key": None})
-        sandbox.require(not model.stored[-1].logs_in(Peer(cluster, port=SASL_PORT)), "a token works without the key")
+    sandbox.sleep(LIFETIME_MS)
+    model.create("alice", "alice", -1)
+    cluster.restart(settings={"delegation.token.secret.key": None})
+    sandbox.require(not model.stored[0].logs_in(Peer(cluster, port=SASL_PORT)), "a token works without the key")

@@ -215,6 +215,13 @@ def _check_fetched_bytes(cluster: SandboxCluster) -> None:
     for batches, promised_ms in ((2, 0), (1, 3 * len(batch) - 2000), (1, len(batch))):
         records = _expect_delay(peer, request, promised_ms).responses[0].partitions[0].records
         sandbox.expect("the bytes of a fetch under a quota", len(records), batches * len(batch))
+    request.topics[0].partitions[0].fetch_offset += len(responses)
+    request.min_bytes = 1
+    request.max_wait_ms = 500
+    peer.send(request, messages.BY_NAME)
+    _client(cluster, "consumer", consumer_byte_rate=None)
+    peer.send(messages.produce(PARTITION, batch, -1), messages.BY_NAME)
+    sandbox.expect("the delay of a fetch whose quota was removed while it waited", peer.receive().throttle_time_ms, 0)
 
 
 def _check_mutations(cluster: SandboxCluster) -> None:
@@ -243,12 +250,9 @@ def _check_request_time(cluster: SandboxCluster) -> None:
     """At ten percent, a millisecond of work costs ten. The walkthrough reports the work in place of the driver."""
     peer = _client(cluster, "busy", request_percentage=10)
     _expect_delay(peer, MetadataRequest(), 0)
-    assert peer.channel.conn is not None
-    spent = events.Spent(ConnId(peer.channel.conn.number), 450 * MS)
-    cluster.hosts["w1"].post(spent)  # This is free, because the last request was ApiVersions.
+    _report_work(peer)  # This is free, because the last request was ApiVersions.
     peer.expect(MetadataRequest())
-    cluster.hosts["w1"].post(spent)
-    cluster.hosts["w1"].post(spent._replace(conn=ConnId(0)))
+    _report_work(peer)
     peer.channel.send_request(0, _produce(peer, 500, acks=0), messages.BY_NAME, False)
     of_replica = messages.fetch([], messages.FetchLimits(0, 0, 1000))
     of_replica.replica_id = 2
@@ -257,10 +261,25 @@ def _check_request_time(cluster: SandboxCluster) -> None:
     cluster.sandbox.require(cluster.sandbox.now_ms - began_ms < 100, "a Produce with acks=0 is delayed")
     no_broker = logged_in(cluster, "alice")
     no_broker.client_id = peer.client_id
+    cluster.sandbox.expect("the delay of ApiVersions", no_broker.request(ApiVersionsRequest(), 2).throttle_time_ms, 0)
     _expect_delay(no_broker, of_replica, 1000)
     _expect_delay(peer, _produce(peer, 500), 1000)
+    unmeasured = _client(cluster, "unrelated")
+    unmeasured.expect(MetadataRequest())
+    _report_work(unmeasured)
+    for entry in Peer(cluster).expect(_description()).entries:
+        _client(cluster, entry.entity[0].entity_name, **dict.fromkeys(quota.key for quota in entry.values))
+    _report_work(peer)
     measured = [line["wanted"] for line in cluster.logged("request time is measured")]
-    cluster.sandbox.expect("the node's requests to measure time", measured, [True])
+    cluster.sandbox.expect("the node's requests to measure time", measured, [True, False])
+
+
+def _report_work(peer: Peer) -> None:
+    """Report to the node that a connection has cost 450 ms, and one that has closed as much."""
+    assert peer.channel.conn is not None
+    for number in (peer.channel.conn.number, 0):
+        peer.cluster.hosts["w1"].post(events.Spent(ConnId(number), 450 * MS))
+    peer.sandbox.sleep(0)
 
 
 def _check_full_table(cluster: SandboxCluster) -> None:
