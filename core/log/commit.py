@@ -166,6 +166,7 @@ class Committer:
         log = self.logs.pop(name, None)
         if log is not None:
             self.indexes.forget(name, log.segments)
+            log.generation = next(self.generations)  # A read in flight must not quarantine the deleted log.
         self.dirty.pop(name, None)
         self.stalled.pop(name, None)
         self.recreated.pop(name, None)

@@ -324,6 +324,8 @@ def _matches_shutdown_state(directory: Directory, name: str, bases: list[Offset]
     """Whether the files have the names and sizes that they had at the clean shutdown."""
     if bases != [summary.base for summary, _ in stopped.segments]:
         return False
+    if not set(bases).issuperset(map(base_of, directory.files.of(name))):
+        return False  # The process ended between the removal of a segment and that of its index.
     revisions = dict(stopped.revisions)
     return all(
         directory.files.get(log_file(name, summary.base, revisions.get(summary.base, 0))) == summary.size

@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.core.base.machine import Out
-from odradek.core.effects import List, Note, Replace
+from odradek.core.effects import List, Note, Remove, Replace
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.events import Failed
 from odradek.core.limits import Limits
@@ -203,6 +203,31 @@ def test_a_deleted_log_takes_its_files_with_it_and_stays_away() -> None:
     assert not [name for name in world.disk.names() if name.startswith("t/")]
     del world.configs["t"]
     assert world.kill().store.strays == ()
+
+
+def test_a_read_that_fails_after_the_deletion_does_not_bring_the_log_back() -> None:
+    world = filled(20).stop()
+    log, out = world.log("t"), Out()
+    probe = log.read(log.end - 1, 1, log.end)
+    world.store.delete("t", world.now, out)
+    log.unreadable(probe, "EIO", world.now, out)
+    world.take(out)
+    world.rest()
+    del world.configs["t"]
+    assert world.kill().store.strays == ()
+
+
+def test_the_index_of_a_deleted_segment_is_removed_after_a_clean_shutdown() -> None:
+    world = filled(20)
+    first, out = world.log("t").segments[0], Out()
+    world.log("t").advance_start(first.next, first.next, world.now, out)
+    world.take(out)
+    world.rest()
+    world.close()
+    world.disk.submit([Remove(first.file, None), Replace(first.index_file, b"left", None)])
+    while world.disk.step():
+        pass
+    assert first.index_file not in world.kill().disk.names()
 
 
 def test_foreign_files_are_left_alone() -> None:
