@@ -29,11 +29,11 @@ if TYPE_CHECKING:
     from odradek.core.log.log import Log
 
 
-def append(log: Log, buffer: memoryview, now: Now, out: Out) -> AppendInfo:
+def append(log: Log, buffer: memoryview, now: Now, out: Out, epoch_max: int) -> AppendInfo:
     """Append the leader's batches unchanged. `Log.append_as_follower` has the contract."""
     if not is_ready(log):
         raise log.refusal()
-    headers = _checked(log, buffer)
+    headers = _checked(log, buffer, epoch_max)
     first = log.end
     at = 0
     for header in headers:
@@ -52,7 +52,7 @@ def is_ready(log: Log) -> bool:
     )
 
 
-def _checked(log: Log, buffer: memoryview) -> list[Header]:
+def _checked(log: Log, buffer: memoryview, epoch_max: int) -> list[Header]:
     """Check the batches, and return their headers.  Changes nothing."""
     headers: list[Header] = []
     at = 0
@@ -69,6 +69,8 @@ def _checked(log: Log, buffer: memoryview) -> list[Header]:
             raise Refused(ErrorCode.CORRUPT_MESSAGE, f"the batch at offset {first} is damaged")
         if leader_epoch < epoch:
             raise Refused(ErrorCode.CORRUPT_MESSAGE, f"epoch {leader_epoch} after epoch {epoch}")
+        if leader_epoch > epoch_max:  # No CRC covers the epoch.
+            raise Refused(ErrorCode.CORRUPT_MESSAGE, f"epoch {leader_epoch} from the leader of epoch {epoch_max}")
         if first != end:
             raise Refused(ErrorCode.OFFSET_OUT_OF_RANGE, f"a batch at {first}, the log ends at {end}")
         headers.append(made(Header, fields))

@@ -334,7 +334,7 @@ class Log:
         )
         return Refused(ErrorCode.KAFKA_STORAGE_ERROR, why)
 
-    def append_as_follower(self, buffer: memoryview, now: Now, out: Out) -> AppendInfo:
+    def append_as_follower(self, buffer: memoryview, now: Now, out: Out, epoch_max: int = 2**31 - 1) -> AppendInfo:
         """Append whole batches as their leader wrote them.  Nothing is patched, and retries are not checked again.
 
         All or nothing.  Refuses with KAFKA_STORAGE_ERROR as `append` does, and while the log is not `steady`; with
@@ -342,9 +342,9 @@ class Log:
         (epochs never fall in a log, KIP-101); with OFFSET_OUT_OF_RANGE for a batch that does not begin at the log's
         end.  A gap is refused too: after a crash it could not be told from a missing append.  If DeleteRecords moved
         the leader's log start into its first batch, call `reset` with the base offset of that batch, then
-        `raise_start`.
+        `raise_start`.  `epoch_max` is the leader's epoch: a batch with a later one gets CORRUPT_MESSAGE.
         """
-        return following.append(self, buffer, now, out)
+        return following.append(self, buffer, now, out, epoch_max)
 
     def begin_epoch(self, epoch: int) -> None:
         """Let a new leader epoch begin at the log's end."""

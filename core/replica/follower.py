@@ -274,7 +274,7 @@ class Follower:
                         self._begin_at(log.end, now, out)
                         return False
                     log.reset(first, now, out)
-            log.append_as_follower(buffer, now, out)
+            log.append_as_follower(buffer, now, out, self.epoch)
         except Refused as refused:
             if not self._append_refused:
                 self._append_refused = True

@@ -311,6 +311,14 @@ def test_an_answer_changes_nothing_once_the_directory_is_being_closed() -> None:
         assert (log.end, log.start, log.generation, out.effects) == (*before, [])
 
 
+def test_a_batch_of_an_epoch_that_has_not_begun_is_refused() -> None:
+    place = Place()
+    bad = records(0)
+    bad[13] ^= 1
+    place.answer(records=bad)
+    assert place.log.end == 0
+
+
 def test_damaged_records_are_noted_once_and_fetched_after_growing_pauses() -> None:
     place = Place()
     bad = records(0)
