@@ -108,6 +108,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "IndexError",
     ),
     "checked-too-slowly": _without("core.metadata.backing", ", whole=False", "", "EveryoneFinishes"),
+    "copied-a-future-epoch": _without(
+        "core.log.following", "if leader_epoch > epoch_max:", "if False:", "TruncationLeavesNoTrace"
+    ),
     "copied-behind-old-records": _without(
         "core.log.recovery", "if log.quarantined:  # The scan ended", "if False:  #", "CommittedStable"
     ),
@@ -122,6 +125,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "NoDoubleOwnership",
     ),
     "default-that-admits-nobody": _without("core.configs", " if name not in _ADDRESS_LIMITS", "", "ConfigError"),
+    "deleted-and-quarantined": _without(
+        "core.log.commit", "log.generation = next(self.generations)", "pass", "OvertakenReadsDoNoHarm"
+    ),
     "deleted-into-a-batch": _without(
         "core.replica.follower", "self._begin_at(log.end, now, out)", "log.reset(first, now, out)", "HighWithinLog"
     ),
@@ -175,6 +181,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "        while self.size > self.size_max:\n            self._advance_hand()\n",
         "LsoReachesHw",
         "EveryoneFinishes",
+    ),
+    "index-without-a-segment": _without(
+        "core.log.recovery", "return False  # The process", "pass  # The process", "SegmentsCloseAndExpire"
     ),
     "indexes-evict-each-other": _without(
         "core.log.reader",

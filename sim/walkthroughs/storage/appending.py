@@ -179,6 +179,10 @@ def _delay_removals(log: LogModel) -> None:
         log.delete_before(log.start + 2)
         cluster.cycle(ending)
         log.check()
+    cluster.end(Ending.SHUTDOWN)
+    cluster.rewrite(log.file_at(0).replace(".log", ".index"), b"left")  # The process has ended between two removals.
+    cluster.start()
+    log.check()
     log.delete_before(log.start + 2)
     cluster.client.delete_topic(log.topic)
     cluster.rest()

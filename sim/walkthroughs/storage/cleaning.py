@@ -17,19 +17,22 @@ from odradek.sim.walkthroughs.storage.model import BATCH_BYTES, LogModel, new_lo
 EAGER: Final[dict[str, object]] = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0}
 UNCLEANABLE: Final = "kafka_log_logcleanermanager_uncleanable_partitions_count"
 BUFFER_BYTES: Final = 2 * BATCH_BYTES
+LIMITS: Final = {"decompressed_bytes_max": 5000, "direct_sync_files": 100}
+"""Each commit syncs the segments themselves, so that no pass has to leave one out."""
 
 
 def cleaner_runs_when_due(sandbox: Sandbox) -> None:
     """A pass begins exactly when the dirty ratio, the lags or a horizon demand it, the most overdue log first. It stops
     at an open transaction and at a full map, keeps the last record of a log and what it cannot unpack, and merges
     segments within their size and within a quarter of their retention."""
-    cluster = StorageCluster(sandbox, {"log.cleaner.io.buffer.size": BUFFER_BYTES}, {"decompressed_bytes_max": 5000})
+    cluster = StorageCluster(sandbox, {"log.cleaner.io.buffer.size": BUFFER_BYTES}, LIMITS)
     _exceed_the_ratio(new_log(cluster, "ratio", 1, {"cleanup.policy": "compact"}))
     _await_the_lags(new_log(cluster, "lags", 1, EAGER | {"min.compaction.lag.ms": HOUR_MS}))
     _end_with_a_tombstone(new_log(cluster, "tombstones", 9, {"delete.retention.ms": HOUR_MS}))
     _stop_at_a_transaction(new_log(cluster, "transaction", 1))
     _take_turns(new_logs(cluster, "turns", 3))
     _merge_segments(cluster)
+    _merge_emptied_segments(new_log(cluster, "emptied", 1))
     _keep_an_unreadable_batch(new_log(cluster, "unreadable", 1, {"delete.retention.ms": 0}))
     _fill_the_map(new_log(cluster, "map", 12))
 
@@ -165,6 +168,15 @@ def _merge_segments(cluster: StorageCluster) -> None:
     cluster.sandbox.expect("the compacted indexes that are reported as damaged", cluster.logged("index file un"), [])
 
 
+def _merge_emptied_segments(log: LogModel) -> None:
+    """A segment without records gets no file of its own, even if the next one is full."""
+    log.fill(4, key=b"key")
+    log.cluster.rest()
+    log.configure(EAGER)
+    _expect_passes(log, 6)
+    log.sandbox.expect("the number of segments after most were emptied", len(log.files()), 2)
+
+
 def _keep_an_unreadable_batch(log: LogModel) -> None:
     """A tombstone behind such a batch may delete one of its keys, so it does not expire."""
     _put(log, b"before", None)
@@ -200,7 +212,7 @@ def disturbed_passes_leave_nothing(sandbox: Sandbox) -> None:
     """A pass whose log or settings change is stopped, and its files are removed, at the latest by the next start.
     Retention waits for a pass. A failed pass is repeated after 1, 2, 4 ... 32 times the backoff, and delays no other
     log."""
-    cluster = StorageCluster(sandbox)
+    cluster = StorageCluster(sandbox, limits=LIMITS)
     changes: dict[str, Callable[[LogModel], None]] = {
         "policy": lambda log: log.configure({"cleanup.policy": "delete"}),
         "ratio": lambda log: log.configure({"min.cleanable.dirty.ratio": 1}),

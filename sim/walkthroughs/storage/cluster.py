@@ -8,6 +8,7 @@ from odradek.core.types import FileName
 from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster, Settings
 from odradek.sim.walkthroughs.sandbox import Sandbox
+from odradek.sim.walkthroughs.storage.bookkeeping import false_claims
 from odradek.sim.walkthroughs.storage.devices import ScriptedDisk, ScriptedWorker
 from odradek.sim.world.host import Host
 
@@ -63,6 +64,9 @@ class StorageCluster(SandboxCluster):
         super().__init__(sandbox, {**SETTINGS, **(settings or {})}, name=name, nodes=nodes, limits=limits)
         self.host = self.hosts[f"{name}1"]
         self.client = SandboxClient(self)
+        self.damaged: set[str] = set()
+        """The folders of the logs with damage that the node may not have seen."""
+        sandbox.at_end.append(self.rest)
         self._lines_taken: dict[str, int] = {}
 
     def began(self, host: Host) -> None:
@@ -112,7 +116,8 @@ class StorageCluster(SandboxCluster):
         return sorted(line["log"] for line in self.new_lines(LOG_QUARANTINED))
 
     def rest(self) -> None:
-        """Wait until the disk has had nothing to do for so long that the journal has recorded everything."""
+        """Wait until the disk has had nothing to do for so long that the journal has recorded everything. Then
+        check the node's bookkeeping."""
         device = self.device
 
         def is_idle() -> bool:
@@ -122,6 +127,9 @@ class StorageCluster(SandboxCluster):
             return was_idle and device.numbers == calls
 
         self.sandbox.eventually("the disk is idle", is_idle)
+        assert self.host.node is not None
+        broken = false_claims(self.host.node.broker.store.committer, self.host.disk, self.damaged)
+        self.sandbox.expect("the invariants that do not hold at rest", broken, [])
 
     def end(self, ending: Ending | None = None) -> None:
         """End the process, by default in a drawn way. Requests in flight get no response."""

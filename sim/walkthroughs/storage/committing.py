@@ -7,7 +7,7 @@ from odradek.core.effects import Append, Sync
 from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.storage.cluster import Ending, StorageCluster, tiny_limits
-from odradek.sim.walkthroughs.storage.crash_points import CrashPoints
+from odradek.sim.walkthroughs.storage.crash_points import CrashPoints, expect_durable
 from odradek.sim.walkthroughs.storage.devices import Calls
 from odradek.sim.walkthroughs.storage.model import BATCH_BYTES, LogModel, append_together, new_log, new_logs
 
@@ -60,7 +60,7 @@ def _commit_together(logs: list[LogModel], extra_bytes: tuple[int, ...], synced:
     after = cluster.metrics()
     for name, promised in (("odradek_commits_total", 2), ("odradek_commit_batches_total", len(appends))):
         expect(f"the growth of {name} {what}", after.value(name), (before.value(name) or 0) + promised)
-    CrashPoints(cluster, logs, 0).try_now("a group commit")
+    expect_durable(logs, "a group commit")
 
 
 def _flush_by_count(log: LogModel) -> None:
@@ -68,6 +68,8 @@ def _flush_by_count(log: LogModel) -> None:
         log.append()
         log.sandbox.sleep(5)
         log.sandbox.expect(f"the syncs after {2 * batches} records, with flush.messages=4", _syncs(log), batches // 2)
+    log.append()
+    expect_durable([log], "a flush")
 
 
 def _flush_by_time(cluster: StorageCluster) -> None:
@@ -93,7 +95,7 @@ def _flush_by_time(cluster: StorageCluster) -> None:
     quick.append()
     cluster.cycle(Ending.KILL)
     sandbox.sleep(FLUSH_MS)
-    CrashPoints(cluster, [quick, slow], 0).try_now("the interval of flushes")
+    expect_durable([quick, slow], "the interval of flushes")
 
 
 def _sync_without_flushes(log: LogModel) -> None:
@@ -119,8 +121,7 @@ def _sync_without_flushes(log: LogModel) -> None:
     log.check()
     log.append()
     log.configure({"durability": "sync"})
-    cluster.rest()
-    CrashPoints(cluster, [log], 0).try_now("a change to durability=sync")
+    expect_durable([log], "a change to durability=sync")
 
 
 def _replaces_journal(log: LogModel, batch_bytes: int = BATCH_BYTES) -> bool:
@@ -157,7 +158,7 @@ def _bound_the_scan(cluster: StorageCluster) -> None:
     log = new_log(cluster, "bulk", 10_000, REPLICATED)
     replaced = [_replaces_journal(log, 110_000) for _ in range(6)]
     log.sandbox.expect("which large batches begin a new journal", replaced, 2 * [False, False, True])
-    CrashPoints(cluster, [log], 0).try_now("a new journal")
+    expect_durable([log], "a new journal")
 
 
 def every_crash_point_is_safe(sandbox: Sandbox) -> None:
@@ -179,7 +180,7 @@ def every_crash_point_is_safe(sandbox: Sandbox) -> None:
         _delete_during_appends(cluster)
         cluster.reconfigure({}, limits=tiny_limits(sandbox))
         cluster.cycle(ending)
-    cluster.rest()
+    expect_durable([*logs, table], "erratic calls")
     crash_points.stop()
     cluster.cycle(Ending.POWER_CUT)
     cluster.rest()

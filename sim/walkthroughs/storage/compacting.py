@@ -25,6 +25,7 @@ def await_compaction(cluster: StorageCluster) -> None:
         return len(cluster.worker.passes) - before
 
     cluster.sandbox.eventually("the passes over logs that do not change", new_passes, 0, 5000)
+    cluster.rest()
 
 
 def stored_batches(log: LogModel) -> list[StoredBatch]:

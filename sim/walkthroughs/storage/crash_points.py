@@ -55,7 +55,8 @@ class CrashPoints:
         self.share = share
         self.damaged = damaged
         """The folder of a log that the walkthrough has damaged on purpose, if any."""
-        cluster.device.after_call = self._after_call
+        if share:
+            cluster.device.after_call = self._after_call
 
     def stop(self) -> None:
         self.cluster.device.after_call = None
@@ -88,3 +89,31 @@ class CrashPoints:
         content = b"".join(survey.disk.read(file, 0, size) for file, size in sorted(sizes.items()))
         acknowledged = joined([batch for batch in model.batches if batch.header.next_offset > first_unchanged])
         require(acknowledged in content, f"{leaves} without acknowledged batches")
+        if log.end == model.end:
+            known = {number: state.batches[-1].last_sequence for number, state in log.producers.by_id.items()}
+            live = {
+                batch.header.producer_id
+                for batch in model.batches
+                if batch.header.has_producer and batch.header.base_offset >= log.start
+            }
+            sequences = {number: state.last_sequence for number, state in model.producers.items()}
+            require(live <= known.keys() and known.items() <= sequences.items(), f"{leaves} with the producers {known}")
+
+
+def expect_durable(logs: list[LogModel], after: str) -> None:
+    """Let the disk come to rest, and expect that these logs would survive a power cut. The journal must also know how
+    long they are: recovery must notice or restore a missing last byte."""
+    cluster = logs[0].cluster
+    cluster.rest()
+    CrashPoints(cluster, logs, 0).try_now(after)
+    disk = copy_of(cluster.host.disk)
+    for model in logs:
+        for file, content in list(model.files().items())[-1:]:
+            disk.replace(file, content[:-1])
+    recovered = survey_after_reboot(cluster, disk).store.logs
+    for model in logs:
+        if model.end:
+            log = recovered[model.folder]
+            cluster.sandbox.require(
+                log.quarantined or log.end == model.end, f"after {after}, {model.label} can lose its end unnoticed"
+            )

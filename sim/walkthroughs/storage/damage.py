@@ -53,6 +53,7 @@ KINDS: Final = (*BATCH_DAMAGE, *CUTS, MISSING, UNREADABLE)
 
 def change_batch(log: LogModel, batch: StoredBatch, data: bytes) -> None:
     """Put other bytes in the place of a batch, in whichever file has it."""
+    log.cluster.damaged.add(log.folder)
     for file, content in log.files().items():
         if batch.data in content:
             log.cluster.rewrite(file, content.replace(batch.data, data))
@@ -63,6 +64,7 @@ def inflict(log: LogModel, batch: StoredBatch, kind: str) -> range:
     first = batch.header.base_offset
     segment = log.segment_of(first)
     file = log.file_of(segment)
+    log.cluster.damaged.add(log.folder)
     log.label += f" with {kind} at offset {first}"
     if kind in BATCH_DAMAGE:
         change_batch(log, batch, BATCH_DAMAGE[kind](batch.data))

@@ -25,7 +25,7 @@ STRAGGLER_MS_MAX: Final = 80
 class Calls(NamedTuple):
     """This selects the disk calls of one kind whose file matches a shell pattern."""
 
-    kind: type[DiskEffect]
+    kind: type
     pattern: str = "*"
 
     def include(self, effect: DiskEffect) -> bool:
@@ -43,6 +43,8 @@ class ScriptedDisk(TimedDisk):
         """The share of calls that get a random delay, so that calls for other files overtake them."""
         self.after_call: Callable[[DiskEffect], None] | None = None
         """This function is called when the node has seen the result of a call."""
+        self.garbles_next_send: Callable[[bytes], bytes] | None = None
+        """This function changes the next bytes that are sent from a file, once. The file stays intact."""
         self._delays_ms: dict[Calls, int] = {}
         self._errors: dict[Calls, str] = {}
 
@@ -74,6 +76,12 @@ class ScriptedDisk(TimedDisk):
         super().complete(job)
         if self.after_call is not None:
             self.after_call(job.effect)
+
+    def send_slice(self, name: FileName, at: int, size: int) -> bytes | str:
+        data = super().send_slice(name, at, size)
+        garble = self.garbles_next_send
+        self.garbles_next_send = None
+        return data if garble is None or isinstance(data, str) else garble(data)
 
     def _latency(self, effect: DiskEffect) -> int:
         delay_ms = sum(ms for calls, ms in self._delays_ms.items() if calls.include(effect))

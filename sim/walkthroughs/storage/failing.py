@@ -8,7 +8,7 @@ from odradek.sim.walkthroughs.client import records_deletion
 from odradek.sim.walkthroughs.connections import errors_in
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.storage.cluster import HOUR_MS, Ending, StorageCluster, tiny_limits
-from odradek.sim.walkthroughs.storage.crash_points import CrashPoints
+from odradek.sim.walkthroughs.storage.crash_points import CrashPoints, expect_durable
 from odradek.sim.walkthroughs.storage.devices import Calls
 from odradek.sim.walkthroughs.storage.model import BATCH_BYTES, LogModel, append_together, new_log, new_logs
 from odradek.sim.world.disk import UNBOUNDED
@@ -39,6 +39,8 @@ def full_disk_recovers(sandbox: Sandbox) -> None:
         cluster.restart(limits=tiny_limits(sandbox) | {"checkpoint_bytes_max": 3 * BATCH_BYTES})
         _run_out_of_space(logs, calls)
     crash_points.stop()
+    for frames in range(4):
+        _refuse_a_new_journal(logs, frames)
     cluster.cycle()
     for log in logs:
         log.check()
@@ -101,10 +103,11 @@ def _free_the_disk(log: LogModel) -> None:
 
 def _refuse_an_index(log: LogModel) -> None:
     cluster = log.cluster
+    cluster.new_lines("index file not stored")
     with cluster.device.failing(Calls(Replace, "*.index"), "ENOSPC"):
         log.fill(3)
         cluster.rest()
-    log.sandbox.expect("the reports of an index without space", len(cluster.logged("index file not stored")), 1)
+    log.sandbox.expect("the reports of an index without space", len(cluster.new_lines("index file not stored")), 1)
     log.append()
     log.check()
 
@@ -145,6 +148,7 @@ def _run_out_of_space(logs: list[LogModel], calls: Calls) -> None:
         log.receive(batch, may_fail=True)
     device.straggler_share = 0
     sandbox.sleep(2 * RETRY_MS)
+    expect_durable(logs, "a full disk")
     append_together([(log, log.new_batch()) for log in logs])
     with device.failing(JOURNAL_WRITES, "ENOSPC"):
         logs[0].requested_start = logs[0].end - 1
@@ -153,10 +157,28 @@ def _run_out_of_space(logs: list[LogModel], calls: Calls) -> None:
     sandbox.expect("the error of a deletion that waits for space", errors_in(cluster.client.receive()), "")
     logs[0].move_start(logs[0].end - 1)
     sandbox.sleep(RETRY_MS)
-    cluster.rest()
+    expect_durable(logs, "a full journal")
     sandbox.expect("the number of journals after a full disk", len(cluster.files("journal/")), 1)
     for log in logs:
         log.check()
+
+
+def _refuse_a_new_journal(logs: list[LogModel], frames: int) -> None:
+    """Let the journal of a new process find no space after some of its frames."""
+    cluster = logs[0].cluster
+    device = cluster.device
+    cluster.reconfigure({}, limits={"checkpoint_logs_max": 4, "direct_sync_files": 0, "checkpoint_bytes_max": 1 << 30})
+    append_together([(log, log.new_batch()) for log in logs])
+    cluster.end(Ending.KILL)
+    device.history.clear()
+    cluster.host.start()
+    cluster.sandbox.run_until(lambda: len(device.calls(Append, "journal/*")) > frames, 200)
+    with device.failing(JOURNAL_WRITES, "ENOSPC"):
+        cluster.sandbox.sleep(80)
+    CrashPoints(cluster, logs, 0).try_now("a refused frame of a new journal")
+    cluster.sandbox.sleep(RETRY_MS)
+    cluster.settle()
+    expect_durable(logs, "a refused frame of a new journal")
 
 
 def _hold_undone_offsets(cluster: StorageCluster) -> None:

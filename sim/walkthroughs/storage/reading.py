@@ -37,6 +37,8 @@ def reads_stay_cheap(sandbox: Sandbox) -> None:
     stored = [call.file.replace(".index", ".log") for call in cluster.device.calls(Replace, "*.index")]
     sandbox.expect("the segments whose index was written", sorted(stored), list(log.files())[:-1])
     _check_once_a_second(log)
+    loads = [_search_cheaply(log, segment[9], by_time=True) for segment in log.segments[:3]]
+    sandbox.require(any(loads), "the indexes of three segments stay in the memory for two")
     _search_with_indexes(log)
     _search_with_damaged_indexes(log)
     _keep_a_large_active_index(new_log(cluster, "dense", 100, {"index.interval.bytes": 0}))
@@ -96,6 +98,10 @@ def _search_with_indexes(log: LogModel) -> None:
         loads = [_search_cheaply(log, log.segments[segment][batch], by_time) for segment, batch in visits]
         sandbox.expect("the reads of indexes, with memory for two", loads, [1, 0, 1, 1, 1, 1, 1])
         sandbox.expect("the reads of an index that was just used", _search_cheaply(log, log.segments[0][5], by_time), 0)
+        log.check_fetch(log.segments[1][5].header.last_offset, 1)
+        size = _bytes_read(log, partial(log.check_fetch, log.segments[1][5].header.base_offset, 1))
+        sandbox.expect("the bytes that are read for another offset of the same batch", size, 0)
+        log.cluster.rest()
         size = _bytes_read(log, partial(log.check_lookup, MAX_TIMESTAMP))
         sandbox.expect("the bytes that are read for the largest timestamp", size, BATCH_BYTES)
         size = _bytes_read(log, partial(log.check_lookup, log.batches[-1].header.max_timestamp + 1))
@@ -177,7 +183,7 @@ def _overtake(log: LogModel, read: str, change: str) -> None:
     else:
         cluster.client.delete_topic(log.topic)
     log.sandbox.require(log.sandbox.run_until(lambda: cluster.device.calls(Remove, file)), f"{file} is not removed")
-    fails = change != "topic deletion" and log.sandbox.happens(0.4)
+    fails = (read, change) == ("offset", "topic deletion") or log.sandbox.happens(0.3)
     with cluster.device.failing(Calls(Read, file), "EIO") if fails else nullcontext():
         response = reader.receive()
         cluster.rest()

@@ -65,6 +65,9 @@ def execute_repair(cluster: StorageCluster, choice: RepairChoice = ALL_LOGS) -> 
     journals = cluster.files("journal/")
     files = RepairedFiles(cluster.host.disk)
     repair.apply(files)
+    cluster.damaged.difference_update(repair.patches)
+    reported = [row["log"] for row in repair.rows if row["kind"] == "damaged"]
+    cluster.sandbox.expect("the logs that a repair reports as damaged", reported, list(repair.patches))
     after = cluster.files(suffix=".log")
     changed = {name: content for name, content in before.items() if not after.get(name, b"").startswith(content)}
     lost = [name for name, content in (journals | changed).items() if files.kept.get(name) != content]

@@ -47,7 +47,8 @@ def repair_salvages_the_most(sandbox: Sandbox) -> None:
     logs = new_logs(cluster, "events", len(cases), 100)
     epochs = new_log(cluster, "epochs", 100)
     restored = _confuse_epochs(epochs)
-    losses = {log: case(log) for log, case in zip(logs, cases, strict=True)} | {epochs: []}
+    losses = {log: case(log) for log, case in zip(logs, cases, strict=True)}
+    losses[epochs] = []
     cluster.end(Ending.SHUTDOWN)
     for choice, number in ((RepairChoice("events", 1), 1), (RepairChoice("events"), 6), (RepairChoice("other"), 0)):
         plan = plan_repair(cluster, choice)

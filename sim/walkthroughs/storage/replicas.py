@@ -11,8 +11,8 @@ from odradek.core.wire.topics import CreatableReplicaAssignment
 from odradek.sim.walkthroughs.client import topic_creation
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.storage.cluster import Ending, StorageCluster, tiny_limits
-from odradek.sim.walkthroughs.storage.crash_points import CrashPoints
-from odradek.sim.walkthroughs.storage.damage import flipped, inflict
+from odradek.sim.walkthroughs.storage.crash_points import CrashPoints, expect_durable
+from odradek.sim.walkthroughs.storage.damage import BATCH_DAMAGE, flipped, inflict
 from odradek.sim.walkthroughs.storage.model import BATCH_BYTES, MAX_TIMESTAMP, LogModel, batches_in
 from odradek.sim.walkthroughs.storage.repair_command import (
     execute_repair,
@@ -45,7 +45,7 @@ def _new_logs(cluster: StorageCluster, topic: str, count: int, *brokers: int) ->
 def truncation_leaves_no_trace(sandbox: Sandbox) -> None:
     """A former leader truncates its uncommitted records at any depth, safely at each point of a crash. When it leads
     again, its files, indexes, timestamps and producers are as if it had never had them. If it meets damage while it
-    reads its producers again, it copies the whole log."""
+    reads its producers again, it copies the whole log. A follower refuses damaged batches."""
     rng = sandbox.rng
     cluster = StorageCluster(sandbox, SETTINGS, nodes=3)
     logs = _new_logs(cluster, "events", 5, 1, 2)
@@ -69,12 +69,13 @@ def truncation_leaves_no_trace(sandbox: Sandbox) -> None:
     cluster.rest()
     crash_points.stop()
     sandbox.expect("the quarantined logs", cluster.newly_quarantined(), [damaged.folder])
-    CrashPoints(cluster, logs, 0).try_now("a truncation")
+    expect_durable(logs, "a truncation")
     cluster.client.change(ElectLeadersRequest(election_type=0, topic_partitions=None))
     for log in logs:
         _check_as_leader(log)
     committed = [record for record in logs[3].records if record.offset not in (8, 9)]
     sandbox.expect("the committed records", cluster.client.read(logs[3].partition, committed=True), committed)
+    _send_damaged_batches(logs[1])
 
 
 def _add_aborted_transaction(log: LogModel) -> None:
@@ -106,6 +107,16 @@ def _check_as_leader(log: LogModel) -> None:
     log.check_lookup(log.cluster.wall_ms + 1000)
     for batch in log.batches[-4:]:
         log.check_fetch(batch.header.last_offset, 1)
+
+
+def _send_damaged_batches(log: LogModel) -> None:
+    """A follower stores no batch that has changed since its leader checked it, and fetches it again."""
+    follower_disk = log.cluster.hosts["w2"].disk
+    for kind, damage in BATCH_DAMAGE.items():
+        log.cluster.device.garbles_next_send = damage
+        log.append()
+        copies = {file: follower_disk.read(file, 0, SEGMENT_BYTES) for file in log.files()}
+        log.sandbox.require(copies == log.files(), f"a follower's files differ after it was sent {kind}")
 
 
 def repair_respects_other_nodes(sandbox: Sandbox) -> None:

@@ -138,10 +138,13 @@ def _change_logs_meanwhile(logs: list[LogModel]) -> None:
     with cluster.device.delaying(Calls(Read, slow_file), 300):
         _configure(cluster, 1000)
         _await_read(cluster, slow_file)
+    cluster.device.history.clear()
     second.delete_before(4)
     remaining = _segments([second, third])
     second.append(second.new_batch(LARGE_BYTES))
     _configure(cluster, 1001)
+    cluster.sandbox.sleep(150)
+    cluster.sandbox.expect("the further reads while one is in flight", cluster.device.calls(Read), [])
     _expect_pass(cluster, remaining)
     with cluster.device.delaying(Calls(Read, "*.log"), 300):
         _await_read(cluster, first.file_at(2))
