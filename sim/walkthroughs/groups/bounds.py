@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, Final
 
 from odradek.core.quorum.image import GROUP_RESOURCE
+from odradek.core.wire.groups import DeleteGroupsRequest
 from odradek.core.wire.streams import StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequestTaskOffset
 from odradek.sim.walkthroughs.client import topic_growth
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, errors_in
@@ -131,6 +132,8 @@ def group_counts_are_bounded(sandbox: Sandbox) -> None:
                 )
                 warnings = [fields for fields in cluster.logged("") if fields.get("setting") == NODE_LIMIT]
                 sandbox.expect("the number of warnings", len(warnings), rounds - (family == "run" and number < 9))
+        client.check(DeleteGroupsRequest(groups_names=("own00", "own01", "run00")))  # Six tenths are still used.
+        client.check(offsets_commit("run00", PARTITIONS[:1]))
         client.delete_all_groups()
 
     cluster.restart(settings={NODE_LIMIT: None})

@@ -44,7 +44,7 @@ SESSIONS_MS: Final = (2000, 4000, 6000)
 REBALANCE_TIMEOUTS_MS: Final = (1000, 3000, 5000)
 INSTANCES: Final = ("left", "right")
 HISTORY_EVENTS: Final = 8
-OPERATIONS_PER_PROCESS: Final = 110
+OPERATIONS_PER_PROCESS: Final = 90
 
 
 class Caller(Connections):

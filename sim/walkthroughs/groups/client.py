@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping
 from copy import copy
 from typing import Any, Final
 
+from odradek.core.features.groups.feature import GROUPS
 from odradek.core.wire.commits import OffsetCommitRequest, OffsetFetchRequest, OffsetFetchRequestGroup
 from odradek.core.wire.consumer_groups import ConsumerGroupDescribeRequest
 from odradek.core.wire.embedded import ConsumerProtocolSubscription, ConsumerProtocolTopicPartition
@@ -208,3 +209,15 @@ class GroupClient(SandboxClient):
         self.sandbox.expect(
             "the groups and their memory after their deletion", (self.groups(), self.memory_bytes()), ({}, 0)
         )
+        for node in self.cluster.running.values():
+            for host in GROUPS.of(node.broker).hosts.values():
+                shard = host.shard
+                tables = [getattr(shard.ledger, name) for name in shard.ledger.__slots__] + [shard.uncommitted.by_group]
+                self.sandbox.expect(
+                    "the tables of a shard without groups",
+                    [table for table in tables if isinstance(table, dict) and table],
+                    [],
+                )
+                self.sandbox.expect(
+                    "the timers of a shard without groups, which only looks for expired offsets", len(shard.timers), 1
+                )

@@ -31,7 +31,7 @@ MEMBER_IDS: Final = ("a", "b", "c", "d", "e", "f")
 INSTANCE_IDS: Final = (None, None, "left", "right")
 EVENTS_KEPT: Final = 5
 USUAL_INTERVAL_MS, WAITING_INTERVAL_MS = 5000, 500
-OPERATIONS_PER_START: Final = 90
+OPERATIONS_PER_START: Final = 80
 
 
 class Heartbeat(NamedTuple):

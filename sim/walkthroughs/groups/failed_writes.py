@@ -159,6 +159,7 @@ def group_records_fit_into_batches(sandbox: Sandbox) -> None:
     client.require_event("group cannot be downgraded", group)
     client.check(classic_leave(group, joined.member_id))
     sizes = [header.size for _, header in scan(bytes(client.fetch(GROUP_COORDINATOR, 0).records))]
+    sandbox.require(len(sizes) < client.offset(GROUP_COORDINATOR) - 10, "the records of a change share no batches")
     sandbox.require(max(sizes) <= SMALL_BATCH_BYTES, f"the coordinator has written a batch of {max(sizes)} bytes")
 
     client.check(classic_leave(large, client.check(classic_join(large)).member_id))
@@ -212,3 +213,7 @@ def reads_show_committed_groups(sandbox: Sandbox) -> None:
         cluster.metrics(coordinator).value("odradek_limit_used", setting="limits.groups.bytes"),
         0,
     )
+    # A heartbeat on a connection from before the coordinator was away may be older than one that the other has served.
+    client.move(GROUP_COORDINATOR, list(cluster.hosts).index(coordinator) + 1)
+    client.dropped(consumer_heartbeat("0"), GROUP_COORDINATOR)
+    client.check(consumer_heartbeat("0"))

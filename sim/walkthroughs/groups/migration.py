@@ -1,4 +1,4 @@
-"""These walkthroughs change the protocol of groups that have members (`docs/using/consumer-groups.md`)."""
+"""This walkthrough changes the protocol of groups that have members (`docs/using/consumer-groups.md`)."""
 
 from functools import partial
 from typing import Final
@@ -21,6 +21,7 @@ from odradek.sim.walkthroughs.groups.client import (
     classic_leave,
     classic_sync,
     consumer_heartbeat,
+    offsets_fetch,
     partitions_in,
     subscription,
 )
@@ -39,11 +40,12 @@ def _assignment_with(user_data: bytes) -> bytes:
 def migration_keeps_owners(sandbox: Sandbox) -> None:
     """Through an upgrade and a downgrade, each classic member keeps its generation and every partition that it may be
     reading. A request that waits is told to join again. In a consumer group, a classic member is removed when its own
-    timeouts have passed."""
+    timeouts have passed. A group that cannot be converted keeps its type."""
     client = GroupClient(sandbox, nodes=1)
     for group in ("stable", "completing", "preparing"):
         _migrate(client, group)
     _check_timeouts(client)
+    _check_obstacles(sandbox)
 
 
 def _migrate(client: GroupClient, group: str) -> None:
@@ -144,11 +146,11 @@ def _check_timeouts(client: GroupClient) -> None:
             )
 
 
-def migration_needs_a_fitting_group(sandbox: Sandbox) -> None:
+def _check_obstacles(sandbox: Sandbox) -> None:
     """A group changes its protocol only if the policy and the maximum sizes allow it, and no data of its members is
     lost. A classic member joins a consumer group only with a protocol that the other classic members have."""
     settings = {"group.max.size": 1, "group.consumer.session.timeout.ms": SESSION_MS}
-    client = GroupClient(sandbox, settings, nodes=1)
+    client = GroupClient(sandbox, settings, name="strict", nodes=1)
     readable = subscription([TOPIC], user_data=b"echo")
     for group, metadata, assignment, error in (
         ("echoed data", readable, _assignment_with(b"echo"), ""),
@@ -162,6 +164,11 @@ def migration_needs_a_fitting_group(sandbox: Sandbox) -> None:
         client.require_event("group cannot be upgraded" if error else "group converted", group)
     for protocols in ({"sticky": readable}, {"range": b"\0"}):
         client.check(classic_join("echoed data", protocols), INCONSISTENT)
+
+    joined = client.check(classic_join("echoed data"))
+    client.check(offsets_fetch("echoed data", member_id=joined.member_id))
+    client.check(offsets_fetch("echoed data", member_id=joined.member_id, member_epoch=0), "ILLEGAL_GENERATION")
+    client.check(classic_leave("echoed data", joined.member_id))
 
     client.check(consumer_heartbeat("replaced", instance_id="i"))
     client.check(classic_join("replaced", group_instance_id="i"), version=9)

@@ -19,6 +19,7 @@ from odradek.sim.clients.contents import filled
 from odradek.sim.clients.malformed import MALFORMED, STREAMS, first_heartbeat, topology
 from odradek.sim.walkthroughs.client import offset_commit
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, Connections
+from odradek.sim.walkthroughs.groups.classic_model import SUBSCRIPTIONS
 from odradek.sim.walkthroughs.groups.client import (
     CLASSIC_METRICS,
     COORDINATOR_METRICS,
@@ -148,10 +149,31 @@ def invalid_group_requests_leave_no_trace(sandbox: Sandbox) -> None:
     client.check(consumer_heartbeat("many names", member_id="another"), "GROUP_MAX_SIZE_REACHED")
     client.check(consumer_heartbeat("many names", member_epoch=LEAVES))
     client.check(classic_sync("classic", joined, bytes(METADATA_BYTES_MAX)))
+    _check_classic_members(client)
     _check_delayed_heartbeats(client)
     client.cluster.restart(settings={"group.coordinator.rebalance.protocols": "classic"})
     for request in (consumer_heartbeat(GROUP), streams_heartbeat(GROUP), *descriptions(GROUP)[1:]):
         client.check(request, "UNSUPPORTED_VERSION")
+
+
+def _check_classic_members(client: GroupClient) -> None:
+    """A subscription that cannot be read may name any topic. A pending member id is no member, and cannot be static."""
+    for number, (metadata, topics) in enumerate(SUBSCRIPTIONS.items()):
+        group = f"subscriber{number}"
+        first = client.start_classic(classic_join(group, {"range": metadata}, group_instance_id="i"), version=9)
+        may_read = topics is None or TOPIC in topics
+        client.check(
+            filled(OffsetDeleteRequest, 0, group_id=group, name=TOPIC), "GROUP_SUBSCRIBED_TO_TOPIC" if may_read else ""
+        )
+        successor = client.check(classic_join(group, group_instance_id="i"), version=9)
+        client.sandbox.expect(
+            f"the rebalances for the successor of {metadata!r}",
+            successor.generation_id - first.generation_id,
+            int(not may_read),
+        )
+    member_id = client.check(classic_join("pending"), "MEMBER_ID_REQUIRED", 4).member_id
+    client.check(classic_join("pending", member_id=member_id, group_instance_id="i"), "INVALID_REQUEST", 9)
+    client.check(offset_commit("pending", PARTITIONS[0], 1, member_id, 0), "UNKNOWN_MEMBER_ID")
 
 
 def _check_delayed_heartbeats(client: GroupClient) -> None:

@@ -252,6 +252,7 @@ def streams_group_informs_members(sandbox: Sandbox) -> None:
     untagged.leave()
     tagged.heartbeat()
     sandbox.expect("the statuses after a member has requested a shutdown", tagged.statuses, [SHUTDOWN_APPLICATION])
+    sandbox.expect("the logged shutdowns", len(client.cluster.logged("member asked to shut down")), 1)
     check_endpoints(tagged)
     tagged.leave()
     restarted = StreamsMember(client.cluster, "restarted", "restarted", client_tags=zone)

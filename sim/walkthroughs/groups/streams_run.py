@@ -56,11 +56,17 @@ class StreamsRun(EpochRun):
         """The offsets in the last heartbeat, as (partition, offset), by the name of their field."""
         self.offsets: dict[str, dict[str, list[tuple[int, int]]]] = {}
         """The offsets that each member has reported to this process of the coordinator."""
+        self.last_problem: object = None
+        """The members, their processes, the topics and the settings for which the last target was computed."""
         self.weights |= {self.grow_topic: 0.4, self.change_standbys: 0.5}
 
     def restart(self) -> None:
         self.offsets.clear()
         super().restart()
+
+    def remove(self, member: EpochModelMember) -> None:
+        self.last_problem = None
+        super().remove(member)
 
     def grow_topic(self) -> None:
         topic = self.rng.choice(SOURCES[CLICKS])
@@ -154,6 +160,20 @@ class StreamsRun(EpochRun):
         for name, target in targets.items():
             before, after = members[name].target & stateful, target & stateful
             sandbox.require(before <= after or after <= before, f"{name} exchanges one task with state for another")
+        for process, size in threads.items():
+            load = sum(len(target & stateful) for name, target in targets.items() if members[name].process == process)
+            sandbox.require(
+                load < len(stateful) * size / len(members) + 1,
+                f"{size} of {len(members)} threads get {load} tasks with state",
+            )
+
+        problem = ({name: member.process for name, member in members.items()}, self.inputs())
+        if problem == self.last_problem:
+            for name, member in members.items():
+                is_overloaded = len(member.target) >= len(copies) / len(members) + 1
+                moved = sorted(task for task in member.target - targets[name] if task.is_active or not is_overloaded)
+                sandbox.expect(f"the tasks that {name} loses although nothing has changed", moved, [])
+        self.last_problem = problem
 
     def check_response(self, sent: Heartbeat, response: Any, *, has_news: bool) -> None:
         assigned = frozenset(self.model.members[sent.member_id].assigned)
