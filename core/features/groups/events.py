@@ -128,7 +128,8 @@ class GroupHistory:
         elif text in (REVOKING, REVOKED):
             standstills.stop(member, fields["partitions"], at, self._cause, release=text == REVOKED)
         elif text in REMOVALS or text == PAUSED:
-            self._cause = text
+            if text != PAUSED:  # A pause moves no partitions of other members.
+                self._cause = text
             standstills.stop_all(member, at - fields.get("silent_ms", 0), text, release=text != PAUSED)
         elif text in (REPLACED, RESUMED):
             standstills.hand_over(fields.get("old", member), member, at, PAUSED)

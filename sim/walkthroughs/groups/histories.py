@@ -89,7 +89,8 @@ def _check_member_with_epoch(client: GroupClient, group: str, heartbeat: Callabl
     client.check(heartbeat(instance_id="i", member_epoch=PAUSES))
     check(1, ("m", 1, 0, paused))
     epoch = client.check(heartbeat(instance_id="i")).member_epoch
-    client.check(heartbeat(member_id="second"))
+    client.check(heartbeat(member_id="second", instance_id="j"))
+    client.check(heartbeat(member_id="second", instance_id="j", member_epoch=PAUSES))
     client.check(type(heartbeat())(group_id=group, member_id="m", member_epoch=epoch))
     check(1, ("m", None, 1, paused), ("m", 1, 1, joined))
     client.check(heartbeat(member_epoch=epoch))

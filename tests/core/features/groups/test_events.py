@@ -39,3 +39,13 @@ def test_a_displaced_event_is_counted_and_gives_its_weight_back():
 
     assert (history.dropped, [one.at for one in history]) == (3, [3, 4])
     assert weights[0] < weights[1] == weights[4]
+
+
+def test_the_pause_of_one_member_is_not_the_cause_of_what_another_revokes() -> None:
+    history = GroupHistory(10)
+    history.add(GroupEvent(1, events.REBALANCE, {"why": "topics changed"}))
+    history.add(GroupEvent(2, events.PAUSED, {"member": "static"}))
+
+    history.add(GroupEvent(3, events.REVOKING, {"member": "other", "partitions": (("t", 0),)}))
+
+    assert history.standstills.partitions["t", 0].cause == "topics changed"
