@@ -54,6 +54,15 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "deletion-that-cannot-wait": _without(
         "core.requests.deletion", "deleting.time_out(out)", "deleting.expire(now, out)", "AssertionError"
     ),
+    "empty-during-its-upgrade": _without(
+        "core.features.groups.describe",
+        "group.restore(stored, 0)",
+        "group.protocol_type = stored.protocol_type",
+        "ReadsShowCommittedGroups",
+    ),
+    "group-id-beyond-a-batch": _without(
+        "core.features.groups.shard_context", "len(changes) == 1 or ", "", "AssertionError"
+    ),
     "negative-limit-read-ahead": _without(
         "core.requests.fetch",
         "= max(0, partition.partition_max_bytes)",
@@ -87,6 +96,12 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "if partition is None or partition.topic_id not in self._known_topics:",
         "AckedSurvives",
         "CandidateCompleteness",
+    ),
+    "pause-taken-for-the-cause": _without(
+        "core.features.groups.events", "if text != PAUSED:", "if True:", "HistoriesFollowOwners"
+    ),
+    "reader-without-its-tasks": _without(
+        "core.features.groups.membership", "not inheritance.keeps_assignment", "False", "StreamsGroupFollowsModel"
     ),
     "repair-drops-a-compacted-segment": _without(
         "core.log.recovery", ", *self.picture.unscanned]", "]", "AckedSurvives"
