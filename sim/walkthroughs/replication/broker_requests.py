@@ -4,9 +4,13 @@ from operator import methodcaller
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
+from odradek.core.quorum import records
+from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.wire import brokers
 from odradek.core.wire.envelope import DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse
+from odradek.core.wire.fetch import FetchRequest
 from odradek.core.wire.frames import decode_request, encode_request, encode_response, payload
+from odradek.core.wire.membership import FindCoordinatorRequest
 from odradek.core.wire.metadata import MetadataRequest
 from odradek.core.wire.placement import ListPartitionReassignmentsRequest
 from odradek.core.wire.producers import AllocateProducerIdsRequest, AllocateProducerIdsResponse, InitProducerIdRequest
@@ -26,8 +30,14 @@ from odradek.sim.walkthroughs.replication.peers import (
     in_turn,
 )
 from odradek.sim.walkthroughs.replication.scripted_brokers import assigned_topic
-from odradek.sim.walkthroughs.replication.scripted_controller import ScriptedController
-from odradek.sim.walkthroughs.replication.scripted_quorum import ScriptedQuorum
+from odradek.sim.walkthroughs.replication.scripted_controller import (
+    BROKER_EPOCH,
+    CONTROLLER,
+    TOPIC_ID,
+    ScriptedController,
+    partition_change,
+)
+from odradek.sim.walkthroughs.replication.scripted_quorum import ScriptedQuorum, fetch_response
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
 HEARTBEAT_MS: Final = 700
@@ -290,6 +300,85 @@ def _standby_controller_defers(sandbox: Sandbox) -> None:
     sandbox.eventually("the controller has halted", lambda: "UNSUPPORTED_VERSION" in (cluster.node.host.halted or ""))
 
 
+def _requests_wait_for_a_controller(sandbox: Sandbox) -> None:
+    """While no controller is active, a request waits for one, but at most a minute."""
+    controller = ScriptedController(sandbox, {}, {"parked_requests": 2})
+    del controller.handlers[FetchRequest]
+    controller.commit(records.NoOpRecord())
+    controller.take(FetchRequest).respond(fetch_response(-1, 2, error_code=ErrorCode.FENCED_LEADER_EPOCH))
+    search = controller.take(FetchRequest)
+    sent_ms = sandbox.now_ms
+    expect_error(
+        sandbox,
+        "a request without a controller",
+        _forward(controller, "late").receive(61_000),
+        ErrorCode.NOT_CONTROLLER,
+    )
+    expect_delay(sandbox, "the response without a controller", sent_ms, 60_000)
+    patient, departing = _forward(controller, "patient"), _forward(controller, "departing")
+    departing.expect_waiting("a request without a controller")
+    expect_error(
+        sandbox, "a request that cannot wait", _forward(controller, "excess").receive(SOON_MS), ErrorCode.NOT_CONTROLLER
+    )
+    departing.close()
+    sandbox.sleep(SOON_MS)
+    search.respond(fetch_response(CONTROLLER, 2))
+    _answer(controller.take(EnvelopeRequest, SOON_MS), patient, "patient")
+    controller.expect_none(EnvelopeRequest)
+
+
+def _broker_advises_on_its_file(sandbox: Sandbox) -> None:
+    """A broker warns once of a setting that only controllers read, of a cluster that is less safe than its file, and of
+    an internal topic with too few replicas. It requests three replicas for such a topic if there are three brokers."""
+    settings = {
+        "offsets.topic.replication.factor": None,
+        "leader.imbalance.check.interval.seconds": None,
+        "delete.topic.enable": "false",
+        "auto.leader.rebalance.enable": "true",
+        "min.insync.replicas": 2,
+    }
+    controller = ScriptedController(sandbox, settings)
+
+    def expect_warnings(beginning: str, field: str, *promised: object) -> None:
+        sandbox.expect(
+            f"the lines {beginning!r}", tuple(line[field] for line in controller.node.logged(beginning)), promised
+        )
+
+    def expect_creation(factor: int) -> None:
+        controller.client.send(FindCoordinatorRequest(key_type=1, coordinator_keys=("any",)))
+        request = controller.take(CreateTopicsRequest)
+        (topic,) = request.body.topics
+        min_isr = next(config.value for config in topic.configs if config.name == "min.insync.replicas")
+        sandbox.expect(
+            "the replicas and minimum ISR of an internal topic", (topic.replication_factor, min_isr), (factor, "2")
+        )
+        request.respond(
+            filled(CreateTopicsResponse, request.version, name=topic.name, error_code=ErrorCode.NOT_CONTROLLER)
+        )
+        controller.client.receive()
+
+    for name, value in (("min.insync.replicas", "2"), ("min.insync.replicas", "1"), ("durability", "replicated")):
+        controller.commit(records.ConfigRecord(resource_type=BROKER_RESOURCE, name=name, value=value))
+    expect_creation(3)
+    partitions = [
+        records.PartitionRecord(topic_id=TOPIC_ID, partition_id=index, replicas=replicas, isr=(0,), leader=0)
+        for index, replicas in enumerate(((0,), (0, 2)))
+    ]
+    controller.commit(records.TopicRecord(name="__consumer_offsets", topic_id=TOPIC_ID), *partitions)
+    controller.commit(records.UnregisterBrokerRecord(broker_id=2, broker_epoch=BROKER_EPOCH))
+    expect_creation(-1)
+    controller.commit(partition_change(replicas=(0, 2)))
+    expect_warnings("a setting has no effect on a node", "name", "delete.topic.enable")
+    expect_warnings("the cluster has a weaker value", "in_force", "1", "replicated")
+    expect_warnings("an internal topic has too few replicas", "wanted", 3, 2)
+
+
 def active_controller_is_reached(sandbox: Sandbox) -> None:
     """The requests of brokers and of standby controllers end at the active controller."""
-    in_turn(sandbox, _requests_reach_the_controller, _standby_controller_defers)
+    in_turn(
+        sandbox,
+        _requests_reach_the_controller,
+        _standby_controller_defers,
+        _requests_wait_for_a_controller,
+        _broker_advises_on_its_file,
+    )

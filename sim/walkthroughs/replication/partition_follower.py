@@ -1,14 +1,14 @@
-"""These walkthroughs check a real follower of a scripted leader: its fetches, its truncations, and the records that it
-sets aside after an unclean election."""
+"""This walkthrough checks a real follower of a scripted leader: its fetches, its truncations, and its damaged logs."""
 
 import json
 from typing import Any, Final
 
+from odradek.core.base.notes import REPLICA_COPIED_AGAIN
 from odradek.core.errors import ErrorCode
-from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER, Loss
+from odradek.core.log.losses import Loss
 from odradek.core.types import MS
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, FetchResponse, PartitionData
-from odradek.core.wire.losses import DismissLossesRequest
+from odradek.core.wire.log_dirs import AssignReplicasToDirsRequest, AssignReplicasToDirsResponse
 from odradek.core.wire.node_state import DescribeNodeStateRequest
 from odradek.sim.walkthroughs.cluster import Settings
 from odradek.sim.walkthroughs.replication.peers import NODE, SOON_MS, Incoming, expect_delay, in_turn
@@ -17,8 +17,10 @@ from odradek.sim.walkthroughs.replication.scripted_quorum import (
     ScriptedLog,
     batch_of,
     fetch_response,
+    message,
     metadata_fetch,
     result_of,
+    with_error,
 )
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
@@ -26,9 +28,7 @@ LEADER: Final = 0
 SESSION: Final = 7
 BACKOFFS_MS: Final = (20, 40, 80, 160, 300, 300)
 """The pauses after errors in a row. They double up to `replica.fetch.backoff.ms`."""
-BATCH_BYTES: Final = len(batch_of([bytes(9)] * 2, 0, 0))
-KEPT_MS: Final = 100_000
-EXPIRY_CHECK_MS: Final = 60_000
+REPORT_RETRY_MS: Final = 500
 
 
 class FollowedTopic(ScriptedController):
@@ -45,6 +45,8 @@ class FollowedTopic(ScriptedController):
         self.epoch = 0
         self.committed = [0, 0]
         self.starts = [0, 0]
+        self.relies_on_follower = False
+        """Whether the leader refuses the fetch by which the follower reports a damaged log."""
         self.create_topic(LEADER, len(self.logs))
 
     def append(self, index: int, batches: int) -> None:
@@ -76,6 +78,8 @@ class FollowedTopic(ScriptedController):
             result.diverging_epoch = shared
         elif position.partition_max_bytes:
             result.records = log.read(offset, offset + 2 * self.rng.randint(1, 4))
+        elif self.relies_on_follower:
+            result.error_code = ErrorCode.REPLICA_NOT_AVAILABLE
         return result
 
     def serve(self) -> bool:
@@ -229,121 +233,60 @@ def _follower_names_only_changes(sandbox: Sandbox) -> None:
     session.expect_fetch({1: 0})
 
 
+def _damage_log(topic: FollowedTopic) -> None:
+    """Let the follower join the ISR of partition 0, and then find a wrong CRC in its log."""
+    topic.commit(partition_change(isr=(LEADER, NODE)))
+    topic.append(0, 2)
+    log = topic.logs[0]
+    topic.committed[0] = log.end
+    topic.synchronize()
+    topic.sandbox.sleep(1100)  # A node trusts what it has written in the last second.
+    disk = topic.node.host.disk
+    for name, size in disk.listing():
+        if name.endswith(".log") and disk.read(name, 0, size) == log.read(0):
+            disk.flip(name, size - 2, 0, topic.sandbox.world.now)
+    topic.client.expect(metadata_fetch(-1, 0, 0, -1, topic_id=TOPIC_ID), ErrorCode.KAFKA_STORAGE_ERROR)
+
+
+def _damaged_log_is_copied_again(sandbox: Sandbox) -> None:
+    """A follower logs damage once. It deletes the damaged log only when it cannot be elected, and both its leader and
+    the controller have accepted its report. It repeats a report that the controller did not get."""
+    topic = FollowedTopic(sandbox, {})
+    report = AssignReplicasToDirsRequest
+    accepted = message(AssignReplicasToDirsResponse, topic_id=TOPIC_ID)
+
+    def expect_copies(count: int, when: str) -> None:
+        for _ in range(6):
+            topic.serve()
+        sandbox.expect(f"the logs that were copied again {when}", len(topic.node.logged(REPLICA_COPIED_AGAIN)), count)
+        topic.expect_none(report, 0)
+
+    for copies, is_leader_last in enumerate(sandbox.rng.sample((True, False), 2)):
+        _damage_log(topic)
+        topic.relies_on_follower = is_leader_last
+        expect_copies(copies, "in the ISR")
+        topic.commit(partition_change(isr=(LEADER,), eligible_leader_replicas=(NODE,)))
+        topic.take(report, 0).respond(accepted)
+        expect_copies(copies, "in the ELR")
+        topic.commit(partition_change(eligible_leader_replicas=()))
+        topic.take(report, 0).disconnect()
+        topic.expect_none(report, REPORT_RETRY_MS - SOON_MS)
+        topic.take(report, 2 * SOON_MS).respond(AssignReplicasToDirsResponse(error_code=ErrorCode.NOT_CONTROLLER))
+        request = topic.take(report, REPORT_RETRY_MS + SOON_MS)
+        topic.commit(partition_change(isr=(LEADER, 2)))
+        topic.expect_none(report)
+        request.respond(
+            with_error(message(type(accepted), topic_id=TOPIC_ID, error_code=ErrorCode.LEADER_NOT_AVAILABLE))
+        )
+        request = topic.take(report, SOON_MS)
+        expect_copies(copies, "before the controller has accepted the report")
+        request.respond(accepted)
+        expect_copies(copies + (not is_leader_last), "after the controller has accepted the report")
+        topic.relies_on_follower = False
+        topic.synchronize()
+        sandbox.expect("the lines about damage", len(topic.node.logged("a replica is damaged")), copies + 1)
+
+
 def follower_keeps_up(sandbox: Sandbox) -> None:
     """A follower copies its leader's log, with no more fetches than that needs."""
-    in_turn(sandbox, _follower_copies_its_leader, _follower_names_only_changes)
-
-
-class LossyTopic(FollowedTopic):
-    """This adds a model of the losses that the broker must list, and of the files that it must keep."""
-
-    def __init__(self, sandbox: Sandbox, batches_max: int) -> None:
-        settings = {"log.set.aside.bytes": batches_max * BATCH_BYTES, "log.set.aside.ms": KEPT_MS}
-        super().__init__(sandbox, settings)
-        self.batches_max = batches_max
-        self.listed: list[tuple[int, int, int, bytes]] = []
-        """The partition, first offset, end offset and saved bytes of each loss."""
-        self.files: list[bytes] = []
-        self.unlisted = 0
-
-    def lose(self, batches: dict[int, int], crashes: bool = False) -> None:
-        """Elect a leader that lacks the last committed batches of some partitions. After a crash, the follower no
-        longer knows that they were committed."""
-        for index, count in batches.items():
-            self.append(index, count + 1)
-            self.committed[index] = self.logs[index].end
-        self.synchronize()
-        if crashes:
-            self.crash()
-        self.elect(unclean=True)
-        for index, count in batches.items():
-            log = self.logs[index]
-            first = self.committed[index] = log.end - 2 * count
-            saved = log.read(first)[: self.batches_max * BATCH_BYTES - sum(map(len, self.files))]
-            self.listed.append((index, first, log.end, saved))
-            self.files += [saved] if saved else []
-            log.truncate(first)
-        self.synchronize()
-        self.compare("an unclean election")
-
-    def drop_files(self) -> None:
-        self.files.clear()
-        self.listed = [(index, first, end, b"") for index, first, end, _ in self.listed]
-
-    def dismiss(self, position: int) -> None:
-        """Dismiss the loss at this position of `listed`."""
-        dismissed = self.listed.pop(position)[:3]
-        numbers = [loss.number for loss in self.losses()[0] if (loss.partition, loss.first, loss.end) == dismissed]
-        self.client.expect(DismissLossesRequest(numbers=(*numbers, -1)))
-        self.compare("a dismissal")
-
-    def compare(self, after: str) -> None:
-        disk = self.node.host.disk
-        losses, unlisted = self.losses()
-        files = {
-            name: disk.read(name, 0, size) or b"" for name, size in disk.listing() if name.startswith(SET_ASIDE_FOLDER)
-        }
-        self.sandbox.expect(f"the saved records after {after}", sorted(files.values()), sorted(self.files))
-        shown = [(loss.partition, loss.first, loss.end, files.get(loss.file, loss.file.encode())) for loss in losses]
-        self.sandbox.expect(f"the losses after {after}", sorted(shown), sorted(self.listed))
-        self.sandbox.expect(f"the unlisted losses after {after}", unlisted, self.unlisted)
-        for loss in losses:
-            if loss.file:
-                self.sandbox.expect(
-                    "the end of the saved records", loss.kept_end, loss.first + 2 * len(files[loss.file]) // BATCH_BYTES
-                )
-
-
-def lost_records_are_set_aside(sandbox: Sandbox) -> None:
-    """Before a follower truncates committed records, it saves as many as `log.set.aside.bytes` allows. Each loss is
-    listed until it is dismissed, also after crashes. Its file stays until `log.set.aside.ms` has passed or the disk is
-    full. A replica that is elected uncleanly reports that once."""
-    topic = LossyTopic(sandbox, batches_max=10)
-    host = topic.node.host
-    topic.client.expect(DismissLossesRequest(numbers=(1,)))
-    began_ms = sandbox.now_ms
-    topic.lose({0: sandbox.rng.randint(3, 5), 1: sandbox.rng.randint(1, 3)})
-    topic.lose({0: 7}, crashes=True)
-    topic.lose({1: 1})
-    topic.dismiss(3)
-    topic.dismiss(0)
-    host.disk.replace(f"{SET_ASIDE_FOLDER}interrupted.log", b"a copy that a crash has interrupted")
-    topic.crash()
-    sandbox.sleep(began_ms + KEPT_MS - sandbox.now_ms)
-    topic.compare("a crash")
-    sandbox.sleep(EXPIRY_CHECK_MS)
-    topic.drop_files()
-    topic.compare("log.set.aside.ms")
-
-    topic.lose({0: 1})
-    host.disk.remove(topic.losses()[0][-1].file)
-    topic.drop_files()
-    topic.node.restart()
-    topic.compare("the removal of a file")
-    topic.lose({1: 2})
-    host.disk.replace(LOSSES_FILE, b"{")
-    topic.listed.clear()
-    topic.unlisted = 1
-    for _ in range(2):
-        topic.crash()
-        topic.compare("damage to the list")
-    topic.lose({0: 1, 1: 1})
-    topic.dismiss(0)
-
-    sandbox.sleep(500)
-    host.disk.capacity = 0
-    topic.append(0, 1)
-    topic.serve()
-    topic.client.expect(DismissLossesRequest(unlisted=True), ErrorCode.KAFKA_STORAGE_ERROR)
-    topic.unlisted = 0
-    topic.drop_files()
-    topic.compare("a full disk")
-    host.disk.capacity = host.capacity
-    sandbox.sleep(6000)
-    topic.crash()
-    topic.synchronize()
-    topic.elect(NODE, unclean=True)
-    topic.listed += [(index, log.end, -1, b"") for index, log in enumerate(topic.logs)]
-    topic.compare("its own unclean election")
-    topic.crash()
-    topic.compare("a crash of the elected replica")
+    in_turn(sandbox, _follower_copies_its_leader, _follower_names_only_changes, _damaged_log_is_copied_again)

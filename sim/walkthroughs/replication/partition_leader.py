@@ -3,6 +3,7 @@
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
+from odradek.core.wire.brokers import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from odradek.core.wire.fetch import FetchRequest, ReplicaState
 from odradek.core.wire.placement import AlterPartitionRequest, AlterPartitionResponse
 from odradek.sim.clients import messages
@@ -430,6 +431,38 @@ def _leader_waits_for_its_replicas(sandbox: Sandbox) -> None:
     led.grant({NODE, *BROKERS})
 
 
+def _controller_confirms_the_leader(sandbox: Sandbox) -> None:
+    """A replica outside of the ISR need not confirm the leader. If the ISR is too small it could be elected, so a new
+    heartbeat must then show that the leader is not fenced. A replaced leader ends the waits of its followers."""
+    led = LedPartition(sandbox)
+    led.commit(led.change_isr({NODE, 0}))
+    del led.handlers[BrokerHeartbeatRequest]
+    beyond = led.fetch_at(CONSUMER, 99, last_fetched_epoch=-1, current_leader_epoch=-1)
+    led.client.send(beyond)
+    _confirm(led, 0)
+    expect_error(
+        sandbox, "a fetch that the ISR has confirmed", led.client.receive(SOON_MS), ErrorCode.OFFSET_OUT_OF_RANGE
+    )
+    led.commit(topic_setting("min.insync.replicas", 3))
+    for _ in range(2):
+        led.client.send(beyond)
+        led.expect_none(BrokerHeartbeatRequest)
+        _confirm(led, 0)
+        led.peek(BrokerHeartbeatRequest, SOON_MS)
+        for is_caught_up, is_fenced in ((True, True), (False, False), (True, False)):
+            heartbeat = led.take(BrokerHeartbeatRequest, 200)
+            led.client.expect_waiting("a fetch that the controller has not confirmed")
+            heartbeat.respond(BrokerHeartbeatResponse(is_caught_up=is_caught_up, is_fenced=is_fenced))
+        expect_error(sandbox, "a fetch after a heartbeat", led.client.receive(SOON_MS), ErrorCode.OFFSET_OUT_OF_RANGE)
+    follower = Caller(led.node, PORT)
+    follower.send(led.fetch_at(0, 0, min_bytes=1, max_wait_ms=900))
+    led.client.send(beyond)
+    follower.expect_waiting("a fetch at the end of the log")
+    led.commit(led.change_isr(led.isr, leader=0))
+    expect_error(sandbox, "a follower of a replaced leader", follower.receive(0), ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    expect_error(sandbox, "a consumer of a replaced leader", led.client.receive(200), ErrorCode.NOT_LEADER_OR_FOLLOWER)
+
+
 def leader_relies_on_its_isr(sandbox: Sandbox) -> None:
     """A leader keeps only sound followers in its ISR, and waits for them where a response depends on them."""
-    in_turn(sandbox, _isr_holds_who_keeps_up, _leader_waits_for_its_replicas)
+    in_turn(sandbox, _isr_holds_who_keeps_up, _leader_waits_for_its_replicas, _controller_confirms_the_leader)

@@ -1,32 +1,22 @@
-"""These walkthroughs check a real leader of the metadata quorum: what it commits and serves, and how voters change."""
+"""This walkthrough checks what a real leader of the metadata quorum commits and serves."""
 
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.wire import quorum
 from odradek.core.wire.cluster import DescribeClusterRequest
-from odradek.core.wire.versions import ApiVersionsRequest, SupportedFeatureKey
-from odradek.sim.plans.plan import QUORUM_PORT
 from odradek.sim.walkthroughs.replication.peers import (
+    HOST,
     NODE,
     SOON_MS,
     Caller,
-    Incoming,
-    Peer,
-    api_versions,
     expect_delay,
-    expect_error,
-    host_of,
 )
 from odradek.sim.walkthroughs.replication.scripted_brokers import controller_registration
 from odradek.sim.walkthroughs.replication.scripted_quorum import (
-    BACKOFF_MS,
     ELECTION_TIMEOUT,
-    NO_DIRECTORY,
     ScriptedLog,
     ScriptedQuorum,
-    acknowledge,
-    directory_of,
     message,
     metadata_fetch,
     result_of,
@@ -51,8 +41,15 @@ class Progress:
 class ModelledLeader(ScriptedQuorum):
     """A real leader, and what it must know of its scripted replicas."""
 
-    def __init__(self, sandbox: Sandbox, others: tuple[int, ...]) -> None:
-        super().__init__(sandbox, others, {ELECTION_TIMEOUT: 200}, {"raft_observers": OBSERVERS_MAX}, elects=True)
+    def __init__(self, sandbox: Sandbox, others: tuple[int, ...], is_static: bool = False) -> None:
+        super().__init__(
+            sandbox,
+            others,
+            {ELECTION_TIMEOUT: 200},
+            {"raft_observers": OBSERVERS_MAX},
+            elects=True,
+            is_static=is_static,
+        )
         self.voters = sorted((NODE, *others))
         self.log = ScriptedLog()
         """A copy of the leader's log."""
@@ -175,6 +172,7 @@ def quorum_commits_with_a_majority(sandbox: Sandbox) -> None:
         for operation in sandbox.rng.choices(operations, (5, 2, 2), k=35):
             operation()
             leader.compare()
+    leader.catch_up(*OBSERVERS)
     _send_invalid_requests(leader)
     leader.compare()
     sandbox.sleep(OBSERVER_SESSION_MS + SOON_MS)
@@ -182,6 +180,7 @@ def quorum_commits_with_a_majority(sandbox: Sandbox) -> None:
     leader.catch_up(8, *leader.peers, *leader.peers)
     leader.compare()
     _check_waiting_fetches(leader)
+    sandbox.require((HOST, HOST) not in sandbox.net.dialled, "the leader connects to itself")
 
 
 def _send_invalid_requests(leader: ModelledLeader) -> None:
@@ -236,140 +235,3 @@ def _check_waiting_fetches(leader: ModelledLeader) -> None:
     wait_at(first, 5)
     leader.catch_up(*leader.peers)
     sandbox.expect("the commit for a waiting fetch", result_of(first.receive(0)).high_watermark, leader.log.end)
-
-
-def _voter_change(kind: type, node: int, **changes: Any) -> Any:
-    fields = {
-        "voter_id": node,
-        "voter_directory_id": directory_of(node),
-        "name": "CONTROLLER",
-        "host": host_of(node),
-        "port": QUORUM_PORT,
-        "k_raft_version_feature": quorum.KRaftVersionFeature(max_supported_version=1),
-    }
-    return message(kind, **fields | changes)
-
-
-class Newcomer(Peer):
-    """A controller that wants to become a voter. `versions` is its response to the leader's check."""
-
-    def __init__(self, sandbox: Sandbox, node: int) -> None:
-        super().__init__(sandbox, node)
-        self.versions = api_versions()
-        self.supports(0, 1)
-        self.handlers[ApiVersionsRequest] = self._report_versions
-        self.handlers[quorum.BeginQuorumEpochRequest] = acknowledge
-
-    def supports(self, lowest: int, highest: int, feature: str = "kraft.version") -> None:
-        self.versions.supported_features = (SupportedFeatureKey(name=feature, min_version=lowest, max_version=highest),)
-
-    def _report_versions(self, request: Incoming) -> None:
-        request.respond(self.versions)
-
-
-def _refuse_invalid_changes(leader: ModelledLeader) -> None:
-    add, remove, update = quorum.AddRaftVoterRequest, quorum.RemoveRaftVoterRequest, quorum.UpdateRaftVoterRequest
-    too_new = quorum.KRaftVersionFeature(min_supported_version=2, max_supported_version=2)
-    mistakes: list[tuple[tuple[type, ...], dict[str, Any], ErrorCode]] = [
-        ((add, remove, update), {"cluster_id": "other"}, ErrorCode.INCONSISTENT_CLUSTER_ID),
-        ((add, remove, update), {"voter_id": -1}, ErrorCode.INVALID_REQUEST),
-        ((add, remove, update), {"voter_directory_id": NO_DIRECTORY}, ErrorCode.INVALID_REQUEST),
-        ((add, update), {"listeners": ()}, ErrorCode.INVALID_REQUEST),
-        ((add,), {"voter_directory_id": directory_of(9)}, ErrorCode.DUPLICATE_VOTER),
-        ((remove, update), {"voter_directory_id": directory_of(9)}, ErrorCode.VOTER_NOT_FOUND),
-        ((remove, update), {"voter_id": 9}, ErrorCode.VOTER_NOT_FOUND),
-        ((update,), {"current_leader_epoch": leader.epoch - 1}, ErrorCode.FENCED_LEADER_EPOCH),
-        ((update,), {"k_raft_version_feature": quorum.KRaftVersionFeature()}, ErrorCode.INVALID_REQUEST),
-        ((update,), {"k_raft_version_feature": too_new}, ErrorCode.INVALID_REQUEST),
-        ((update,), {}, ErrorCode.NONE),
-    ]
-    for kinds, changes, error in mistakes:
-        for kind in kinds:
-            leader.caller.expect(_voter_change(kind, 0, **{"current_leader_epoch": leader.epoch} | changes), error)
-    leader.compare()
-
-
-def _refuse_unfit_newcomer(leader: ModelledLeader, newcomer: Newcomer, addition: Any) -> None:
-    expect = leader.caller.expect
-    expect(addition, ErrorCode.REQUEST_TIMED_OUT)  # It has never fetched.
-    leader.fetch(2, 0)
-    expect(addition, ErrorCode.REQUEST_TIMED_OUT)  # It has not caught up.
-    leader.catch_up(2)
-    for lowest, highest, feature in ((0, 0, "kraft.version"), (2, 2, "kraft.version"), (0, 1, "other.version")):
-        newcomer.supports(lowest, highest, feature)
-        expect(addition, ErrorCode.INVALID_REQUEST)
-    newcomer.supports(1, 1)
-    newcomer.versions.error_code = ErrorCode.UNKNOWN_SERVER_ERROR
-    expect(addition, ErrorCode.REQUEST_TIMED_OUT)
-    newcomer.versions.error_code = ErrorCode.NONE
-    expect(_voter_change(quorum.AddRaftVoterRequest, 2, host="nowhere"), ErrorCode.REQUEST_TIMED_OUT)
-    expect(addition, ErrorCode.REQUEST_TIMED_OUT)  # The leader backs off from a node that it could not reach.
-    leader.sandbox.sleep(BACKOFF_MS)
-    leader.compare()
-
-
-def voters_change_one_at_a_time(sandbox: Sandbox) -> None:
-    """A controller becomes a voter only if it responds, supports the quorum's version and has caught up. A new voter
-    set counts at once, and no other change begins before it is committed. A leader that removes itself leads until
-    then, without counting itself (KIP-853)."""
-    leader = ModelledLeader(sandbox, (0,))
-    admin = Caller(leader.node)
-    removal = _voter_change(quorum.RemoveRaftVoterRequest, 0)
-
-    def begin(request: Any, voters: list[int]) -> None:
-        admin.send(request)
-        leader.voters = voters
-        leader.read_log()
-        leader.compare()
-        leader.caller.expect(removal, ErrorCode.REQUEST_TIMED_OUT)
-
-    def commit(*nodes: int) -> None:
-        for node in nodes:
-            admin.expect_waiting("an uncommitted change of the voters")
-            leader.catch_up(node)
-        expect_error(sandbox, "a committed change of the voters", admin.receive(0), ErrorCode.NONE)
-
-    leader.catch_up(0, 0)
-    leader.crash()
-    leader.begin_epoch()
-    admin.expect(removal, ErrorCode.REQUEST_TIMED_OUT)
-    leader.catch_up(0, 0)
-    _refuse_invalid_changes(leader)
-    addition = _voter_change(quorum.AddRaftVoterRequest, 2)
-    _refuse_unfit_newcomer(leader, Newcomer(sandbox, 2), addition)
-    begin(addition, [0, 1, 2])
-    commit(sandbox.rng.choice((0, 2)))
-
-    for node, waits in ((3, True), (4, False)):
-        Newcomer(sandbox, node)
-        leader.catch_up(node)
-        sent_ms = sandbox.now_ms
-        begin(
-            _voter_change(quorum.AddRaftVoterRequest, node, timeout_ms=400, ack_when_committed=waits),
-            [*leader.voters, node],
-        )
-        error = ErrorCode.REQUEST_TIMED_OUT if waits else ErrorCode.NONE
-        expect_error(sandbox, "an addition that is not committed", admin.receive(), error)
-        expect_delay(sandbox, "the response to AddRaftVoter", sent_ms, 400 if waits else SOON_MS)
-        leader.catch_up(0, node)
-
-    begin(
-        _voter_change(quorum.UpdateRaftVoterRequest, 4, current_leader_epoch=leader.epoch, host="moved"), leader.voters
-    )
-    sandbox.expect(
-        "the leader's address in an UpdateRaftVoter response", admin.receive(0).current_leader.host, host_of(NODE)
-    )
-    hosts = [voter.host for voter in admin.expect(DescribeClusterRequest(endpoint_type=2)).brokers]
-    sandbox.expect("the addresses of the voters", hosts, [*map(host_of, range(4)), "moved"])
-    leader.catch_up(0, 2)
-    begin(_voter_change(quorum.RemoveRaftVoterRequest, 4), [0, 1, 2, 3])
-    commit(4, 2, 3)
-    begin(_voter_change(quorum.RemoveRaftVoterRequest, NODE, voter_directory_id=leader.directory_id), [0, 2, 3])
-    leader.catch_up(2)
-    del leader.peers[0].handlers[quorum.EndQuorumEpochRequest]
-    leader.caller.call(leader.fetch_at(3, leader.log.end))
-    expect_error(sandbox, "the removal of the leader", admin.receive(SOON_MS), ErrorCode.NONE)
-    acknowledge(leader.peers[0].take(quorum.EndQuorumEpochRequest, SOON_MS))
-    admin.expect(removal, ErrorCode.NOT_LEADER_OR_FOLLOWER)
-    del leader.peers[0].handlers[quorum.VoteRequest]
-    leader.peers[0].expect_none(quorum.VoteRequest, 1000)

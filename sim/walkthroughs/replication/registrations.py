@@ -194,6 +194,7 @@ def leadership_is_handed_over(sandbox: Sandbox) -> None:
         _fetch_metadata(broker)
     admin.receive(SOON_MS)
 
+    _expect_heartbeat(idle, "is_caught_up")
     _expect_heartbeat(idle, "is_caught_up is_fenced should_shut_down", want_shut_down=True)
     both = {0: -1, 2: -1}
     for lag in (2, 1, 0):

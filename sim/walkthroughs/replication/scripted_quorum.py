@@ -185,8 +185,8 @@ def acknowledge(request: Incoming, **changes: Any) -> None:
 
 
 class ScriptedQuorum:
-    """A quorum that can change (KIP-853), of the real node and the scripted voters `others`. With `elects`, these
-    vote for the real node whenever it runs."""
+    """A quorum of the real node and the scripted voters `others`. With `elects`, these vote for the real node whenever
+    it runs. Unless it `is_static`, its voters can change (KIP-853)."""
 
     def __init__(
         self,
@@ -195,6 +195,7 @@ class ScriptedQuorum:
         settings: Settings | None = None,
         limits: dict[str, int] | None = None,
         elects: bool = False,
+        is_static: bool = False,
     ) -> None:
         self.sandbox = sandbox
         self.rng = sandbox.rng
@@ -210,11 +211,16 @@ class ScriptedQuorum:
                 peer.handlers[quorum.EndQuorumEpochRequest] = acknowledge
 
         def formatted(directory_id: bytes) -> dict[str, bytes]:
+            if is_static:
+                return {}
             first = SnapshotId(0, 0)
             return {snapshots.file_of(first): snapshots.encode(first, voters_with(directory_id, others), 1, ())}
 
-        dynamic = {"controller.quorum.voters": None, "controller.quorum.bootstrap.servers": f"peer0:{QUORUM_PORT}"}
-        self.node = RealNode(sandbox, {**ONLY_CONTROLLER, **PATIENT, **dynamic, **(settings or {})}, limits, formatted)
+        voters = {"controller.quorum.voters": None, "controller.quorum.bootstrap.servers": f"peer0:{QUORUM_PORT}"}
+        if is_static:
+            addresses = [f"{node}@{host_of(node)}:{QUORUM_PORT}" for node in (NODE, *others)]
+            voters = {"controller.quorum.voters": ",".join(addresses)}
+        self.node = RealNode(sandbox, {**ONLY_CONTROLLER, **PATIENT, **voters, **(settings or {})}, limits, formatted)
         self.directory_id = self.node.host.identity.directory_id
         self.caller = Caller(self.node)
 

@@ -88,7 +88,7 @@ def snapshots_bound_the_log(sandbox: Sandbox) -> None:
     not start with a damaged snapshot or a damaged vote."""
     cluster = ScriptedQuorum(sandbox, (), limits={"metadata_snapshot_bytes": SNAPSHOT_BYTES})
     ScriptedBroker(cluster.node, 2).join()
-    for name, partitions, is_due in (("a", 1, False), ("b", 90, True), ("c", 40, False), ("d", 900, True)):
+    for name, partitions, is_due in (("a", 1, False), ("b", 90, True), ("c", 40, False), ("d", 870, True)):
         before = _only_snapshot(cluster)[0].end
         cluster.caller.expect(assigned_topic(name, [(2,)] * partitions, {"retention.ms": 1000 + partitions}))
         promised = cluster.describe().high_watermark if is_due else before

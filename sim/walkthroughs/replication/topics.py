@@ -192,6 +192,12 @@ def _topics_follow_the_model(sandbox: Sandbox) -> None:
     model = ModelledTopics(sandbox)
     for count, factor in ((-2, 1), (0, 1), (1, -2), (1, 0), (1, 4)):
         model.create(*topic_creation("a.b", count, {}, factor).topics)
+    for indexes in ((0, 0), (0, 2)):
+        (topic,) = assigned_topic("a.b", [(2,), (2,)]).topics
+        topic.assignments[0].partition_index, topic.assignments[1].partition_index = indexes
+        model.create(topic)
+    for assignment in (*([replicas] for replicas in INVALID_REPLICAS), [(2,), BROKERS], [(2,)] * (PER_REQUEST + 1)):
+        model.create(*assigned_topic("a.b", assignment).topics)
     model.create(*(topic_creation(name, 1, {}).topics[0] for name in (*INVALID_NAMES, *NAMES)))
     for _ in range(2):
         for _ in range(25):
@@ -230,6 +236,7 @@ def _internal_topics_are_protected(sandbox: Sandbox) -> None:
     without_value.topics[0].configs[0].value = None
     admin.expect(without_value, ErrorCode.INVALID_CONFIG)
     _create(admin, "orders", 1, 1)
+    _create(admin, "beyond-the-limit", 1, 1, ErrorCode.POLICY_VIOLATION)
     for name, shape in shapes.items():
         for unsafe in ({"cleanup.policy": "delete"}, {"durability": "replicated"}):
             admin.expect(topic_creation(name, -1, unsafe), ErrorCode.INVALID_CONFIG)

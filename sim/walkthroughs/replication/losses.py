@@ -1,0 +1,167 @@
+"""This walkthrough checks the records that a real follower sets aside after an unclean election."""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from odradek.core.errors import ErrorCode
+from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER
+from odradek.core.types import MS
+from odradek.core.wire.losses import DismissLossesRequest
+from odradek.sim.walkthroughs.replication.partition_follower import FollowedTopic
+from odradek.sim.walkthroughs.replication.peers import NODE, SOON_MS, in_turn
+from odradek.sim.walkthroughs.replication.scripted_quorum import (
+    batch_of,
+)
+from odradek.sim.walkthroughs.sandbox import Sandbox
+
+BATCH_BYTES: Final = len(batch_of([bytes(9)] * 2, 0, 0))
+KEPT_MS: Final = 100_000
+EXPIRY_CHECK_MS: Final = 60_000
+
+
+class LossyTopic(FollowedTopic):
+    """This adds a model of the losses that the broker must list, and of the files that it must keep."""
+
+    def __init__(self, sandbox: Sandbox, batches_max: int) -> None:
+        settings = {"log.set.aside.bytes": batches_max * BATCH_BYTES, "log.set.aside.ms": KEPT_MS}
+        super().__init__(sandbox, settings)
+        self.batches_max = batches_max
+        self.listed: list[tuple[int, int, int, bytes]] = []
+        """The partition, first offset, end offset and saved bytes of each loss."""
+        self.files: list[bytes] = []
+        self.unlisted = 0
+
+    def lose(self, batches: dict[int, int], before: Callable[[], None] = lambda: None) -> None:
+        """Elect a leader that lacks the last committed batches of some partitions. `before` runs when the
+        follower has them."""
+        for index, count in batches.items():
+            self.append(index, count + 1)
+            self.committed[index] = self.logs[index].end
+        self.synchronize()
+        before()
+        self.elect(unclean=True)
+        for index, count in batches.items():
+            log = self.logs[index]
+            first = self.committed[index] = log.end - 2 * count
+            saved = log.read(first)[: self.batches_max * BATCH_BYTES - sum(map(len, self.files))]
+            self.listed.append((index, first, log.end, saved))
+            self.files += [saved] if saved else []
+            log.truncate(first)
+        self.synchronize()
+        self.compare("an unclean election")
+
+    def drop_files(self) -> None:
+        self.files.clear()
+        self.listed = [(index, first, end, b"") for index, first, end, _ in self.listed]
+
+    def dismiss(self, position: int) -> None:
+        """Dismiss the loss at this position of `listed`."""
+        dismissed = self.listed.pop(position)[:3]
+        numbers = [loss.number for loss in self.losses()[0] if (loss.partition, loss.first, loss.end) == dismissed]
+        self.client.expect(DismissLossesRequest(numbers=(*numbers, -1)))
+        self.compare("a dismissal")
+
+    def compare(self, after: str) -> None:
+        disk = self.node.host.disk
+        losses, unlisted = self.losses()
+        files = {
+            name: disk.read(name, 0, size) or b"" for name, size in disk.listing() if name.startswith(SET_ASIDE_FOLDER)
+        }
+        self.sandbox.expect(f"the saved records after {after}", sorted(files.values()), sorted(self.files))
+        shown = [(loss.partition, loss.first, loss.end, files.get(loss.file, loss.file.encode())) for loss in losses]
+        self.sandbox.expect(f"the losses after {after}", sorted(shown), sorted(self.listed))
+        self.sandbox.expect(f"the unlisted losses after {after}", unlisted, self.unlisted)
+        for loss in losses:
+            if loss.file:
+                self.sandbox.expect(
+                    "the end of the saved records", loss.kept_end, loss.first + 2 * len(files[loss.file]) // BATCH_BYTES
+                )
+
+
+def _losses_are_listed(sandbox: Sandbox) -> None:
+    """Before a follower truncates committed records, it saves as many as `log.set.aside.bytes` allows. Each loss is
+    listed until it is dismissed, also after crashes. Its file stays until `log.set.aside.ms` has passed or the disk is
+    full. A replica that is elected uncleanly reports that once."""
+    topic = LossyTopic(sandbox, batches_max=10)
+    host = topic.node.host
+    topic.client.expect(DismissLossesRequest(numbers=(1,)))
+    began_ms = sandbox.now_ms
+    topic.lose({0: sandbox.rng.randint(3, 5), 1: sandbox.rng.randint(1, 3)})
+    topic.lose({0: 7}, before=topic.crash)  # After a crash, the follower does not know what was committed.
+    topic.lose({1: 1})
+    topic.dismiss(3)
+    topic.dismiss(0)
+    host.disk.replace(f"{SET_ASIDE_FOLDER}interrupted.log", b"a copy that a crash has interrupted")
+    topic.crash()
+    sandbox.sleep(began_ms + KEPT_MS - sandbox.now_ms)
+    topic.compare("a crash")
+    sandbox.sleep(EXPIRY_CHECK_MS)
+    topic.drop_files()
+    topic.compare("log.set.aside.ms")
+
+    topic.lose({0: 1})
+    host.disk.remove(topic.losses()[0][-1].file)
+    topic.drop_files()
+    topic.node.restart()
+    topic.compare("the removal of a file")
+    topic.lose({1: 2})
+    host.disk.replace(LOSSES_FILE, b"{")
+    topic.listed.clear()
+    topic.unlisted = 1
+    for _ in range(2):
+        topic.crash()
+        topic.compare("damage to the list")
+    topic.lose({0: 1, 1: 1})
+    topic.dismiss(0)
+
+    sandbox.sleep(500)
+    host.disk.capacity = 0
+    topic.append(0, 1)
+    topic.serve()
+    topic.client.expect(DismissLossesRequest(unlisted=True), ErrorCode.KAFKA_STORAGE_ERROR)
+    topic.unlisted = 0
+    topic.drop_files()
+    topic.compare("a full disk")
+    host.disk.capacity = host.capacity
+    sandbox.sleep(6000)
+    topic.crash()
+    topic.synchronize()
+    topic.elect(NODE, unclean=True)
+    topic.listed += [(index, log.end, -1, b"") for index, log in enumerate(topic.logs)]
+    topic.compare("its own unclean election")
+    topic.crash()
+    topic.compare("a crash of the elected replica")
+
+
+def _copies_may_be_interrupted(sandbox: Sandbox) -> None:
+    """A copy that a new leader epoch interrupts leaves no file, and is made again. Records that cannot be read are
+    truncated without a copy, and their loss is still listed."""
+    topic = LossyTopic(sandbox, batches_max=99)
+    host = topic.node.host
+
+    def begin_to_copy(batches: int) -> None:
+        whole = [log.batches for log in topic.logs]
+        topic.elect(unclean=True)
+        for log in topic.logs:
+            log.truncate(log.end - 2 * batches)
+        topic.serve()  # This fetch is of the earlier epoch.
+        host.timed_disk.hung_until = sandbox.world.now + 4 * SOON_MS * MS
+        topic.serve()
+        for log, kept in zip(topic.logs, whole, strict=True):
+            log.batches = kept
+
+    for batches in (1, 5):
+        topic.lose({0: batches, 1: batches}, before=partial(begin_to_copy, batches))
+
+    def fail_next_read() -> None:
+        host.timed_disk.armed["read_eio"] = 1
+        topic.batches_max = sum(map(len, topic.files)) // BATCH_BYTES
+
+    for batches in (1, 5):
+        topic.lose({0: batches}, before=fail_next_read)
+
+
+def lost_records_are_set_aside(sandbox: Sandbox) -> None:
+    """A follower reports the committed records that it truncates, and saves them if it can."""
+    in_turn(sandbox, _losses_are_listed, _copies_may_be_interrupted)
