@@ -276,9 +276,11 @@ class ModelledController:
             is_raised = min(min_isr, len(model.replicas)) > model.min_isr
             complete = set(model.complete)
             model.min_isr = min_isr
-            if model.isr:
+            if model.isr and is_raised:
+                epochs[index] += 1
+            elif model.isr and model.complete != model.isr:
                 model.elect(self.live)
-                epochs[index] += is_raised or complete != model.complete
+                epochs[index] += complete != model.complete
             self.sandbox.expect("the partition epoch after a new minimum", state.partition_epoch, epochs[index])
 
     # Invalid requests --------------------------------------------------------------------------------------------
