@@ -4,9 +4,14 @@ from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.records.build import Record
+from odradek.core.security.acl import Operation, Permission, ResourceType
+from odradek.core.wire.acls import AclCreation, CreateAclsRequest
+from odradek.core.wire.share_offsets import DescribeShareGroupOffsetsRequest
+from odradek.sim.clients.contents import filled
 from odradek.sim.walkthroughs.queues.client import (
     ACCEPT,
     CLOSING,
+    GROUP,
     JOBS,
     LIMIT,
     NO_RECORDS,
@@ -16,6 +21,7 @@ from odradek.sim.walkthroughs.queues.client import (
     RENEW,
     TOPIC,
     Acknowledgement,
+    PartitionResult,
     QueueClient,
     SessionClient,
 )
@@ -101,6 +107,7 @@ def invalid_share_requests_change_nothing(sandbox: Sandbox) -> None:
     session.acknowledge(held)
     session.close()
     _check_session_bounds(client, session)
+    _check_withdrawn_right(client, session)
 
 
 def _check_session_bounds(client: QueueClient, session: SessionClient) -> None:
@@ -136,6 +143,34 @@ def _check_session_bounds(client: QueueClient, session: SessionClient) -> None:
     client.expect_metrics(sessions=0, partitions=0)
 
 
+def _check_withdrawn_right(client: QueueClient, session: SessionClient) -> None:
+    """A session keeps its partitions when its user loses the right to the topic, but can no longer use them."""
+    authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+    client.cluster.restart(settings={"authorizer.class.name": authorizer, "allow.everyone.if.no.acl.found": "true"})
+    session.close()
+    held, _ = client.produce(JOBS, 2)
+    session.fetch(max_records=1)
+    denial = AclCreation(
+        resource_type=ResourceType.TOPIC,
+        resource_name=TOPIC,
+        principal="User:*",
+        host="*",
+        operation=Operation.ALL,
+        permission_type=Permission.DENY,
+    )
+    client.change(CreateAclsRequest(creations=(denial,)))
+    denied = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    session.send(session.fetch_request({0: [Acknowledgement(held.offset, held.offset)]}), JOBS)
+    client.sandbox.expect("the results without the right", session.results(), {0: PartitionResult({}, denied, denied)})
+    request = filled(DescribeShareGroupOffsetsRequest, 0, group_id=GROUP, topic_name=TOPIC)
+    (topic,) = client.refused(denied, request).groups[0].topics
+    client.sandbox.expect(
+        "the hidden id and offset", (topic.topic_id, topic.partitions[0].start_offset), (bytes(16), -1)
+    )
+    request.groups[0].topics = None
+    client.sandbox.expect("the visible topics of the group", client.succeed(request).groups[0].topics, ())
+
+
 def deliveries_stay_small(sandbox: Sandbox) -> None:
     """A response carries no long run of finished records. When `limits.shares.bytes` is used up, a partition delivers
     a few records, and more once others are finished."""
@@ -153,6 +188,7 @@ def deliveries_stay_small(sandbox: Sandbox) -> None:
         sandbox.expect("the acquired offsets", [list(session.fetch()) for _ in portions], portions)
         session.acknowledge((0, near, far, end), RELEASE)
     session.acknowledge(session.fetch())
+    _check_last_delivery_is_alone(client, session)
     session.close()
 
     budget_bytes = 20_000
@@ -167,3 +203,15 @@ def deliveries_stay_small(sandbox: Sandbox) -> None:
     sandbox.expect("further records without memory", other.fetch(1), {})
     session.acknowledge(held)
     sandbox.require(len(other.fetch(1)) > LOCKS_GUARANTEED, "finished records free no memory")
+
+
+def _check_last_delivery_is_alone(client: QueueClient, session: SessionClient) -> None:
+    """With a limit of four deliveries, let the second record of a batch reach its last one before the first does."""
+    first, second, *others = [record.offset for record in client.produce(JOBS, 4)]
+    session.acknowledge(session.fetch(), RELEASE)
+    session.fetch()
+    session.acknowledge(others)
+    session.acknowledge([second], RELEASE)
+    session.acknowledge([first, *session.fetch()], RELEASE)
+    client.sandbox.expect("the delivery counts", [session.fetch(), session.fetch()], [{first: 3}, {second: 4}])
+    session.acknowledge([first, second])

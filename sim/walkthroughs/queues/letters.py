@@ -2,6 +2,7 @@
 
 from typing import Final, NamedTuple
 
+from odradek.sim.walkthroughs.client import OpenTransaction
 from odradek.sim.walkthroughs.queues.client import (
     ACCEPT,
     GAP,
@@ -76,7 +77,10 @@ def every_failure_gets_one_letter(sandbox: Sandbox) -> None:
             offsets += acquired
         return offsets
 
-    records = client.produce(JOBS, 205, 2)
+    records = client.append(JOBS, [record._replace(key=None) for record in client.new_records(205, 2)])
+    transaction = OpenTransaction(client, JOBS)
+    transaction.end(commit=True)
+    records += transaction.records + client.append(JOBS, [client.new_records(1)[0]._replace(value=None)])
     session.acknowledge(acquire_all(), REJECT)
     session.close()
     reader.expect("a large batch", [Letter(record.offset, 1, BY_CLIENT, record.value) for record in records])
@@ -84,10 +88,11 @@ def every_failure_gets_one_letter(sandbox: Sandbox) -> None:
     client.configure(LETTERS[0], {"max.message.bytes": MESSAGE_BYTES})
     client.configure(TOPIC, {"segment.bytes": 10_000})
     records = []
-    for value_bytes in [10, *rng.sample((10, 300, 700, 700, 1200, MESSAGE_BYTES - 100, MESSAGE_BYTES + 100), 7)]:
+    for value_bytes in [10, 10, *rng.sample((10, 300, 700, 700, 1200, MESSAGE_BYTES - 100, MESSAGE_BYTES + 100), 7)]:
         records += client.append(JOBS, client.new_records(4, value_bytes), compression=rng.randrange(2))
     kinds = {offset: rng.choice((ACCEPT, GAP, *[REJECT] * 8)) for offset in acquire_all()}
     log_start = records[2].offset
+    kinds |= {log_start - 1: REJECT, log_start: REJECT, **{record.offset: ACCEPT for record in records[4:8]}}
     client.delete_records(JOBS, log_start)
     session.succeed(session.acknowledge_request({0: [Acknowledgement(min(kinds), max(kinds), tuple(kinds.values()))]}))
     promised = []
@@ -97,13 +102,19 @@ def every_failure_gets_one_letter(sandbox: Sandbox) -> None:
             promised.append(Letter(record.offset, 1, BY_CLIENT, record.value if is_copied else None))
     reader.expect("large and deleted records", promised)
 
+    _check_causes(client, session, reader)
+
+
+def _check_causes(client: QueueClient, session: SessionClient, reader: LetterReader) -> None:
+    """Let records fail in their last delivery, and then name dead-letter topics that cannot take letters."""
+    sandbox = client.sandbox
     client.configure_group({COPY: "false"})
     rejected, exhausted, retired = [record.offset for record in client.produce(JOBS, 3)]
     for _ in range(2):
-        session.acknowledge(acquire_all(), RELEASE)
+        session.acknowledge(session.fetch(), RELEASE)
     for kind in (REJECT, RELEASE):
         session.acknowledge(session.fetch(), kind)
-    if sandbox.happens():
+    if sandbox.happens(0.3):
         session.close()
     client.configure_group({LIMIT: 2})
     sandbox.expect("the records beyond a lowered limit", session.fetch(), {})
@@ -116,7 +127,7 @@ def every_failure_gets_one_letter(sandbox: Sandbox) -> None:
     for name in ("unprefixed", "dlq.disabled", "dlq.tiny", "dlq.tiny", ""):
         client.configure_group({NAME: name})
         client.produce(JOBS)
-        session.acknowledge(acquire_all(), REJECT)
+        session.acknowledge(session.fetch(), REJECT)
         reader.expect(f"a group with the dead-letter topic {name!r}", [])
     client.expect_metrics(dead_letters_total=reader.position, dead_letters_lost_total=4)
     logged = client.cluster.logged

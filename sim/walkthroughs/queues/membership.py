@@ -331,6 +331,7 @@ def share_offsets_follow_model(sandbox: Sandbox) -> None:
     for group, error in (("", ErrorCode.INVALID_GROUP_ID), ("consumers", NO_GROUP)):
         client.refused(error, offsets_reset(group, {JOBS: 0}))
         client.refused(error, offsets_deletion(group, TOPIC))
+    client.refused(NO_GROUP, offsets_deletion("missing", TOPIC))
     client.refused(NO_GROUP, offset_commit(GROUP, JOBS, 0), GROUP_COORDINATOR, OFFSETS_BY_NAME)
     description = partial(filled, share_offsets.DescribeShareGroupOffsetsRequest, 0)
     client.refused(ErrorCode.INVALID_GROUP_ID, description(group_id=""))
@@ -344,3 +345,5 @@ def share_offsets_follow_model(sandbox: Sandbox) -> None:
     (described,) = client.succeed(description(group_id=GROUP, topics=None)).groups
     sandbox.expect("the offsets of a deleted topic", described.topics, ())
     client.succeed(DeleteGroupsRequest(groups_names=(GROUP,)))
+    client.cluster.crash()
+    sandbox.require(GROUP not in client.groups(), "a deleted group is back after a crash")

@@ -99,7 +99,7 @@ class RetryModel:
         self.pauses = {offset: self._new_pause(pause.deliveries) for offset, pause in self.pauses.items()}
 
     def check_description(self) -> None:
-        shown = {}
+        shown: dict[int, Pause] = {}
         for row in described_waits(self.client).paused:
             offsets = range(row.first_offset, row.last_offset + 1)
             self.sandbox.expect(f"the records of {row}", row.records, len(offsets))

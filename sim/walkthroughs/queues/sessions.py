@@ -26,12 +26,21 @@ from odradek.sim.walkthroughs.queues.client import (
     REJECT,
     RELEASE,
     RENEW,
+    SHARE_COORDINATOR,
     TOPIC,
     Acknowledgement,
     Acknowledgements,
     PartitionResult,
     QueueClient,
     SessionClient,
+)
+from odradek.sim.walkthroughs.queues.stored_state import (
+    ACKNOWLEDGED,
+    ARCHIVED,
+    AVAILABLE,
+    READ,
+    StateModel,
+    state_request,
 )
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
@@ -65,6 +74,8 @@ class PartitionModel:
         self.delivered_end = 0
         """The first offset that was never delivered."""
         self.jobs: dict[int, Job] = {}
+        self.outcomes: dict[int, tuple[int, int]] = {}
+        """The delivery count and the delivery state of each offset, as of the last delivery that has ended."""
         self.batch_bytes: dict[range, int] = {}
         """The size of each batch of the log, by its offsets."""
 
@@ -120,10 +131,20 @@ class PartitionModel:
         return ErrorCode.NONE
 
     def acknowledge(self, offset: int, kind: int) -> None:
-        if kind == RELEASE and self.jobs[offset].deliveries < self.limit:
-            self.jobs[offset].holder = ""
+        job = self.jobs[offset]
+        if kind == RELEASE and job.deliveries < self.limit:
+            job.holder = ""
+            self.outcomes[offset] = (job.deliveries, AVAILABLE)
         elif kind != RENEW:
             del self.jobs[offset]
+            self.outcomes[offset] = (job.deliveries, ACKNOWLEDGED if kind == ACCEPT else ARCHIVED)
+
+    def stored(self) -> StateModel:
+        """Return what the share coordinator must have, apart from the epochs."""
+        start = min(self.jobs, default=self.end)
+        return StateModel(
+            0, start, 0, {offset: self.outcomes[offset] for offset in sorted(self.outcomes) if offset >= start}
+        )
 
 
 class ModelSession(SessionClient):
@@ -143,15 +164,21 @@ class SessionsModel:
     def __init__(self, sandbox: Sandbox) -> None:
         self.sandbox = sandbox
         self.rng = sandbox.rng
-        limit = self.rng.randint(4, 6)
+        limit = self.rng.choice((4, 4, 5, 6))
         limits = {"fetch_trust_ms": 60_000, "work_per_turn": self.rng.choice((48, 10_000))}
         self.client = QueueClient(sandbox, {LIMIT: limit}, nodes=1, partitions=PARTITIONS, limits=limits)
         self.partitions = [PartitionModel(limit) for _ in range(PARTITIONS)]
         self.sessions = [ModelSession(self.client, member) for member in "ab"]
         self.counters: Counter[str] = Counter()
         idle = SessionClient(self.client, "idle")  # Its session keeps the share partitions in memory.
+        written_before = self._committed_writes()
         idle.send_fetch(*range(PARTITIONS))
         idle.expect("the records of empty partitions", {})
+        self.client.configure_group({"share.isolation.level": "read_committed"})
+        idle.fetch(max_wait_ms=50)
+        sandbox.expect(
+            "the states stored for the leader's epoch", self._committed_writes() - written_before, PARTITIONS
+        )
 
     def refill(self) -> None:
         for index, partition in enumerate(self.partitions):
@@ -173,10 +200,15 @@ class SessionsModel:
             max_bytes=rng.choice((0, sizes[0], sum(sizes), sum(sizes) - 1, 1 << 20, 1 << 20, 1 << 20)),
             share_acquire_mode=rng.randrange(2),
         )
+        written_before = self._committed_writes()
         session.send(request, JOBS, 2 if request.share_acquire_mode else rng.randint(1, 2))
         results = session.results()
         session.order = [index for index in dict.fromkeys([*session.order, *named]) if index not in forgotten]
         promised = self._acknowledged(session, named)
+        changed = [index for index, batches in named.items() if batches and not promised[index].acknowledge_error]
+        self.sandbox.expect(
+            "the states stored before the response", self._committed_writes() - written_before, len(changed)
+        )
         for index, acquired in self._acquired(session, request).items():
             promised[index] = promised.get(index, PartitionResult())._replace(acquired=acquired)
         self.sandbox.expect(f"the response to {request}", sorted(results.items()), sorted(promised.items()))
@@ -215,6 +247,9 @@ class SessionsModel:
         for index, partition in enumerate(self.partitions):
             promised = (min(partition.jobs, default=partition.end), len(partition.jobs))
             self.sandbox.expect("START-OFFSET and LAG", self.client.share_position(GROUP, (TOPIC, index)), promised)
+            response = self.client.succeed(state_request(self.client, READ, partition=index))
+            stored = response.results[0].partitions[0].state_batches
+            self.sandbox.expect("the stored ranges", list(stored), list(partition.stored().batches()))
         self.client.expect_metrics(
             sessions=1 + sum(session.epoch != OPENING for session in self.sessions),
             partitions=PARTITIONS,
@@ -222,6 +257,11 @@ class SessionsModel:
             records_in_flight=sum(job.deliveries > 0 for model in self.partitions for job in model.jobs.values()),
             **self.counters,
         )
+
+    def _committed_writes(self) -> int:
+        """Return the high watermark of the share coordinator's log, without letting time pass."""
+        (node,) = self.client.cluster.running.values()
+        return node.broker.leader_of(*SHARE_COORDINATOR).high_watermark
 
     def _ended(self, session: ModelSession) -> None:
         for partition in self.partitions:

@@ -6,6 +6,7 @@ from typing import Any, Final
 import attrs
 
 from odradek.core.errors import ErrorCode
+from odradek.core.quorum.image import GROUP_RESOURCE
 from odradek.core.wire import share_state as wire
 from odradek.sim.clients.contents import filled
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, Connections
@@ -202,6 +203,8 @@ def _check_refusals(model: CoordinatorModel) -> None:
     Connections(client.cluster).succeed(reset)
     client.succeed(state_request(client, INITIALIZE, group_id="other", start_offset=-1))
     client.dropped(reset, SHARE_COORDINATOR)
+    earlier = state_request(client, INITIALIZE, group_id="other", start_offset=0, state_epoch=-1)
+    client.refused(ErrorCode.FENCED_STATE_EPOCH, earlier)
 
 
 def _check_memory(client: QueueClient) -> None:
@@ -220,7 +223,9 @@ def _check_memory(client: QueueClient) -> None:
     client.refused(ErrorCode.POLICY_VIOLATION, state_request(client, WRITE, group_id="other", state_batches=batches))
     client.succeed(state_request(client, WRITE, group_id="other", state_batches=batches[1:]))
     client.delete_topic(TOPIC)
-    sandbox.sleep(SWEEP_MS)
+    if sandbox.happens():
+        client.cluster.crash()
+    sandbox.sleep(SWEEP_MS + 1000)
     sandbox.expect("the bytes after a topic was deleted", used_bytes(), kept_bytes)
     client.cluster.crash()
     sandbox.expect("the position in the other topic", client.share_position(GROUP, ("kept", 0)), (0, 0))
@@ -278,3 +283,19 @@ def lost_state_skips_no_record(sandbox: Sandbox) -> None:
             client.succeed(reset)
     session.send_fetch(max_wait_ms=1000)
     session.expect("a fetch from a deposed leader", {0: ErrorCode.NOT_LEADER_OR_FOLLOWER})
+    _check_chosen_starts(client)
+
+
+def _check_chosen_starts(client: QueueClient) -> None:
+    """A state without a start offset gets one at the first fetch, and stores it before any acknowledgement."""
+    client.sandbox.sleep(3000)
+    (newest,) = client.produce(JOBS)
+    end = newest.offset + 1
+    starts = {"latest": end, "by_duration:PT1H": 0, "by_duration:PT2S": newest.offset, "by_duration:PT0S": end}
+    for number, (reset, start) in enumerate(starts.items()):
+        group = f"group{number}"
+        client.configure(group, {RESET: reset}, GROUP_RESOURCE)
+        client.succeed(state_request(client, INITIALIZE, group_id=group, start_offset=-1))
+        acquired = SessionClient(client, "session", group).fetch()
+        client.sandbox.expect(f"the first records with {reset}", list(acquired), list(range(start, end)))
+        client.sandbox.expect(f"the position with {reset}", client.share_position(group, JOBS), (start, end - start))

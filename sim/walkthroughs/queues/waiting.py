@@ -8,14 +8,16 @@ from odradek.core.errors import ErrorCode
 from odradek.core.records.build import build
 from odradek.core.types import MS
 from odradek.core.wire.groups import DeleteGroupsRequest
-from odradek.core.wire.share_offsets import DescribeShareGroupOffsetsRequest
+from odradek.core.wire.share_offsets import DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup
 from odradek.sim.clients.contents import filled
+from odradek.sim.walkthroughs.client import topic_growth
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, Connections, errors_in
 from odradek.sim.walkthroughs.members import ShareMember
 from odradek.sim.walkthroughs.queues.client import (
     CLOSING,
     GROUP,
     JOBS,
+    LOCK,
     NOT_HELD,
     RELEASE,
     RENEW,
@@ -60,12 +62,14 @@ def share_fetch_waits_as_requested(sandbox: Sandbox) -> None:
             client.produce((TOPIC, 1))
             session.expect("the records of both partitions", {0: [offset], 1: [offset]})
     _check_order_of_waiting_fetches(client)
+    _check_lock_deadlines(client)
     _check_hanging_disk(client, session)
-    session.send_fetch(max_wait_ms=10_000)
+    _check_failing_read(client, session)
+    session.send(session.fetch_request({}, (0,), max_wait_ms=10_000), JOBS)
     with sandbox.takes("a fetch whose topic is deleted", 0, 200):
         client.delete_topic(TOPIC)
         sandbox.require(errors_in(session.receive()), "the fetch of a deleted topic has no error")
-    session.send_fetch(max_wait_ms=10_000)
+    session.send_fetch(0, max_wait_ms=10_000)
     session.expect("the errors of a deleted topic", dict.fromkeys((0, 1), ErrorCode.UNKNOWN_TOPIC_ID))
     client.expect_metrics(partitions=0)
 
@@ -87,6 +91,35 @@ def _check_order_of_waiting_fetches(client: QueueClient) -> None:
         for session, record in zip(sessions, client.produce(JOBS) + client.produce(JOBS, 2), strict=True):
             session.expect(f"the records of {session.name}", {0: [record.offset]})
     client.expect_no_waiters()
+
+
+def _check_lock_deadlines(client: QueueClient) -> None:
+    """Each lock expires at its own time, also if the group's lock duration has changed in between."""
+    sandbox = client.sandbox
+    holder = SessionClient(client, "holder")
+    expiries_ms: dict[int, int] = {}
+    for lock_ms in (1500, 1000, 2000):
+        client.configure_group({LOCK: lock_ms})
+        client.produce(JOBS)
+        expiries_ms |= dict.fromkeys(holder.fetch(), sandbox.now_ms + lock_ms)
+    client.configure_group({LOCK: 30_000})
+    for offset, expiry_ms in sorted(expiries_ms.items(), key=lambda entry: entry[1]):
+        with sandbox.takes(f"the rest of the lock on offset {offset}", expiry_ms - sandbox.now_ms):
+            sandbox.expect("the record whose lock has expired", holder.fetch(max_wait_ms=3000), {offset: 2})
+    client.expect_metrics(locks_expired_total=len(expiries_ms))
+
+
+def _check_failing_read(client: QueueClient, session: SessionClient) -> None:
+    """A partition that cannot be read has an error, and does not keep the other partition from delivering."""
+    client.produce(JOBS)
+    client.sandbox.sleep(2 * TRUST_MS)
+    (host,) = client.cluster.hosts.values()
+    host.timed_disk.armed["read_eio"] = 1
+    with client.sandbox.takes("a fetch whose read fails", 0):
+        session.send_fetch(max_wait_ms=1000)
+        session.expect("the errors of a failed read", {0: WITHHELD})
+    (record,) = client.produce((TOPIC, 1))
+    client.sandbox.expect("the records beside a damaged partition", session.fetch(1), {record.offset: 1})
 
 
 def _check_hanging_disk(client: QueueClient, session: SessionClient) -> None:
@@ -116,7 +149,7 @@ def wide_sessions_deliver_everything(sandbox: Sandbox) -> None:
     """A session with more partitions than the node examines at once gets each record promptly, and does not wait for
     MinBytes. When the request that closes it has its response, all its records are available again."""
     rng = sandbox.rng
-    existing = range(18)
+    existing = range(28)
     limits = {"work_per_turn": rng.choice((40, 60, 100))}
     client = QueueClient(sandbox, {}, nodes=1, partitions=len(existing), limits=limits)
     session = SessionClient(client, "worker")
@@ -162,6 +195,18 @@ def wide_sessions_deliver_everything(sandbox: Sandbox) -> None:
     for promised in ({}, {}, dict.fromkeys(existing, NOT_HELD)):
         session.expect("the results of closing, opening and acknowledging in one go", promised)
     check_deliveries(session, 3)
+    _check_wide_description(client, existing)
+
+
+def _check_wide_description(client: QueueClient, indexes: range) -> None:
+    """Describe more share partitions at once than one request to a share coordinator has."""
+    client.cluster.restart(limits={"work_per_turn": 10_000})
+    kind = DescribeShareGroupOffsetsRequestGroup
+    groups = [filled(kind, 0, group_id=name, topic_name=TOPIC, partitions=tuple(indexes)) for name in (*"abc", GROUP)]
+    client.share_position(GROUP, JOBS)
+    described = client.succeed(DescribeShareGroupOffsetsRequest(groups=tuple(groups))).groups
+    lags = [shown.lag for group in described for shown in group.topics[0].partitions]
+    client.sandbox.expect("the lags", lags, [-1] * 3 * len(indexes) + [1] * len(indexes))
 
 
 def share_coordinator_outage_is_reported(sandbox: Sandbox) -> None:
@@ -179,7 +224,12 @@ def share_coordinator_outage_is_reported(sandbox: Sandbox) -> None:
     _check_leader_is_named(client)
     holder = SessionClient(client, "holder")
     holder.fetch(max_records=2)
+    client.create_topic("mails")
+    newcomer = ShareMember(cluster, "mailers", "newcomer", ("mails", 1))
+    sandbox.eventually("the partitions of the member", newcomer.heartbeat, {("mails", 0)})
+    client.change(topic_growth("mails", 2))
     cluster.stop(cluster.leader(SHARE_COORDINATOR))
+    newcomer.heartbeat()
 
     changes = [
         offsets_reset("new", {JOBS: 2}),
@@ -209,16 +259,28 @@ def share_coordinator_outage_is_reported(sandbox: Sandbox) -> None:
             reader.expect("a later fetch without a share coordinator", {0: WITHHELD})
     client.expect_metrics(partitions_stalled=2)
     sandbox.expect("the warnings", len(cluster.logged("share coordinator not usable")), 2)
+    sandbox.expect("the partitions that have a state", newcomer.heartbeat(), {("mails", 0)})
     cluster.start()
 
+    newcomer.join().leave()
+    sandbox.expect("the position in the added partition", client.share_position("mailers", ("mails", 1)), (0, 0))
     sandbox.eventually("START-OFFSET and LAG", lambda: client.share_position(GROUP, JOBS), (2, 1))
     sandbox.expect("the records", [list(reader.fetch(max_wait_ms=3000)) for reader in readers], [[2], [1, 2]])
     client.expect_metrics(partitions_stalled=0)
+    _check_deletions_are_completed(client)
+
+
+def _check_deletions_are_completed(client: QueueClient) -> None:
+    """Complete the deletions of the offsets of one group, and of another group, which have failed halfway."""
+    sandbox = client.sandbox
     client.refused(ErrorCode.INVALID_REQUEST, offsets_reset("emptied", {JOBS: 0}), GROUP_COORDINATOR)
-    ShareMember(cluster, "emptied", "member", JOBS).join().leave()
+    ShareMember(client.cluster, "emptied", "member", JOBS).join().leave()
     sandbox.expect("the position after the deletion", client.share_position("emptied", JOBS), (-1, -1))
     client.succeed(DeleteGroupsRequest(groups_names=("deleted",)), GROUP_COORDINATOR)
     sandbox.expect("the position of a deleted group", client.share_position("deleted", JOBS), (-1, -1))
+    client.cluster.stop(client.cluster.leader(JOBS))
+    sandbox.expect("the position in a partition without a leader", client.share_position(GROUP, JOBS), (2, -1))
+    client.cluster.start()
 
 
 def _check_leader_is_named(client: QueueClient) -> None:

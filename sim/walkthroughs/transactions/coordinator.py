@@ -5,6 +5,7 @@ observe a transaction waits for its markers.
 """
 
 from collections import Counter
+from collections.abc import Callable
 from typing import Any, Final
 
 import attrs
@@ -145,8 +146,8 @@ class TransactionsModel:
             self.ends[partition] += 1
             self.sequences[sender, partition] += 1
 
-    def commit_offset(self, model: IdModel, sender: ProducerIdentity) -> None:
-        version = self.rng.randint(3, 6)
+    def commit_offset(self, model: IdModel, sender: ProducerIdentity, lowest_version: int = 3) -> None:
+        version = self.rng.randint(lowest_version, 6)
         offset = self.rng.randrange(1000)
         request = offset_request(sender, offset)
         request.topics[0].topic_id = self.client.cluster.image.topics[TOPIC].topic_id
@@ -183,6 +184,12 @@ class TransactionsModel:
         response = self.client.expect(error, end_request(sender, commit=commit), version=V2.end)
         if not error:
             self._check_identity(model, response)
+
+    def open_in_last_epoch(self, model: IdModel) -> None:
+        """Leave a transaction open that has a pending offset, and the last epoch of its producer id."""
+        while model.current.producer_epoch != EPOCH_MAX:
+            self.request_epoch(model, model.current)
+        self.commit_offset(model, model.current, V2.offsets)
 
     def time_out(self, model: IdModel) -> None:
         """Wait until an open transaction is aborted. Its producer may then request the new epoch (KIP-588)."""
@@ -288,13 +295,15 @@ def transactions_follow_model(sandbox: Sandbox) -> None:
     of their requests, through timeouts and crashes. Consumers see exactly the committed records and offsets."""
     rng = sandbox.rng
     node = TransactionsModel(sandbox)
-    writes = [node.add_partition, node.produce, node.commit_offset]
+    writes: list[Callable[[IdModel, ProducerIdentity], None]] = [node.add_partition, node.produce, node.commit_offset]
     endings = [node.end_in_same_epoch, node.end_with_new_epoch, node.end_with_new_epoch, node.request_epoch]
     for round_number in range(6):
         for operation in rng.choices([*writes * 3, *endings * 2, node.start_instance], k=35):
             model = rng.choice(list(node.ids.values()))
             operation(model, node.draw_sender(model))
             node.check_description(model)
+        if round_number == 1:
+            node.open_in_last_epoch(model)
         sandbox.sleep(2 * LATENCY_MS)
         if round_number % 3 == 1:
             node.client.cluster.crash()
@@ -304,6 +313,7 @@ def transactions_follow_model(sandbox: Sandbox) -> None:
         for model in timed_out:
             node.time_out(model)
         for model in timed_out:
+            node.end_in_same_epoch(model, model.current)
             for operation in (rng.choice(endings), node.end_with_new_epoch, node.request_epoch):
                 operation(model, model.retrying or model.current)
                 node.check_description(model)

@@ -5,7 +5,8 @@ from functools import partial
 from typing import Final
 
 from odradek.core.errors import ErrorCode
-from odradek.core.wire.transactions import ListTransactionsRequest
+from odradek.core.types import MS
+from odradek.core.wire.transactions import DescribeTransactionsRequest, ListTransactionsRequest
 from odradek.sim.clients.txn_messages import ProducerIdentity
 from odradek.sim.walkthroughs.connections import Connections
 from odradek.sim.walkthroughs.sandbox import Sandbox
@@ -60,8 +61,20 @@ def ids_are_listed_until_they_expire(sandbox: Sandbox) -> None:
     sandbox.sleep(long_expiry_ms + 150 - sandbox.now_ms)
     sandbox.expect("the ids that do not expire", client.listed(), remaining)
     sandbox.expect("the bytes of idle ids", client.cluster.metric("odradek_limit_used", setting=IDLE_TOTAL), 0)
-    client.cluster.restart(settings={"transactional.id.expiration.ms": None})
+    client.cluster.stop()
+    client.cluster.reconfigure({"transactional.id.expiration.ms": None})
+    _check_loading(client)
     sandbox.expect("the ids after a restart with a longer expiration", client.listed(), remaining)
+
+
+def _check_loading(client: TxnClient) -> None:
+    """Start the node, and let its disk hang before the coordinator is loaded. It must not report that it has no ids."""
+    (host,) = client.cluster.hosts.values()
+    host.start()
+    client.sandbox.run_until(lambda: host.ready)
+    host.timed_disk.hung_until = client.sandbox.world.now + 500 * MS
+    for request in (ListTransactionsRequest(), DescribeTransactionsRequest(transactional_ids=("job-0", "job-1"))):
+        client.expect(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, request)
 
 
 def _check_filters(client: TxnClient, names: list[str]) -> None:

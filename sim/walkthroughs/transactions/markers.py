@@ -186,6 +186,7 @@ def _check_late_verifications(client: SpreadClient) -> None:
     sandbox.expect("the offset of the last write", messages.produced(writer.receive()).base_offset, last_offset)
     sandbox.expect("the end of the log", client.offset(ORDERS), last_offset + 1)
 
+    reloaded = client.begin("reloaded")
     cluster.stop(cluster.leader(TRANSACTION_COORDINATOR))
     client.expect(ErrorCode.NOT_ENOUGH_REPLICAS, client.batch_request(producers[4]), ORDERS)
     for version, error in ((1, ErrorCode.COORDINATOR_NOT_AVAILABLE), (2, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)):
@@ -193,6 +194,12 @@ def _check_late_verifications(client: SpreadClient) -> None:
     with sandbox.takes("OffsetFetch without the transaction's coordinator", READ_WAIT_MS):
         sandbox.expect("a pending offset", client.stable_offset("verified"), None)
     cluster.start()
+    cluster.restart(cluster.leader(GROUP_COORDINATOR))
+    client.groups()
+    client.end(producers[1])  # The brokers connect to each other again.
+    client.described(producers[1].transactional_id)
+    client.end_late(reloaded, 400)
+    sandbox.expect("an offset that was pending in a restart", client.stable_offset("reloaded"), 7)
     cluster.stop(cluster.leader(ORDERS))
     client.end(verified)
     sandbox.sleep(3000)

@@ -235,6 +235,19 @@ def producers_follow_model(sandbox: Sandbox) -> None:
         model.client.expect(ErrorCode.REQUEST_TIMED_OUT, marker_request(ProducerIdentity("", 999, 0), ORDERS), ORDERS)
     model.client.delete_topic(TOPIC)
     _check_forgetting(model.client)
+    _check_marker_is_synced(model.client)
+
+
+def _check_marker_is_synced(client: TxnClient) -> None:
+    """The coordinator forgets a completed transaction, so a marker without a second replica must survive a power cut,
+    whatever the durability of its topic."""
+    unsynced = ("unsynced", 0)
+    client.create_topic(unsynced[0], 1, {"durability": "replicated"})
+    client.expect(OK, marker_request(ProducerIdentity("", 999, 0), unsynced), unsynced)
+    (host,) = client.cluster.hosts.values()
+    host.power(loss_mode=1)  # All that is not synced is lost.
+    client.cluster.start()
+    client.sandbox.expect("the end of the log after a power cut", client.offset(unsynced), 1)
 
 
 def _check_forgetting(client: TxnClient) -> None:

@@ -214,6 +214,7 @@ def unstored_changes_are_undone(sandbox: Sandbox) -> None:
     client.end(ending)
     # A record with such a long id fits into no segment. The completion of the last transaction is not written yet.
     client.configure(TRANSACTION_COORDINATOR[0], {"segment.bytes": 1024})
+    # The last request waits three seconds for an abort, so the idle id expires before the log takes records again.
     for request in (
         broker_addition(idle, ORDERS),
         end_request(timing_out),
@@ -222,11 +223,14 @@ def unstored_changes_are_undone(sandbox: Sandbox) -> None:
     ):
         response = client.once(request, TRANSACTION_COORDINATOR, 5)
         sandbox.require(errors_in(response), f"{type(request).__name__} succeeds without its record")
+    client.expect(ErrorCode.UNKNOWN_SERVER_ERROR, init_request(ProducerIdentity("x" * 1200)), version=V2.init)
+    sandbox.expect("the number of ids", cluster.metric("odradek_transactional_ids"), 4)
     sandbox.sleep(3000)
     sandbox.expect("the states while the log refuses records", states(), ["Empty", "Ongoing", "CompleteCommit"])
     sandbox.expect("the ends of the logs", (client.offset(ORDERS), client.offset(SECOND)), (0, 2))
     sandbox.require(len(cluster.logged("records refused")) < 60, "refused records are repeated without a pause")
-    cluster.maybe_crash()
+    if sandbox.happens(0.7):
+        cluster.crash()
     client.configure(TRANSACTION_COORDINATOR[0], {"segment.bytes": 1 << 20})
     sandbox.sleep(1000)
     sandbox.expect("the states when the log takes records again", states()[:2], ["", "CompleteAbort"])

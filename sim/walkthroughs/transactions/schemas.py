@@ -249,7 +249,12 @@ def _check_outage(cluster: RegistryCluster, client: SchemaClient) -> None:
     sandbox.expect("whether each warning blames the login", ["login" in fields["why"] for fields in warnings], [True])
     sandbox.expect("the reports of the recovery", len(cluster.logged("the schema registry is usable again")), 1)
     sandbox.expect("the rejected batches", cluster.metric("odradek_schema_batches_rejected_total"), 2)
-    for schema_id, timeout_ms, takes_ms in ((72, 100, SHORT_WAIT_MS), (73, 900, 900), (74, 30_000, WAIT_MS)):
+    for schema_id, timeout_ms, takes_ms in (
+        (72, 100, SHORT_WAIT_MS),
+        (73, 900, 900),
+        (75, 0, WAIT_MS),
+        (74, 30_000, WAIT_MS),
+    ):
         cluster.latency_ms = takes_ms + 100
         client.expect(UNCHECKED, schema_id, timeout_ms=timeout_ms, takes_ms=takes_ms)
     sandbox.sleep(200)
