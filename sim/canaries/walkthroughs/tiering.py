@@ -39,11 +39,11 @@ BUGS: Final[tuple[Canary, ...]] = (
         "if txn.first < upto and txn.marker >= first", "if False"),
     bug("WT15", "CacheSavesDownloads", "deleted records stay in the cache", TIERING + "cache_cleaner",
         " or chunk.entry.next <= tier.start", ""),
-    bug("WT16", "DownloadsKeepTheirBounds", "the cache of an earlier process stays", TIERING + "service",
+    bug("WT16", "CacheSavesDownloads", "the cache of an earlier process stays", TIERING + "service",
         "self.cache.remove_leftovers(out)", "pass"),
     bug("WT17", "SettingsDecideUploads", "the lag in bytes must be exceeded", TIERING + "leader",
         "0 < size <= sum(", "0 < size < sum("),
-    bug("WT18", "RetentionSurvivesFailures", "retention keeps one segment too many", TIERING + "leader",
+    bug("WT18", "SettingsDecideUploads", "retention keeps one segment too many", TIERING + "leader",
         "entry.size > position", "entry.size >= position"),
     bug("WT19", "BacklogIsReported", "uploads yield on a full disk", TIERING + "bucket_health",
         "return has_space and ", "return "),
@@ -61,5 +61,7 @@ BUGS: Final[tuple[Canary, ...]] = (
         "if part not in self._stored", "if False"),
     bug("WT26", "ShortReplicaWaitsForTheBucket", "an elected replica drops its log on trust", TIERING + "service",
         "if not may_restart_at_tiered_end(log, now)", "if False"),
+    bug("WT27", "InterruptedWorkLeavesNothing", "a proposal for an ended tier is accepted", TIERING + "controller",
+        "if wanted.generation != old.generation", "if False"),
 )
 # fmt: on

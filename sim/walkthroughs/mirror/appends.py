@@ -1,4 +1,4 @@
-"""This walkthrough compares AppendMirrors with its contract in `core/wire/mirrors.py`."""
+"""This module compares AppendMirrors and CheckpointMirrors with their contract in `core/wire/mirrors.py`."""
 
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -10,8 +10,7 @@ from odradek.core.records.build import Record, build
 from odradek.core.records.read import records
 from odradek.core.wire import mirrors as wire
 from odradek.sim.walkthroughs.client import SandboxClient
-from odradek.sim.walkthroughs.cluster import SandboxCluster
-from odradek.sim.walkthroughs.connections import errors_in
+from odradek.sim.walkthroughs.connections import ControllerConnections, errors_in
 from odradek.sim.walkthroughs.mirror.batches import (
     FOREIGN_PRODUCER,
     PlacedTopic,
@@ -20,7 +19,6 @@ from odradek.sim.walkthroughs.mirror.batches import (
     with_header,
 )
 from odradek.sim.walkthroughs.mirror.migration import ORDERS, TOPIC
-from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.world.bucket import damaged
 
 CORRUPT: Final = ErrorCode.CORRUPT_MESSAGE
@@ -183,10 +181,34 @@ class AppendModel:
         self.client.sandbox.expect("the metrics of the copy", actual, promised)
 
 
-def mirror_appends_follow_model(sandbox: Sandbox) -> None:
+def _check_late_checkpoints(client: SandboxClient) -> None:
+    """A checkpoint is stored only if it replaces the current one, in the current leader epoch and state."""
+    PlacedTopic(client, "fresh")
+    metadata = client.cluster.running["w1"].broker.metadata
+    controller = ControllerConnections(client.cluster)
+    cases: list[tuple[dict[str, Any], int, bool]] = [
+        ({"version": 1}, 1, False),
+        ({"leader_epoch": 1}, 1, False),
+        ({"partition_index": 1}, 1, False),
+        ({"topic_id": metadata.image.topics["plain"].topic_id}, 1, False),
+        ({"sealed": True}, 1, False),
+        ({"source_epochs": (wire.SourceEpoch(),) * 17}, 1, False),
+        ({}, 1001, False),
+        ({}, 1000, True),
+        ({"version": 1, "source_epochs": (wire.SourceEpoch(),) * 16}, 1, True),
+    ]
+    for fields, count, is_stored in cases:
+        applied = metadata.applied
+        checkpoint = wire.MirrorCheckpoint(**{"topic_id": metadata.image.topics["fresh"].topic_id, **fields})
+        controller.once(wire.CheckpointMirrorsRequest(partitions=(checkpoint,) * count))
+        client.sandbox.expect(f"whether {count} of {checkpoint} are stored", metadata.applied > applied, is_stored)
+
+
+def check_appends(client: SandboxClient) -> None:
     """Every kind of valid and invalid append has the result, the status and the metrics that the contract gives it. The
     time of a compacted copy is stored eight times in `delete.retention.ms`, and a reset forgets it."""
-    client = SandboxClient(SandboxCluster(sandbox, nodes=1), "odradek-mirror")
+    sandbox = client.sandbox
+    client.cluster.restart(limits={"work_per_turn": sandbox.rng.choice((15, 23, 10_000))})
     model = AppendModel(client)
     cases = model.cases()
     for number, case in enumerate(sandbox.rng.sample(cases, len(cases))):
@@ -221,6 +243,8 @@ def mirror_appends_follow_model(sandbox: Sandbox) -> None:
     reset = mirror_change("table", wire.RESET, table.generation, partitions=(wire.MirrorStart(),))
     client.change(wire.AlterMirrorsRequest(topics=(reset,)))
     sandbox.expect("the reported time after a reset", report(3000), -1)
+
+    _check_late_checkpoints(client)
 
     producer: dict[str, Any] = {"producer_id": FOREIGN_PRODUCER + 1, "producer_epoch": 0, "base_sequence": 0}
     last_batch = model.batch(**producer)

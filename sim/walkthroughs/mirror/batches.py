@@ -18,7 +18,12 @@ FOREIGN_PRODUCER: Final = 1_000_000
 
 def mirror_change(name: str, operation: int, generation: int, **fields: Any) -> wire.MirrorChange:
     """Build an entry of AlterMirrors. `fields` replace the usual owner, source and number of partitions."""
-    usual = {"owner": b"b" * 16, "source_cluster_id": "old", "source_topic_id": b"t" * 16, "num_partitions": 1}
+    usual: dict[str, Any] = {
+        "owner": b"b" * 16,
+        "source_cluster_id": "old",
+        "source_topic_id": b"t" * 16,
+        "num_partitions": 1,
+    }
     return wire.MirrorChange(name=name, operation=operation, generation=generation, **usual | fields)
 
 
@@ -35,7 +40,7 @@ def marker_at(offset: int, producer_id: int, timestamp: int, *, commit: bool) ->
     return bytes(batch)
 
 
-def with_header(batch: bytes, **fields: int) -> bytes:
+def with_header(batch: bytes, /, **fields: int) -> bytes:
     """Return a batch with other values in its header, and the checksum that fits them."""
     changed = bytearray(pack(parse(batch)._replace(**fields)) + batch[HEADER_BYTES:])
     if "length" not in fields:

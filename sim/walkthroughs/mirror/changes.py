@@ -12,6 +12,7 @@ from odradek.sim.walkthroughs.client import SandboxClient, topic_growth
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR, errors_in
 from odradek.sim.walkthroughs.metrics import label_text
+from odradek.sim.walkthroughs.mirror.appends import check_appends
 from odradek.sim.walkthroughs.mirror.batches import mirror_change
 from odradek.sim.walkthroughs.sandbox import MARGIN_MS, Sandbox
 
@@ -167,7 +168,7 @@ def _alter(client: SandboxClient, model: Model, changes: list[wire.MirrorChange]
     sandbox.expect(f"the topics after {changes[0]}", described, promised)
 
 
-def mirror_changes_follow_model(sandbox: Sandbox) -> None:
+def mirror_requests_follow_model(sandbox: Sandbox) -> None:
     """Each operation, with each valid and invalid value, has the result of the contract on a topic in each state. A
     refused change leaves no trace, and the bounds of a request hold exactly."""
     rng = sandbox.rng
@@ -177,7 +178,11 @@ def mirror_changes_follow_model(sandbox: Sandbox) -> None:
 
     def change_of(name: str, operation: int, variant: int = -1) -> wire.MirrorChange:
         topic = model.topics.get(name, ModelTopic())
-        usual = {"generation": topic.generation, "owner": rng.randbytes(16), "num_partitions": PARTITIONS}
+        usual: dict[str, Any] = {
+            "generation": topic.generation,
+            "owner": rng.randbytes(16),
+            "num_partitions": PARTITIONS,
+        }
         return mirror_change(name, operation, **usual | _variants(topic)[variant])
 
     for operation in (wire.ATTACH, wire.PROMOTE):
@@ -215,6 +220,9 @@ def mirror_changes_follow_model(sandbox: Sandbox) -> None:
     client.change(topic_growth(mirrored[2], 5))
     sandbox.expect("the error for one large topic", promote(mirrored[2:3]), [0])
     _check_descriptions(client, sorted(model.topics.keys() - {"plain"})[-2:])
+    for name in model.topics:
+        client.delete_topic(name)
+    check_appends(client)
 
 
 def _check_descriptions(client: SandboxClient, last_names: list[str]) -> None:

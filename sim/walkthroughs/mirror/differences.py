@@ -77,6 +77,12 @@ def _log_pairs(client: SandboxClient) -> dict[str, LogPair]:
         ),
         "other-record": LogPair([first], [batch(0, others[:2])], "DIVERGED", "offset 1, so it has lost records"),
         "other-producer": LogPair([first], [batch(0, **producer)], "DIVERGED", "another record at offset 1"),
+        "other-kind": LogPair(
+            [opened, marker],
+            [opened, batch(2, records[2:3], last_offset=2, **producer)],
+            "DIVERGED",
+            "another record at offset 2",
+        ),
         "other-batches": LogPair(
             [batch(0, records[:4], last_offset=3)], [first], "BEHIND", "another batch at offset 0"
         ),
@@ -91,11 +97,13 @@ def _place_copy(migration: Migration, name: str, settings: Settings | None = Non
     return PlacedTopic(migration.target, name, settings, num_partitions=partitions, **origin)
 
 
-def log_differences_are_judged(sandbox: Sandbox) -> None:
+def topic_differences_are_judged(sandbox: Sandbox) -> None:
     """The comparison finds exactly the differences of logs and topics. A mirror stops exactly at those that it cannot
     remove, and changes no stopped copy. A promotion gives up after 5 s if a difference is lasting."""
     proxy = Proxy()
-    migration = Migration(sandbox, target={"nodes": 1}, lane_type=proxy.connect)
+    migration = Migration(
+        sandbox, target={"nodes": 1, "bucket": SimulatedBucket(sandbox.world)}, lane_type=proxy.connect
+    )
     source, target = migration.source, migration.target
     pairs = _log_pairs(source)
     for name, pair in pairs.items():
@@ -155,6 +163,7 @@ def log_differences_are_judged(sandbox: Sandbox) -> None:
         proxy.counts()["target topics AlterMirrors"] + proxy.counts()["target join AlterMirrors"],
         1,
     )
+    _check_settings(migration, proxy)
 
 
 class GroupPair(NamedTuple):
@@ -176,6 +185,7 @@ GROUP_PAIRS: Final = {
     "new": GroupPair(0, -1, "copied", "BEHIND", 0),
     "only-here": GroupPair(-1, 3, "copied", "GROUP", 3),
     "beyond": GroupPair(11, 10, "copied", "BEHIND", 10),
+    "both-beyond": GroupPair(13, 12, "copied", "BEHIND", 12),
     "reset": GroupPair(2, 6, "copied", "BEHIND", 2),
     "annotated": GroupPair(4, 4, "copied", "", 4, "text"),
     "assigned": GroupPair(2, 6, "assigned", "GROUP", 6),
@@ -190,9 +200,11 @@ GROUP_PAIRS: Final = {
 def _commit_pairs(migration: Migration) -> list[ConsumerMember]:
     """Commit the offsets of `GROUP_PAIRS`, and return the members that stay at the target."""
     members = []
+    migration.source.commit("elsewhere", ORDERS, -1)
     for group, pair in GROUP_PAIRS.items():
-        migration.source.commit(group, ORDERS, pair.at_source, pair.source_metadata)
-        migration.source.commit(group, ("left-out", 0), 1)
+        if pair.at_source >= 0:
+            migration.source.commit(group, ORDERS, pair.at_source, pair.source_metadata)
+            migration.source.commit(group, ("left-out", 0), 1)
         if pair.at_target >= 0:
             request = offset_commit(group, ORDERS, pair.at_target)
             request.topics[0].partitions[0].committed_leader_epoch = 0 if pair.use == "assigned" else -1
@@ -254,7 +266,9 @@ def group_differences_are_judged(sandbox: Sandbox) -> None:
     )
     named = sorted(warning.split()[1] for warning in promotion.warnings if warning.startswith("group "))
     sandbox.expect(
-        "the groups in warnings", named, ["assigned", "beyond", "busy", "busy", "only-here", "tried", "tried-annotated"]
+        "the groups in warnings",
+        named,
+        ["assigned", "beyond", "both-beyond", "busy", "busy", "only-here", "tried", "tried-annotated"],
     )
     sandbox.expect("the warnings with advice", sum("reset-offsets" in warning for warning in promotion.warnings), 4)
     sandbox.expect(
@@ -314,13 +328,11 @@ SETTING_PAIRS: Final = {
 }
 
 
-def setting_differences_are_judged(sandbox: Sandbox) -> None:
+def _check_settings(migration: Migration, proxy: Proxy) -> None:
     """The comparison finds exactly the settings that differ in meaning, and the mirror writes exactly those that it
     copies. A new copy pins the settings that decide about its records, and the log names those that are left out."""
-    proxy = Proxy()
-    migration = Migration(
-        sandbox, target={"nodes": 1, "bucket": SimulatedBucket(sandbox.world)}, lane_type=proxy.connect
-    )
+    sandbox = migration.sandbox
+    migration.begin_anew()
     for name, pair in SETTING_PAIRS.items():
         migration.source.create_topic(name, 1, pair.at_source)
         _place_copy(migration, name, pair.at_target)

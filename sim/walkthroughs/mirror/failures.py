@@ -9,10 +9,11 @@ from odradek.core.features.mirroring.client.comparison import Verification
 from odradek.core.features.mirroring.client.interface import NoResponse, ScriptRequest
 from odradek.core.features.mirroring.client.promotion import Promotion, PromotionPlan
 from odradek.core.features.mirroring.client.state import NameChoice
+from odradek.core.records.build import build
 from odradek.core.wire import mirrors as wire
 from odradek.sim.walkthroughs.client import SandboxClient, share_reset, topic_growth
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR
-from odradek.sim.walkthroughs.mirror.batches import with_header
+from odradek.sim.walkthroughs.mirror.batches import PlacedTopic, with_header
 from odradek.sim.walkthroughs.mirror.migration import (
     ORDERS,
     REPORT_MS,
@@ -60,6 +61,27 @@ PROBLEMS: Final = {
 }
 """The problem of a partition for each kind of request that fails, in the order in which a copy needs these requests if
 the source has deleted records that it lacks."""
+
+
+PARTITION_PROBLEMS: Final[tuple[tuple[str, dict[str, Any], str], ...]] = (
+    ("source topics Metadata", {"leader_id": -1}, "the source has no leader"),
+    ("source join ListOffsets", {"partition_index": 7}, "does not name the partition"),
+    ("target join AppendMirrors", {"source_epoch": 99}, "the copy has records of leader epoch 99"),
+    ("target join AppendMirrors", {"high_watermark": 12}, "the last batch is not committed yet"),
+    ("target join Fetch", {"error_code": ERROR, "records": None}, f"orders-0 at the target: {ERROR.name}"),
+    ("source join Fetch", {"records": None}, "does not return the last batch"),
+)
+"""A kind of request, the values that its response gets for each partition, and words of the resulting problem."""
+
+PARTITION_OBSTACLES: Final[tuple[tuple[str, dict[str, Any], str], ...]] = (
+    ("source promotion Metadata", {"leader_id": -1}, "has no leader at the source"),
+    ("target promotion DescribeMirrors", {"error_code": ERROR}, "no leader of the target answers"),
+    ("source promotion OffsetForLeaderEpoch", {"leader_epoch": -1}, "has records that the source has lost"),
+    ("source groups DescribeShareGroupOffsets", {"error_code": ERROR}, "group workers of the source"),
+    ("source promotion OffsetForLeaderEpoch", {"end_offset": 0}, "has records that the source has lost"),
+    ("source promotion Fetch", {"error_code": ERROR, "records": None}, "orders-0 at the source"),
+)
+"""A kind of request, the values that its response gets for each partition, and what a promotion then waits for."""
 
 
 def _with_groups(migration: Migration) -> None:
@@ -115,6 +137,40 @@ def mirror_warns_of_each_failure(sandbox: Sandbox) -> None:
     )
 
 
+def _check_slow_copy(migration: Migration, proxy: Proxy) -> None:
+    """A log with gaps that cannot be copied within `delete.retention.ms` is begun anew three times. The status then
+    says what to do, and with a longer retention the copy completes."""
+    proxy.delay_ms = 20
+    sandbox, source = migration.sandbox, migration.source
+    migration.begin_anew()
+    batches = [
+        bytes(build([record], base_offset=record.offset, last_offset=record.offset + 1))
+        for record in source.new_records(8)[::2]
+    ]
+    topic = PlacedTopic(source, TOPIC, {"delete.retention.ms": 10})
+    topic.append(batches)
+    topic.append([], source_start=2)
+    topic.promote()
+    mirror = migration.start_mirror(buffer_bytes=100, groups=NameChoice([], ["*"]))
+    sandbox.sleep(ROUND_MS)
+    migration.await_problem("cannot be copied within delete.retention.ms")
+    sandbox.expect("the counted and the logged resets", (mirror.resets, len(warnings_of(mirror))), (3, 3))
+    sandbox.expect("the resets, with that of the empty copy", migration.status().resets, 4)
+    source.configure(TOPIC, {"delete.retention.ms": 600_000})
+    migration.await_copy()
+
+
+def _check_partition_errors(migration: Migration, proxy: Proxy) -> None:
+    """Change what a response says about the partition, while the copy looks for its position."""
+    proxy.errors["source fetch Fetch"] = LOST
+    for kind, fields, words in PARTITION_PROBLEMS:
+        proxy.change_partitions(kind, **fields)
+        migration.await_problem(words)
+    proxy.rewrite = None
+    proxy.errors.clear()
+    migration.sandbox.eventually("the problem without a cause", lambda: migration.status().problem, "")
+
+
 def status_names_each_failure(sandbox: Sandbox) -> None:
     """Each kind of request for records fails in turn, and then the source sends unusable batches. After 5 s the status
     names the cluster and the error. The mirror keeps trying, with pauses, and the problem ends with its cause."""
@@ -141,7 +197,7 @@ def status_names_each_failure(sandbox: Sandbox) -> None:
         del proxy.errors[kind]
     sandbox.expect("the counted resets, and the lag", (mirror.resets, [copy.lag for copy in mirror.copies()]), (1, [3]))
 
-    unusable: list[tuple[dict[str, int], str]] = [
+    unusable: list[tuple[dict[str, Any], str]] = [
         ({"length": 48}, "a damaged batch after offset 11"),
         ({"magic": 1}, "the format of Kafka 0.10"),
         ({"last_offset_delta": -1}, "a damaged batch after offset 11"),
@@ -153,6 +209,13 @@ def status_names_each_failure(sandbox: Sandbox) -> None:
     proxy.rewrite = None
     migration.await_copy()
     sandbox.eventually("the problem without a cause", lambda: migration.status().problem, "", REPORT_MS)
+    _check_partition_errors(migration, proxy)
+    _check_slow_copy(migration, proxy)
+
+
+def _await_obstacle(sandbox: Sandbox, promotion: Promotion, words: str) -> None:
+    sandbox.run_until(lambda: words in promotion.waits_for or promotion.ended)
+    sandbox.require(words in promotion.waits_for, f"promote waits for {promotion.waits_for!r}, and not for {words!r}")
 
 
 def promotion_needs_each_response(sandbox: Sandbox) -> None:
@@ -189,12 +252,14 @@ def promotion_needs_each_response(sandbox: Sandbox) -> None:
     for kind in kinds:
         for error, text in ((LOST, LOST.why), (ERROR, ERROR.name)):
             proxy.errors[kind] = error
-            sandbox.run_until(lambda: text in promotion.waits_for or promotion.ended)  # noqa: B023
-            sandbox.require(
-                text in promotion.waits_for, f"while {kind} fails, promote waits for {promotion.waits_for!r}"
-            )
+            _await_obstacle(sandbox, promotion, text)
         sandbox.expect(f"the state while {kind} fails", migration.described().state, wire.MIRRORING)
         del proxy.errors[kind]
+    proxy.errors[kinds[-1]] = LOST
+    for kind, fields, words in PARTITION_OBSTACLES:
+        proxy.change_partitions(kind, **fields)
+        _await_obstacle(sandbox, promotion, words)
+    proxy.errors.clear()
     (change,) = [request for request in proxy.requests if kind_of(request) == kinds[-1]][-1].body.topics
     sandbox.expect(
         "the conditions of a planned promotion",

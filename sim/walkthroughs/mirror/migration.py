@@ -75,6 +75,13 @@ class Migration:
             process.kill()
         self.sandbox.sleep(50)
 
+    def begin_anew(self) -> None:
+        """Kill all commands, and delete all topics in both clusters. Neither may have internal topics yet."""
+        self.kill_mirrors()
+        for client in (self.source, self.target):
+            for name in client.topics():
+                client.delete_topic(name)
+
     def await_exit(self, machine: ScriptMachine) -> None:
         has_ended = self.sandbox.run_until(lambda: machine.ended, 3 * WAIT_MS)
         self.sandbox.require(has_ended, f"the process of a {type(machine).__name__} does not exit")

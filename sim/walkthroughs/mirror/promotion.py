@@ -249,8 +249,14 @@ def copy_waits_for_its_replicas(sandbox: Sandbox) -> None:
     generation = client.succeed(_change(wire.ATTACH, 0)).topics[0].generation
     cluster.settle()
     client.succeed(mirror_append(TOPIC, generation, expected_end=0, records=_batch(client, 0)), ORDERS)
-    cluster.hosts[sandbox.rng.choice([name for name in cluster.hosts if name != cluster.leader(ORDERS)])].kill()
-    for offset in (1, 2):
+    follower = cluster.hosts[sandbox.rng.choice([name for name in cluster.hosts if name != cluster.leader(ORDERS)])]
+    follower.pause(200)
+    request = mirror_append(TOPIC, generation, expected_end=1, records=_batch(client, 1))
+    request.timeout_ms = 100
+    sandbox.expect("the error while a replica stalls", errors_in(client.once(request, ORDERS)), "REQUEST_TIMED_OUT")
+    sandbox.eventually("the end when the replica goes on", lambda: client.offset(ORDERS), 2)
+    follower.kill()
+    for offset in (2, 3):
         request = mirror_append(TOPIC, generation, expected_end=offset, records=_batch(client, offset))
         request.timeout_ms = 1000
         client.send(request, ORDERS)

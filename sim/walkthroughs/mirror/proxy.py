@@ -8,6 +8,7 @@ changes the target is empty.
 from collections import Counter
 from collections.abc import Callable
 from copy import copy
+from functools import partial
 from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
@@ -44,6 +45,12 @@ class Proxy:
 
     def connect(self, process: MirrorProcess, to: str) -> MirrorLane:
         return ProxyLane(process, to, self)
+
+    def change_partitions(self, kind: str, **fields: Any) -> None:
+        """Give each partition in the responses to one kind of request these values."""
+        self.rewrite = lambda request, response: (
+            with_partitions(response, partial(with_fields, **fields)) if kind_of(request) == kind else response
+        )
 
     def has_seen(self, kind: str) -> bool:
         return kind in self.counts()
@@ -102,6 +109,16 @@ def with_fields(message: Any, **fields: Any) -> Any:
     return changed
 
 
+def with_partitions(message: Any, change: Callable[[Any], Any]) -> Any:
+    """Return a copy of a response in which `change` was applied to the entry of each partition."""
+    for name in ("groups", "responses", "topics"):
+        if hasattr(message, name):
+            return with_fields(
+                message, **{name: tuple(with_partitions(entry, change) for entry in getattr(message, name))}
+            )
+    return with_fields(message, partitions=tuple(map(change, message.partitions)))
+
+
 def with_batches(response: Any, change: Callable[[bytes], bytes]) -> Any:
     """Return a response in which `change` was applied to the batches of each fetched partition."""
     if not isinstance(response, FetchResponse):
@@ -110,5 +127,4 @@ def with_batches(response: Any, change: Callable[[bytes], bytes]) -> Any:
     def changed(partition: Any) -> Any:
         return with_fields(partition, records=change(bytes(partition.records))) if partition.records else partition
 
-    topics = [with_fields(topic, partitions=tuple(map(changed, topic.partitions))) for topic in response.responses]
-    return with_fields(response, responses=tuple(topics))
+    return with_partitions(response, changed)

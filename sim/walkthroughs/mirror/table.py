@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from odradek.sim.walkthroughs.mirror import appends, changes, copying, differences, failures, links, promotion, traffic
+from odradek.sim.walkthroughs.mirror import changes, copying, differences, failures, links, promotion, traffic
 from odradek.sim.walkthroughs.sandbox import ScriptsByFeature
 
 SCRIPTS: Final[ScriptsByFeature] = {
@@ -31,16 +31,13 @@ SCRIPTS: Final[ScriptsByFeature] = {
         promotion.copy_waits_for_its_replicas,
         promotion.mirror_keeps_gaps,
         promotion.promotion_warns,
-        appends.mirror_appends_follow_model,
-        changes.mirror_changes_follow_model,
-        differences.log_differences_are_judged,
         differences.group_differences_are_judged,
-        differences.setting_differences_are_judged,
         failures.mirror_warns_of_each_failure,
         failures.status_names_each_failure,
         failures.promotion_needs_each_response,
         traffic.mirror_sends_only_what_is_needed,
         traffic.mirror_notices_a_rollback,
-        traffic.slow_copy_gives_up,
+        changes.mirror_requests_follow_model,
+        differences.topic_differences_are_judged,
     ),
 }

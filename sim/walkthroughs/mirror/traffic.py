@@ -12,8 +12,8 @@ from odradek.core.features.mirroring.client.machine import Mirror
 from odradek.core.features.mirroring.client.promotion import Promotion, PromotionPlan
 from odradek.core.features.mirroring.client.state import NameChoice
 from odradek.core.records.build import build
-from odradek.sim.walkthroughs.mirror.batches import PlacedTopic, with_header
-from odradek.sim.walkthroughs.mirror.migration import INTERVAL_MS, ORDERS, ROUND_MS, TOPIC, Migration, warnings_of
+from odradek.sim.walkthroughs.mirror.batches import with_header
+from odradek.sim.walkthroughs.mirror.migration import INTERVAL_MS, ORDERS, ROUND_MS, TOPIC, Migration
 from odradek.sim.walkthroughs.mirror.proxy import Proxy, with_batches, with_fields
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
@@ -37,6 +37,10 @@ BUFFER_BYTES: Final = 4000
 
 def _fetches(proxy: Proxy) -> list[Any]:
     return [request.body for request in proxy.requests if request.lane == "fetch"]
+
+
+def _between(before: bytes, after: bytes, batches: bytes) -> bytes:
+    return before + batches + after
 
 
 def _disturb_fetch(proxy: Proxy, change: Callable[[Any], Any]) -> None:
@@ -93,7 +97,7 @@ def mirror_sends_only_what_is_needed(sandbox: Sandbox) -> None:
         (earlier, b""),
         *((b"", tail) for tail in (later[:16], later[:60], later[:-1], earlier, with_header(later, magic=1))),
     ]
-    changes = [partial(with_batches, change=lambda data, around=around: data.join(around)) for around in additions]
+    changes = [partial(with_batches, change=partial(_between, before, after)) for before, after in additions]
     changes += [
         partial(with_fields, responses=(), error_code=ErrorCode.INVALID_FETCH_SESSION_EPOCH),
         partial(with_fields, responses=(), throttle_time_ms=5),
@@ -155,27 +159,3 @@ def mirror_notices_a_rollback(sandbox: Sandbox) -> None:
     proxy.delay_ms = 0
     migration.await_problem("another record at offset 6")
     sandbox.expect("the records of the stopped copy", target.read(ORDERS), copied)
-
-
-def slow_copy_gives_up(sandbox: Sandbox) -> None:
-    """A log with gaps that cannot be copied within `delete.retention.ms` is begun anew three times. The status then
-    says what to do, and with a longer retention the copy completes."""
-    proxy = Proxy()
-    proxy.delay_ms = 20
-    migration = Migration(sandbox, target={"nodes": 1}, lane_type=proxy.connect)
-    source = migration.source
-    batches = [
-        bytes(build([record], base_offset=record.offset, last_offset=record.offset + 1))
-        for record in source.new_records(8)[::2]
-    ]
-    topic = PlacedTopic(source, TOPIC, {"delete.retention.ms": 10})
-    topic.append(batches)
-    topic.append([], source_start=2)
-    topic.promote()
-    mirror = migration.start_mirror(buffer_bytes=100, groups=NameChoice([], ["*"]))
-    sandbox.sleep(ROUND_MS)
-    migration.await_problem("cannot be copied within delete.retention.ms")
-    sandbox.expect("the counted and the logged resets", (mirror.resets, len(warnings_of(mirror))), (3, 3))
-    sandbox.expect("the resets, with that of the empty copy", migration.status().resets, 4)
-    source.configure(TOPIC, {"delete.retention.ms": 600_000})
-    migration.await_copy()

@@ -7,6 +7,7 @@ node has failed, or the walkthrough has changed an object.
 
 from collections import Counter
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any, Final
 
 import attrs
@@ -67,13 +68,25 @@ class BucketRequest:
 
 
 class ScriptedBucket(SimulatedBucket):
-    """A bucket in which the walkthrough can also fail chosen requests."""
+    """A bucket in which the walkthrough can also fail or delay chosen requests."""
 
     def __init__(self, world: World) -> None:
         super().__init__(world)
         self.requests: list[BucketRequest] = []
         self.failure_of: Callable[[BucketRequest], str] | None = None
         """A function that returns why a request fails, or nothing if the bucket serves it."""
+        self.held: list[Callable[[], None]] = []
+        """For each request that `hold` keeps back, the function that lets it go on."""
+        self._holds = ("", "")
+
+    def hold(self, operation: str, suffix: str) -> None:
+        """Until `release`, keep back one operation on the names with this suffix."""
+        self._holds = (operation, suffix)
+
+    def release(self) -> None:
+        self._holds = ("", "")
+        while self.held:
+            self.held.pop(0)()
 
     def fail(self, operation: str, suffix: str = "", why: str = UNAVAILABLE, node: str = "") -> None:
         """Until `heal`, fail one operation on the names with this suffix: for one node, or by default for all."""
@@ -100,7 +113,12 @@ class ScriptedBucket(SimulatedBucket):
         self.failure_of = None
 
     def submit(self, effect: ObjectEffect, disk: TimedDisk, timeout_ms: int) -> None:
-        why = self.failure_of(BucketRequest(disk.name, effect, 0)) if self.failure_of else ""
+        request = BucketRequest(disk.name, effect, 0)
+        operation, suffix = self._holds
+        if request.operation == operation and request.name.endswith(suffix):
+            self.held.append(partial(self.submit, effect, disk, timeout_ms))
+            return
+        why = self.failure_of(request) if self.failure_of else ""
         if not why:
             super().submit(effect, disk, timeout_ms)
             return

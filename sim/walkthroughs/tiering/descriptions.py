@@ -24,7 +24,19 @@ from odradek.sim.walkthroughs.tiering.client import (
 ROUNDS_MS: Final = 12_000
 """The time within which the description has followed a change, and the objects that it replaces are gone."""
 COMPACTED: Final = {"cleanup.policy": "compact", "segment.bytes": 1024}
+CLEANED_AT_ONCE: Final = {"min.compaction.lag.ms": 0, "min.cleanable.dirty.ratio": 0}
 PART_BYTES: Final = 4000
+
+
+def _write_key(client: TieredClient, name: str) -> None:
+    client.append((name, 0), [Record(0, client.sandbox.now_ms, b"key", client.sandbox.rng.randbytes(340))])
+
+
+def _create_table(client: TieredClient, name: str, records: int) -> None:
+    """Create a compacted topic whose compaction is put off, and write values of one key."""
+    client.create_topic(name, 1, {**COMPACTED, "cleanup.policy": "compact,delete", "min.compaction.lag.ms": 10**8})
+    for _ in range(records):
+        _write_key(client, name)
 
 
 def _copies(client: TieredClient) -> dict[str, list[Record] | str]:
@@ -70,6 +82,53 @@ def _check_growth_is_cheap(client: TieredClient, name: str) -> None:
     sandbox.require(more_pieces <= 4, f"eight small records leave {more_pieces} further pieces")
 
 
+def _check_changes_during_copies(client: TieredClient, others: list[str]) -> None:
+    """Compact, trim and delete logs while their first pieces are on the way. Even the first list of each copy has the
+    newest value."""
+    sandbox, bucket = client.sandbox, client.bucket
+    topics = ["busy-cleaned", "busy-trimmed", "busy-deleted"]
+    bucket.hold("put", ".log")
+    for name in topics:
+        _create_table(client, name, 12)
+    sandbox.eventually("the copies that have begun", lambda: len(bucket.held), len(topics))
+    for name in topics * 3:
+        _write_key(client, name)
+    client.configure(topics[0], {**CLEANED_AT_ONCE, "delete.retention.ms": sandbox.rng.choice((1, 10**8))})
+    client.delete_records((topics[1], 0), 13)
+    client.delete_topic(topics[2])
+    sandbox.eventually("the records after the compaction", lambda: len(client.read((topics[0], 0))), 2)
+    released_ms = sandbox.now_ms
+    bucket.release()
+    _await_copies(client, others + topics[:2], WAIT_MS)
+    lists = [description.decode_copy(put.effect.chunks[0]) for put in bucket.sent("put", description.COPY, released_ms)]
+    sandbox.expect("the ends of the stored copies", {copy.end for copy in lists}, {15})
+
+
+def _check_old_descriptions(client: TieredClient) -> None:
+    """Old objects on the second page of the listing are deleted, also those of a removed broker. Objects with foreign
+    names stay. The mark of a dispute stops the deletions for as long as it exists."""
+    sandbox, objects = client.sandbox, client.bucket.objects
+    incarnation = client.cluster.image.incarnation
+    folder, mark = description.folder_of(incarnation), description.mark_of(incarnation)
+    foreign = {f"{folder}/m{number}": b"foreign" for number in range(500)}
+    old = [
+        description.DescriptionName(incarnation, node, description.WriterStamp(1, 1, 1), description.ENDS).text
+        for node in ("node-1", "node-9")
+    ]
+    objects |= dict.fromkeys([mark, *old], b"old")
+    sandbox.sleep(TASKS_MS)
+    sandbox.require(objects.keys() >= set(old), "an object is deleted from a disputed bucket")
+    del objects[mark]
+    sandbox.eventually("the old objects after the dispute", lambda: objects.keys() & old, set(), ROUNDS_MS)
+    objects |= foreign | dict.fromkeys(old, b"old")
+    sandbox.eventually("the old objects on the second page", lambda: objects.keys() & old, set(), ROUNDS_MS)
+    sandbox.require(foreign.keys() <= objects.keys(), "an object with a foreign name is deleted")
+    lines = [len(client.cluster.logged(line)) for line in ("a copy of this", "the folder in the bucket")]
+    sandbox.expect("the log lines at the beginning and the end of the dispute", lines, [1, 1])
+    for name in foreign:
+        del objects[name]
+
+
 def _check_idle_rounds(client: TieredClient) -> None:
     """An idle round costs three requests, and only a complete round counts as a description."""
     sandbox, bucket = client.sandbox, client.bucket
@@ -113,9 +172,7 @@ def description_keeps_one_copy(sandbox: Sandbox) -> None:
     client.create_topic("plain")
     OpenTransaction(client, ("plain", 0)).end(commit=True)
     for name in tables:
-        client.create_topic(name, 1, {**COMPACTED, "cleanup.policy": "compact,delete", "min.compaction.lag.ms": 10**8})
-        for _ in range(18 if name in ("growing", "trimmed") else 3):
-            client.append((name, 0), [Record(0, sandbox.now_ms, b"key", sandbox.rng.randbytes(340))])
+        _create_table(client, name, 18 if name in ("growing", "trimmed") else 3)
     _await_copies(client, tables, WAIT_MS)
     puts = bucket.sent("put", ".log")
     sandbox.require(most_at_once(puts) <= 4, "more than four logs are copied at once")
@@ -124,7 +181,7 @@ def description_keeps_one_copy(sandbox: Sandbox) -> None:
     )
     _check_growth_is_cheap(client, "growing")
 
-    client.configure("cleaned", {"min.compaction.lag.ms": 0, "min.cleanable.dirty.ratio": 0})
+    client.configure("cleaned", CLEANED_AT_ONCE)
     client.delete_records(("trimmed", 0), sandbox.rng.choice((9, 9, 12, 18)))
     client.delete_topic("deleted")
     client.configure("switched", {"cleanup.policy": "delete"})
@@ -139,8 +196,5 @@ def description_keeps_one_copy(sandbox: Sandbox) -> None:
     )
     sandbox.require(most_at_once(bucket.sent("delete")) <= 4, "more than four old descriptions are deleted at once")
     _check_idle_rounds(client)
-    sandbox.expect(
-        "the log lines about a dispute",
-        client.cluster.logged("a copy of this") + client.cluster.logged("the folder in the bucket"),
-        [],
-    )
+    _check_changes_during_copies(client, [*tables[:3], "switched"])
+    _check_old_descriptions(client)

@@ -29,6 +29,7 @@ from odradek.sim.walkthroughs.tiering.client import (
     OF_TOPIC,
     TASK_INTERVAL,
     TASKS_MS,
+    TIERED_TOPIC,
     TOPIC,
     TieredClient,
 )
@@ -138,6 +139,10 @@ def remote_reads_follow_model(sandbox: Sandbox) -> None:
     sandbox.eventually("records have left the disk", lambda: client.local_starts() != [0])
     sandbox.sleep(2 * TASKS_MS)
     (local_start,) = client.local_starts()
+    began_ms = sandbox.now_ms
+    client.offset(EVENTS, MAX_TIMESTAMP)
+    downloads = [len(client.bucket.sent("get", kind, began_ms)) for kind in (names.INDEX, ".log")]
+    sandbox.require(max(downloads) <= 1, f"one search by time downloads {downloads} indexes and chunks")
     sandbox.expect("the ends of the leader epochs", _epoch_ends(client), epoch_ends)
     _check_searches(client, batches, 0)
     for offset in rng.sample(range(local_start), local_start):
@@ -222,14 +227,17 @@ def cache_saves_downloads(sandbox: Sandbox) -> None:
     client.delete_topic(TOPIC)
     sandbox.sleep(CLEANING_MS)
     sandbox.expect("the files and the memory that a deleted topic takes", (cache_files(host), pages.bytes), ({}, 0))
+    _check_bounds(client)
 
 
-def downloads_keep_their_bounds(sandbox: Sandbox) -> None:
+def _check_bounds(client: TieredClient) -> None:
     """Many readers are served through a short queue, a low rate and failing requests. The cache keeps to its size and
     to a quarter of the free space, and gives way when the disk is full. A share group reads from the bucket too."""
-    count = 12
-    limits = {"tier_chunk_bytes": BATCH_BYTES, "tier_downloads": 2, "tier_downloads_waiting": 3}
-    client = TieredClient(sandbox, LITTLE_ON_DISK, nodes=1, limits=limits)
+    sandbox, count = client.sandbox, 12
+    limits = {"tier_downloads": 2, "tier_downloads_waiting": 3}
+    client.cluster.restart(settings={TASK_INTERVAL: 500}, limits=limits)
+    client.create_topic(TOPIC, 1, {**TIERED_TOPIC, **LITTLE_ON_DISK})
+    client.records.clear()
     cluster, host = client.cluster, client.cluster.hosts["w1"]
     client.fill(count // 2 + 1)
     client.await_local_start(count)
@@ -264,6 +272,10 @@ def downloads_keep_their_bounds(sandbox: Sandbox) -> None:
     _downloads_for(client, [5])
     sandbox.expect("the cached chunks after the disk was full", len(cache_files(host)), 1)
     host.disk.capacity = host.capacity
+
+    cluster.restart(settings={CACHE_SIZE: None}, limits={"tier_memory_bytes": 5000})
+    _downloads_for(client, range(count))
+    sandbox.require(len(cache_files(host)) <= 5, "the cached chunks, at a KiB of memory each, exceed their limit")
 
     client.succeed(share_reset("workers", EVENTS, count - 3), GROUP_COORDINATOR)
     worker = ShareMember(cluster, "workers", "worker", EVENTS).join()

@@ -1,11 +1,11 @@
 """This walkthrough reads a bucket as `odradek restore --from-bucket` does, once for each way to spoil each object
 (`docs/operating/backup.md`). The batches are compared with those that were written; no second cluster takes them."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from odradek.core.features.tiering import description, names
+from odradek.core.features.tiering import description, formats, names
 from odradek.core.offline.restore.damage import DamageReport, OffsetRange
 from odradek.core.offline.restore.lost_logs import COPIED, NOTHING, TIERED, LostLog, LostLogs, newest_description
 from odradek.core.offline.restore.remains import Remains
@@ -18,6 +18,7 @@ from odradek.sim.walkthroughs.tiering.bucket import needed_objects
 from odradek.sim.walkthroughs.tiering.client import DESCRIPTION_INTERVAL, TASKS_MS, TIERED_TOPIC, TOPIC, TieredClient
 from odradek.sim.walkthroughs.tiering.history import draw_batches, split, transactions_in
 from odradek.sim.workloads.restore import BucketCopy
+from odradek.sim.world import Violation
 from odradek.sim.world.bucket import damaged
 
 TABLE: Final = "table"
@@ -163,7 +164,10 @@ def _check_compacted(lost: LostCluster) -> None:
                 not parse(batch).is_control and batch in split(data)[1:-1] for batch in spoiling.destroyed
             )
             report = lost.check(TABLE, spoiling, knows_outcomes=is_harmless)
-            sandbox.expect(f"the number of bad objects if {name} is spoiled", len(report.bad_objects), 1)
+            is_unlisted = spoiling.changes == {piece_list: None}
+            sandbox.expect(
+                "the bad objects", list(report.bad_objects), [name.rpartition("/")[0] + "/" if is_unlisted else name]
+            )
             if spoiling.destroyed and (parse(spoiling.destroyed[-1]).next_offset == lost.end or sandbox.happens(0.2)):
                 lost.check(
                     TABLE,
@@ -199,6 +203,53 @@ def _check_descriptions(lost: LostCluster, older: dict[str, bytes]) -> None:
     for name, saved in lost.saved.items():
         log = lost.log(logs, name)
         sandbox.require(log.start == lost.start and log.end >= log.saved == saved, f"without reports, {name} is {log}")
+
+
+def _check_misplaced(lost: LostCluster) -> None:
+    """Check objects that are empty, have the bytes of another one or of a later release, or were replaced."""
+    sandbox, objects = lost.sandbox, lost.objects
+    (piece_list,) = lost.names(description.COPY)
+    pieces = [name for name in lost.names(".log") if description.parse_name(name)]
+    parts = [name for name in lost.names(".log") if name not in pieces]
+    first_index, second_index, *_ = lost.names(names.INDEX)
+    for data in (b"", objects[pieces[0]]):
+        lost.check(
+            TABLE,
+            Spoiling({pieces[1]: data}, split(objects[pieces[1]]), len(data) != len(objects[pieces[1]])),
+            knows_outcomes=False,
+        )
+    changes: Changes = {first_index: objects[second_index], f"{first_index}~": b"foreign"}
+    report = lost.check(TOPIC, Spoiling(changes | dict.fromkeys(lost.names(names.MANIFEST)), []), knows_outcomes=True)
+    sandbox.require(first_index in report.bad_objects, "the index of another segment is not reported")
+
+    logs = lost.open(dict.fromkeys([parts[0], parts[-1], pieces[0]]))
+    promised = []
+    for topic, gone in ((TOPIC, [parts[0], parts[-1]]), (TABLE, pieces[:1])):
+        list(lost.log(logs, topic).batches(0))
+        for batches in (split(objects[name]) for name in gone):
+            promised.append(
+                OffsetRange(topic, 0, max(lost.start, parse(batches[0]).base_offset), parse(batches[-1]).last_offset)
+            )
+    sandbox.expect("the lost offsets of two topics", _offsets(logs.remains.damage.lost_ranges()), _offsets(promised))
+
+    def why_it_stops(read: Callable[[], object]) -> str:
+        try:
+            read()
+        except Violation as stop:
+            return str(stop)
+        return ""
+
+    later_format = formats.with_crc(b"ODC9", objects[piece_list][4:-4])
+    why = why_it_stops(lambda: lost.log(lost.open({piece_list: later_format}), TABLE))
+    sandbox.require(
+        "use the release of the lost cluster" in why, f"at an object of a later release, the error is {why!r}"
+    )
+    logs = lost.open({pieces[0]: None})
+    log = lost.log(logs, TABLE)
+    assert isinstance(logs.remains.bucket, BucketCopy)
+    logs.remains.bucket[piece_list] = description.encode_copy(description.CopiedLog(0, lost.end, ()))
+    why = why_it_stops(lambda: list(log.batches(0)))
+    sandbox.require("its cluster still runs" in why, f"at a piece that was replaced, the error is {why!r}")
 
 
 def _check_intact(lost: LostCluster) -> None:
@@ -247,3 +298,4 @@ def restore_goes_past_damage(sandbox: Sandbox) -> None:
     _check_descriptions(lost, older)
     _check_tiered(lost)
     _check_compacted(lost)
+    _check_misplaced(lost)

@@ -153,12 +153,13 @@ def settings_decide_uploads(sandbox: Sandbox) -> None:
         [tiering.tiered, tiering.led, tiering.traffic, tiering.checks.replicas],
         [{}] * 4,
     )
+    _check_retention(client)
 
 
-def retention_survives_failures(sandbox: Sandbox) -> None:
+def _check_retention(client: TieredClient) -> None:
     """Retention removes exactly the uploaded segments that are due, also if each kind of request fails at first. The
     log names what was deleted."""
-    client = TieredClient(sandbox, None, {TASK_INTERVAL: 1000}, nodes=1)
+    sandbox = client.sandbox
     cases = _filled_topics(client, RETENTION_CASES)
     sandbox.sleep(TASKS_MS)
     client.bucket.fail_first(2)
@@ -171,6 +172,7 @@ def retention_survives_failures(sandbox: Sandbox) -> None:
     for name, case in cases.items():
         client.configure(name, case.settings)
     _check_at_rest(client, cases)
+    sandbox.sleep(TASKS_MS)  # Removals are logged when their last response has arrived.
     removed = sum(line["count"] for line in client.cluster.logged("uploaded segments that no tier names"))
     sandbox.expect("the logged removals of segments", removed, len(client.bucket.sent("delete", names.INDEX)))
     sandbox.require(most_at_once(client.bucket.sent("delete")) <= 8, "more than 8 deletions run at once")

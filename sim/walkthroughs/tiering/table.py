@@ -3,7 +3,16 @@
 from typing import Final
 
 from odradek.sim.walkthroughs.sandbox import ScriptsByFeature
-from odradek.sim.walkthroughs.tiering import descriptions, losses, reads, recovery, restore, schedule, uploads
+from odradek.sim.walkthroughs.tiering import (
+    descriptions,
+    interruptions,
+    losses,
+    reads,
+    recovery,
+    restore,
+    schedule,
+    uploads,
+)
 
 SCRIPTS: Final[ScriptsByFeature] = {
     "tiering": (
@@ -27,12 +36,11 @@ SCRIPTS: Final[ScriptsByFeature] = {
         losses.long_listings_are_paged,
         reads.remote_reads_follow_model,
         reads.cache_saves_downloads,
-        reads.downloads_keep_their_bounds,
         recovery.recovered_quorum_finds_uploads,
         recovery.short_replica_waits_for_the_bucket,
         restore.restore_goes_past_damage,
         schedule.settings_decide_uploads,
-        schedule.retention_survives_failures,
         schedule.backlog_is_reported,
+        interruptions.interrupted_work_leaves_nothing,
     ),
 }
