@@ -13,7 +13,7 @@ def test_an_end_is_compared_with_what_was_told_before_the_request(monkeypatch):
     """Seed 8300427 of three nodes."""
     kept = PartitionKnowledge(True, True, False)
     kept.high_watermark = 180
-    model = SimpleNamespace(partitions={("t", 0): kept}, may_lose=lambda partition: False)
+    model = SimpleNamespace(partitions={("t", 0): kept}, may_be_unreadable=lambda partition: False)
 
     def offset_of(client, place, timestamp):
         yield place
