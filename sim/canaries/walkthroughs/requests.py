@@ -43,7 +43,7 @@ BUGS: Final[tuple[Canary, ...]] = (
         "range(lowest, highest + 1)", "range(lowest, highest + 2)"),
     bug("WR19", "MalformedFramesCloseConnections", "a tag may be repeated", "wire.reading",
         "if tag <= last:", "if tag < last:"),
-    bug("WR20", "ClientsNegotiateVersions", "a client stays at the wrong node", "requests.versions",
-        "return ErrorCode.REBOOTSTRAP_REQUIRED", "return ErrorCode.NONE"),
+    bug("WR20", "OldRecordsAreReadBeforeSending", "nothing is read ahead", "requests.fetch",
+        "self._read_ahead()", "pass"),
 )
 # fmt: on

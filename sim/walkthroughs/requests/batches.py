@@ -8,7 +8,7 @@ import zlib
 from collections.abc import Mapping, Sequence
 from io import BytesIO
 from struct import Struct
-from typing import Final, NamedTuple
+from typing import Final
 
 import cramjam
 import zstandard
@@ -137,36 +137,28 @@ def decompressed(payload: bytes, codec: int) -> bytes:
     return zstandard.decompress(payload) if codec == ZSTD else payload
 
 
-class RecordSummary(NamedTuple):
-    """The properties of a well-formed record on which the rules of a topic depend."""
-
-    size: int
-    timestamp: int
-    has_key: bool
-    headers: int
-
-
-def summaries(header: Header, body: bytes) -> list[RecordSummary] | None:
+def records_in(header: Header, body: bytes) -> list[Record] | None:
     """Read the records of a produced batch. Returns None if they are malformed."""
     stream = BytesIO(body)
     try:
-        records = [_summary(_read_sized(stream) or b"", index, header) for index in range(header.count)]
+        records = [_read_record(_read_sized(stream) or b"", index, header) for index in range(header.count)]
     except (ValueError, IndexError):
         return None
     return None if stream.read() else records
 
 
-def _summary(record: bytes, index: int, header: Header) -> RecordSummary:
+def _read_record(record: bytes, index: int, header: Header) -> Record:
     stream = BytesIO(record[1:])
     timestamp = header.base_timestamp + _read_varint(stream, 64)
     offset_delta = _read_varint(stream)
     key = _read_sized(stream)
-    _read_sized(stream)
+    value = _read_sized(stream)
     header_count = _read_varint(stream)
-    headers = {_read_sized(stream): _read_sized(stream) for _ in range(header_count)}
-    if record[0] >= 0x80 or offset_delta != index or header_count < 0 or None in headers or stream.read():
+    pairs = [(_read_sized(stream), _read_sized(stream)) for _ in range(header_count)]
+    headers = tuple((name, content) for name, content in pairs if name is not None)
+    if record[0] >= 0x80 or offset_delta != index or len(headers) != header_count or stream.read():
         raise ValueError("malformed record")
-    return RecordSummary(len(record), timestamp, key is not None, header_count)
+    return Record(header.base_offset + index, timestamp, key, value, headers)
 
 
 def _read_varint(stream: BytesIO, bits: int = 32) -> int:

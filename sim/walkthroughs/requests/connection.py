@@ -10,7 +10,7 @@ from random import Random
 from struct import pack
 from typing import Any, Final, NamedTuple
 
-from odradek.core.types import MS, Instant
+from odradek.core.types import MS, ConnId, Instant
 from odradek.core.wire import interpret
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.primitives import WireError
@@ -112,6 +112,8 @@ class ReferenceConnection:
         self.sandbox.net.dial("application", node or next(iter(cluster.running)), port, self, dialled.append)
         self.sandbox.run_until(lambda: dialled)
         self._conn = dialled[0] or self.sandbox.fail("a node accepts no connection")
+        self.number = ConnId(self._conn.number)
+        """The id by which the node knows this connection."""
 
     @property
     def pauses(self) -> int:

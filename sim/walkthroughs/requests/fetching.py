@@ -308,6 +308,9 @@ def fetch_sessions_are_bounded(sandbox: Sandbox) -> None:
 
     lose_session(10, poll(9, poll(8)))
     active = poll(9)
+    fetched = model.cluster.metric("kafka_server_brokertopicmetrics_totalfetchrequests_total", topic="orders")
+    poll(9, active)
+    model.check_metrics("orders", totalfetchrequests=int(fetched))  # A session does not read unchanged partitions.
     poll(4, in_session=False)
     lose_session(4, poll(3, poll(2, poll(3))))
     idle = poll(1)

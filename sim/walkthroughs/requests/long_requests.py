@@ -11,7 +11,7 @@ from odradek.core.wire import configs, producers, topics
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.walkthroughs.requests.batches import batch_of, batch_of_size, body_of, compressed
 from odradek.sim.walkthroughs.requests.connection import DISK_MS
-from odradek.sim.walkthroughs.requests.describing import topic_metadata
+from odradek.sim.walkthroughs.requests.describing import coordinators, topic_metadata
 from odradek.sim.walkthroughs.requests.modelled import TIMEOUT_MS, Exchange, ModelledCluster, rejection
 from odradek.sim.walkthroughs.requests.offsets import list_offsets, lookup
 from odradek.sim.walkthroughs.sandbox import Sandbox
@@ -37,7 +37,7 @@ def _check_pauses(model: ModelledCluster, case: str, exchange: Exchange, allowed
     """Require that the node pauses a request, and drops it if its client leaves meanwhile."""
     model.client.check(*exchange, case=case)
     model.sandbox.require(model.client.pauses in allowed, f"the node pauses {case} {model.client.pauses} times")
-    model.begin(exchange).close()
+    model.abandon(exchange)
     model.check_nothing_is_held()
 
 
@@ -115,7 +115,8 @@ def long_work_takes_turns(sandbox: Sandbox) -> None:
         topic_metadata(model, None, 9),
         model.produce_exchange(unknown[:3]),
     ):
-        _check_pauses(model, "a short request", short, range(1))
+        for _ in range(2):
+            _check_pauses(model, "a short request", short, range(1))
     long_batch = batch_of(records, SNAPPY, compressed(body, SNAPPY))
     _check_competing_producers(model, partitions, long_batch)
     _check_budgets(model, records, long_batch)
@@ -139,7 +140,7 @@ def _check_topic_pieces(model: ModelledCluster) -> None:
         entries = tuple(topics.CreatableTopic(name=name, num_partitions=1, replication_factor=1) for name in names)
         return topics.CreateTopicsRequest(topics=entries)
 
-    response = _in_pieces(model, creation("first", "twice", *invalid, "twice", "last"))
+    response = _in_pieces(model, creation("first", "twice", *invalid, "twice", "twice", "last"))
     promised = dict.fromkeys(invalid, ErrorCode.INVALID_TOPIC_EXCEPTION)
     promised |= {"first": ErrorCode.NONE, "last": ErrorCode.NONE, "twice": ErrorCode.INVALID_REQUEST}
     results = sorted((topic.name, topic.error_code) for topic in response.topics)
@@ -198,6 +199,9 @@ def long_lists_are_served_in_pieces(sandbox: Sandbox) -> None:
     _check_topic_pieces(model)
     _check_partition_pieces(model)
     _check_response_bound(model)
+    keys = coordinators([str(number) for number in range(760)], 0, 4)
+    model.abandon(keys)
+    model.client.check(*keys)
 
     # Each of these requests is short, but together they exceed the work of one turn.
     resources = (configs.DescribeConfigsResource(resource_type=TOPIC_RESOURCE, resource_name="missing"),) * 50

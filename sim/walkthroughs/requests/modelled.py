@@ -98,9 +98,19 @@ class ModelledCluster:
         also sent by a client that leaves at once, which must change nothing."""
         clients = [self.begin(exchange) for exchange, _ in waits]
         for exchange, _ in waits:
-            self.begin(exchange).close()
+            self.abandon(exchange)
         for client, (exchange, wait_ms) in zip(clients, waits, strict=True):
             client.expect(exchange.response, wait_ms)
+
+    def abandon(self, exchange: Exchange) -> None:
+        """Send a request and close its connection at once. The node must stop its work as soon as it sees that."""
+        broker = self.cluster.running["w1"].broker
+        client = self.begin(exchange)
+        client.close()
+        self.sandbox.run_until(lambda: client.number not in self.host.sockets)
+        is_parked = any(call.session.conn == client.number for call in broker.parked)
+        if is_parked or client.number in broker.scheduler.lanes:
+            self.sandbox.fail(f"the node still serves the {type(exchange.request).__name__} of a client that has left")
 
     def hang_disk(self, ms: int) -> None:
         """Let the disk of node 1 finish its work, and then complete nothing for a while."""

@@ -104,6 +104,21 @@ class PipeliningProducer:
         return self._append(batch)
 
 
+def _check_decoding(model: ModelledCluster, partition: NamedPartition, version: int) -> None:
+    """Of the requests of a connection that differ only in their batches, the node decodes only the first."""
+    client = model.connect()
+    acks = model.rng.choice([-1, 1])
+    for sizes in ((100,), BATCH_SIZES[:3], BATCH_SIZES[3:]):
+        batches = [batch_of_size(size, model.sandbox.now_ms) for size in sizes]
+        exchanges = [model.append(partition, batch, version=version, acks=acks) for batch in batches]
+        for exchange in exchanges:
+            client.send(exchange.request, version, client.encode(exchange.request, version))
+        for exchange in exchanges:
+            client.expect(exchange.response, 0)
+    session = model.cluster.running["w1"].broker.sessions[client.number]
+    model.sandbox.expect(f"the decoded requests of version {version}", session.decoded_produces, 1)
+
+
 def connections_keep_their_order(sandbox: Sandbox) -> None:
     """Each request sees the effects of the earlier requests of its connection, whatever their `acks`, and no effect of
     a later one. That also holds when the node reads many requests at once, or pauses one."""
@@ -122,6 +137,8 @@ def connections_keep_their_order(sandbox: Sandbox) -> None:
             producer.send(list_offsets(model, [lookup(producer.partition)]))
             producer.send(model.fetch([position(producer.partition, model.logs[producer.partition].start)]))
             producer.receive_all()
+    for version in (7, 12, 13):
+        _check_decoding(model, ("offers", 0), version)
     model.check_logs()
 
 

@@ -144,6 +144,7 @@ def advertised_versions_are_served(sandbox: Sandbox) -> None:
     has an impossible length, or if its API or version is not advertised, the connection is closed."""
     rng = sandbox.rng
     model = ModelledCluster(sandbox)
+    _check_negotiation(model)
     model.admin.create_topic("orders")
     model.admin.commit("orders", ("orders", 0), 0)
     model.admin.request(FindCoordinatorRequest(key_type=1, coordinator_keys=("orders",)))
@@ -158,6 +159,7 @@ def advertised_versions_are_served(sandbox: Sandbox) -> None:
                 _expect_malformed(
                     model, pack(">hhih", key, version, 0, -1) + bytes(99), f"version {version} of {api.name}"
                 )
+    _expect_malformed(model, pack(">hhih", 9999, 0, 0, -1), "an unknown API")
     for key, version in ((ApiKey.INIT_PRODUCER_ID, 6), (ApiKey.VOTE, 0)):
         _expect_malformed(model, model.client.encode(APIS[key].request(), version), f"version {version} of {key.name}")
     versions = [(key, version) for key in ALWAYS_DRAWN for version in (APIS[key].lowest, APIS[key].settled)]
@@ -211,6 +213,8 @@ def _check_headers_and_tags(model: ModelledCluster) -> None:
         _expect_malformed(model, frame.replace(b"orders", b"order\xff"), "a string that is not UTF-8")
     for cluster_id, is_valid in ((b"\2c", True), (b"\0", True), (b"\2c\0", False), (b"\3c", False)):
         section = tag_section((0, cluster_id), (9, b""))
+        is_readable = _is_readable(APIS[ApiKey.FETCH], version, body[:-1] + section)
+        model.sandbox.expect(f"the reference codec reads the tagged field {cluster_id!r}", is_readable, is_valid)
         _check_frame(model, fetch, frame[:-1] + section, f"the tagged field {cluster_id!r}", is_valid)
     for size in (STRING_BYTES_MAX, STRING_BYTES_MAX + 1):
         rack = unsigned_varint(size + 1) + b"r" * size
@@ -283,10 +287,10 @@ def _check_features(model: ModelledCluster) -> None:
     )
 
 
-def clients_negotiate_versions(sandbox: Sandbox) -> None:
+def _check_negotiation(model: ModelledCluster) -> None:
     """ApiVersions checks the name of the client's software (KIP-511), and the node that it expects (KIP-1242). A client
     with a newer version learns which versions it can use."""
-    model = ModelledCluster(sandbox)
+    sandbox = model.sandbox
     cluster_id = model.host.identity.cluster_id
 
     def check(client: ReferenceConnection, version: int, error: ErrorCode, **fields: Any) -> None:

@@ -3,8 +3,10 @@
 from typing import Final
 
 from odradek.sim.walkthroughs.requests import (
+    batch_headers,
     compression,
     describing,
+    disk_reads,
     fetching,
     long_requests,
     offsets,
@@ -18,10 +20,12 @@ from odradek.sim.walkthroughs.sandbox import ScriptsByFeature
 
 SCRIPTS: Final[ScriptsByFeature] = {
     "requests": (
+        batch_headers.batch_headers_are_checked,
         compression.compressed_batches_are_checked,
         compression.topics_convert_codecs,
         describing.topics_are_described,
         describing.topics_are_created_on_demand,
+        disk_reads.old_records_are_read_before_sending,
         fetching.fetches_return_the_log,
         fetching.fetches_wait_for_their_bytes,
         fetching.fetch_sessions_are_bounded,
@@ -33,9 +37,7 @@ SCRIPTS: Final[ScriptsByFeature] = {
         producing.produces_wait_as_requested,
         protocol.advertised_versions_are_served,
         protocol.malformed_frames_close_connections,
-        protocol.clients_negotiate_versions,
         replicated.requests_wait_for_other_brokers,
-        validation.batch_headers_are_checked,
         validation.malformed_records_are_rejected,
         validation.topic_settings_judge_records,
     ),

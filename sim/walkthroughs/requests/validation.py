@@ -1,45 +1,41 @@
-"""These walkthroughs check which batches a topic accepts, and what it stores of them."""
+"""These walkthroughs check which records a topic accepts, and what it stores of them."""
 
 from collections.abc import Iterator
 from random import Random
 from typing import Final, NamedTuple
 
 from odradek.core.errors import ErrorCode
+from odradek.core.records import read
 from odradek.core.records.batch import (
-    CONTROL_BIT,
-    DELETE_HORIZON_BIT,
     GZIP,
     LOG_APPEND_BIT,
-    LZ4,
     NONE,
     SNAPPY,
-    TRANSACTIONAL_BIT,
     ZSTD,
     Header,
+    scan,
 )
 from odradek.core.records.build import Record
+from odradek.core.records.fields import decode, record_ends
 from odradek.core.wire.produce import PartitionProduceResponse
 from odradek.core.wire.schema import INT64_MAX
 from odradek.sim.walkthroughs.cluster import Settings
 from odradek.sim.walkthroughs.requests.batches import (
     HEADER,
-    RecordSummary,
     batch_of,
-    batch_of_size,
     body_of,
     changed,
     compressed,
     header_of,
     padded,
     record_bytes,
+    records_in,
     sized,
-    summaries,
     varint,
 )
 from odradek.sim.walkthroughs.requests.modelled import ModelledCluster, rejection
 from odradek.sim.walkthroughs.sandbox import Sandbox
 
-ZSTD_SINCE: Final = 7
 RECORD_ERRORS_MAX: Final = 100
 RECORDS_MAX: Final = 110
 RECORD_BYTES_MAX: Final = 50
@@ -63,99 +59,6 @@ ODD_FIELDS: Final = {
     ),
 }
 """Encodings of each field of a record, which lie just inside or just outside of the format."""
-
-
-def _header_cases(records: list[Record], size_max: int) -> dict[ErrorCode, dict[str, bytes]]:
-    """Return batches by the error that their headers must cause, and by their description."""
-    batch = batch_of(records)
-    now_ms = records[0].timestamp
-    smallest = [Record(offset, now_ms, None, None) for offset in range(3)]
-    too_large = batch_of_size(size_max + 1, now_ms)
-    idempotent = changed(batch, producer_id=0, producer_epoch=0, base_sequence=0)
-    return {
-        ErrorCode.NONE: {
-            "the largest size": batch_of_size(size_max, now_ms),
-            "the smallest records": batch_of(smallest),
-            "no timestamp": batch_of([Record(0, -1, None, None)]),
-            "a leader epoch": changed(batch, leader_epoch=77),
-            "a sequence without a producer": changed(batch, producer_epoch=0, base_sequence=0),
-            "producer 0": idempotent,
-        },
-        ErrorCode.CORRUPT_MESSAGE: {
-            "a wrong CRC": batch[:-1] + bytes([batch[-1] ^ 1]),
-            "only a header, with a wrong CRC": batch_of(records, NONE, b"", crc=0),
-            "a length below that of a header": changed(batch, length=48),
-            "an unknown magic, cut after it": changed(batch, magic=3)[:17],
-            **{f"magic {magic}": changed(batch, magic=magic) for magic in (-1, 3)},
-        },
-        ErrorCode.INVALID_RECORD: {
-            **{
-                f"only {size} bytes": batch[:size] for size in (0, 16, 17, HEADER.size - 1, HEADER.size, len(batch) - 1)
-            },
-            **{f"magic {magic}": changed(batch, magic=magic) for magic in (0, 1)},
-            **{f"attribute {bit}": changed(batch, attributes=bit) for bit in (CONTROL_BIT, DELETE_HORIZON_BIT, 0x100)},
-            **{f"codec {codec} in name only": changed(batch, attributes=codec) for codec in (GZIP, LZ4, ZSTD)},
-            "gzip under the name of lz4": batch_of(records, GZIP, attributes=LZ4),
-            "the length of a header": changed(batch, length=49),
-            "a second batch": batch + batch,
-            "a further byte": batch + b"\0",
-            "a base offset": changed(batch, base_offset=1),
-            "a base offset and too many bytes": changed(too_large, base_offset=1),
-            "no records": batch_of(records, NONE, b"", count=0, last_offset_delta=-1),
-            "a gap at its end": changed(batch, last_offset_delta=len(records)),
-            "more records than fit": batch_of(smallest, NONE, body_of(smallest)[:-1]),
-            "producer -2": changed(idempotent, producer_id=-2),
-            "a producer without an epoch": changed(idempotent, producer_id=5, producer_epoch=-1),
-            "a producer without a sequence": changed(idempotent, producer_id=5, base_sequence=-1),
-            "a transaction without a producer": changed(idempotent, producer_id=-1, attributes=TRANSACTIONAL_BIT),
-        },
-        ErrorCode.INVALID_TIMESTAMP: {
-            "LogAppendTime": changed(batch, attributes=LOG_APPEND_BIT),
-            "a base timestamp of -2": changed(batch, base_timestamp=-2),
-            "a max timestamp of -2": changed(batch, max_timestamp=-2),
-        },
-        ErrorCode.MESSAGE_TOO_LARGE: {"a byte too many": too_large, "a wrong CRC too": changed(too_large, crc=0)},
-        ErrorCode.UNSUPPORTED_COMPRESSION_TYPE: {
-            f"codec {codec}": changed(batch, attributes=codec) for codec in (5, 7)
-        },
-        ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED: {
-            "no transactional id": changed(idempotent, producer_id=5, attributes=TRANSACTIONAL_BIT)
-        },
-    }
-
-
-def batch_headers_are_checked(sandbox: Sandbox) -> None:
-    """Each fault in the header of a batch gets the error that the manual names, also without the validation of records.
-    A rejected batch leaves nothing in the log, and the metrics count it as Kafka's do."""
-    model = ModelledCluster(sandbox)
-    size_max = sandbox.rng.randint(300, 2000)
-    for topic, validates in (("checked", "true"), ("trusted", "false")):
-        (partition,) = model.create_topic(
-            topic, 1, {"max.message.bytes": size_max, "record.validation.enable": validates}
-        )
-        client = model.connect()
-        version = sandbox.rng.randint(ZSTD_SINCE, 13)
-        records = model.admin.new_records(3)
-        cases = _header_cases(records, size_max)
-        for error, batches in cases.items():
-            for case, batch in batches.items():
-                client.check(*model.append(partition, batch, error, version=version), case=f"a batch with {case}")
-        expected = (ErrorCode.NONE, ErrorCode.CORRUPT_MESSAGE, ErrorCode.MESSAGE_TOO_LARGE)
-        model.check_metrics(
-            topic,
-            totalproducerequests=sum(map(len, cases.values())),
-            failedproducerequests=sum(len(batches) for error, batches in cases.items() if error not in expected),
-            bytesrejected=sum(map(len, cases[ErrorCode.MESSAGE_TOO_LARGE].values())),
-            bytesin=sum(map(len, cases[ErrorCode.NONE].values())),
-            messagesin=model.logs[partition].end,
-        )
-        client.check(*model.produce_exchange([(topic, (None, rejection(0, ErrorCode.INVALID_RECORD)))], version))
-        for version in (ZSTD_SINCE - 1, ZSTD_SINCE):
-            client = model.connect()
-            error = ErrorCode.NONE if version == ZSTD_SINCE else ErrorCode.UNSUPPORTED_COMPRESSION_TYPE
-            for _ in range(2):
-                client.check(*model.append(partition, batch_of(records, ZSTD), error, version=version))
-    model.check_logs()
 
 
 class TopicRules(NamedTuple):
@@ -185,20 +88,21 @@ class TopicRules(NamedTuple):
         needs_timestamps = not self.append_time and (self.before_ms < INT64_MAX or not is_plausible)
         return self.compacted or self.record_bytes_max > 0 or needs_timestamps
 
-    def batch_error(self, header: Header, records: list[RecordSummary], now_ms: int) -> ErrorCode:
+    def batch_error(self, header: Header, records: list[Record], now_ms: int) -> ErrorCode:
         """Return the error of a well-formed batch that names no single records."""
         timestamps = [record.timestamp for record in records]
         if self.need_records(header, now_ms):
-            if len(records) > RECORDS_MAX or sum(record.headers for record in records) > HEADERS_MAX:
+            if len(records) > RECORDS_MAX or sum(len(record.headers) for record in records) > HEADERS_MAX:
                 return ErrorCode.MESSAGE_TOO_LARGE
-            if header.compression and 0 < self.record_bytes_max < max(record.size for record in records):
+            sizes = (len(record_bytes(record, header.base_timestamp)) for record in records)
+            if header.compression and 0 < self.record_bytes_max < max(sizes):
                 return ErrorCode.INVALID_RECORD
             if min(timestamps) < -1:
                 return ErrorCode.INVALID_TIMESTAMP
         return ErrorCode.NONE if -1 <= max(timestamps) <= INT64_MAX else ErrorCode.INVALID_TIMESTAMP
 
-    def record_error(self, record: RecordSummary, now_ms: int) -> ErrorCode:
-        if self.compacted and not record.has_key:
+    def record_error(self, record: Record, now_ms: int) -> ErrorCode:
+        if self.compacted and record.key is None:
             return ErrorCode.INVALID_RECORD
         if self.append_time or record.timestamp == -1 or -self.before_ms <= record.timestamp - now_ms <= self.after_ms:
             return ErrorCode.NONE
@@ -228,7 +132,7 @@ class RuledTopic:
         rules = self.rules
         header = header_of(batch)
         if rules.validates or rules.need_records(header, now_ms):
-            records = summaries(header, body)
+            records = records_in(header, body)
             if records is None:
                 return rejection(0, ErrorCode.INVALID_RECORD)
             if error := rules.batch_error(header, records, now_ms):
@@ -264,6 +168,8 @@ def _odd_bodies(records: list[Record], rng: Random) -> Iterator[tuple[str, bytes
     content = record_bytes(records[index], base)
     for length in (len(content) - 1, len(content) + 1, -len(content) - 1, 9000):
         yield f"the length {length} in record {index}", with_record(index, varint(length) + content)
+    content = record_bytes(records[index]._replace(headers=((b"", None),) * 520), base)
+    yield "many headers and a wrong length", with_record(index, varint(len(content) + 1) + content)
     yield "a further byte", b"".join(encoded) + b"\0"
     yield "a missing byte", b"".join(encoded)[:-1]
     yield "a missing record", b"".join(encoded[:-1])
@@ -280,6 +186,8 @@ def _uniform_bodies(records: list[Record], rng: Random) -> Iterator[tuple[str, b
             damaged = bytearray(body)
             damaged[rng.randrange(1, len(records)) * size + at] ^= bit
             yield f"bit {bit} flipped in byte {at} of a record", bytes(damaged)
+    for first in (records[0]._replace(value=bytes(2048)), records[0]._replace(headers=((b"", None),) * 520)):
+        yield "a large first record", body_of([first, *records[1:]])
     for offset_bytes, time_bytes, last_byte in ((1, 2, 1), (2, 9, 0), (3, 2, 0), (1, 10, 0), (1, 10, 2)):
         parts = []
         for record in records:
@@ -287,6 +195,23 @@ def _uniform_bodies(records: list[Record], rng: Random) -> Iterator[tuple[str, b
             replaced = {"timestamp": delta, "offset": padded(varint(record.offset), offset_bytes)}
             parts.append(sized(record_bytes(record, base, replaced)))
         yield f"offsets of {offset_bytes} and timestamps of {time_bytes} bytes", b"".join(parts)
+
+
+def _check_own_consumer(topic: RuledTopic) -> None:
+    """Whatever a topic has accepted, the decoders of Odradek's consumer and tools read it as the strict reader does."""
+    sandbox = topic.model.sandbox
+    fetched = bytes(topic.model.admin.fetch(topic.partition, 0).records)
+    for at, header in scan(fetched):
+        if header.compression:
+            continue
+        batch = fetched[at : at + header.size]
+        body = batch[HEADER.size :]
+        promised = records_in(header, body)
+        what = f"the batch at offset {header.base_offset}"
+        columns, _ = decode(body, header.count, header.base_offset, header.base_timestamp)
+        sandbox.expect(f"the columns of {what}", list(zip(*columns, strict=True)), promised)
+        sandbox.expect(f"the records of {what}", list(read.records(batch)), promised)
+        sandbox.expect(f"the end of {what}", record_ends(body, 0, header.count)[-1:], [len(body)])
 
 
 def malformed_records_are_rejected(sandbox: Sandbox) -> None:
@@ -302,7 +227,8 @@ def malformed_records_are_rejected(sandbox: Sandbox) -> None:
     for key in (b"\2", None):
         many = [Record(at, sandbox.now_ms, key, b"\2", ((b"h", key),)) for at in range(rng.randint(14, 20))]
         for case, body in _uniform_bodies(many, rng):
-            checked.offer(case, many, body, NONE)
+            checked.offer(case, many, body, SNAPPY if sandbox.happens(0.3) else NONE)
+    _check_own_consumer(checked)
 
     trusted = RuledTopic(model, TopicRules(validates=False))
     for number, (case, body) in enumerate(_odd_bodies(few, rng)):
@@ -359,6 +285,14 @@ def _offer_sizes(topic: RuledTopic) -> None:
             topic.offer(case, records, body_of(records), codec)
 
 
+def _check_many_record_errors(model: ModelledCluster, compacted_topic: str) -> None:
+    """One response names the records of at most ten batches that are all at fault."""
+    batch = batch_of([Record(offset, 0, None, None) for offset in range(RECORD_ERRORS_MAX)])
+    results = [rejection(0, ErrorCode.INVALID_RECORD, range(RECORD_ERRORS_MAX))] * 10
+    results.append(rejection(0, ErrorCode.INVALID_RECORD))
+    model.client.check(*model.produce_exchange((compacted_topic, (batch, result)) for result in results))
+
+
 def topic_settings_judge_records(sandbox: Sandbox) -> None:
     """The bounds on timestamps hold to the millisecond, and those on sizes and counts exactly. A compacted topic needs
     keys. The response names the records at fault, and LogAppendTime replaces the timestamps."""
@@ -376,4 +310,5 @@ def topic_settings_judge_records(sandbox: Sandbox) -> None:
         topic = RuledTopic(model, rules)
         _offer_timestamps(topic)
         _offer_sizes(topic)
+    _check_many_record_errors(model, topic.partition[0])
     model.check_logs()
