@@ -103,6 +103,7 @@ def metrics_count_the_traffic(sandbox: Sandbox) -> None:
     metrics = cluster.metrics()
     _expect_values(sandbox, metrics, "odradek_", disk_bytes=1 << 40, parked_requests=1, quarantined_logs=0)
     _expect_values(sandbox, metrics, REPLICAS, leadercount=69, partitioncount=69, offlinereplicacount=0)
+    sandbox.expect("the metrics of compaction without a compacted topic", metrics.names("odradek_compaction"), [])
     parked = metrics.series("kafka_server_delayedoperationpurgatory_purgatorysize")
     sandbox.expect("the requests that wait", parked, {"delayedOperation=Fetch": 1})
     for setting, promised in (("limits.partitions", [90, 69]), ("max.connections", [500, 2])):

@@ -285,11 +285,11 @@ def _report_work(peer: Peer) -> None:
 def _check_full_table(cluster: SandboxCluster) -> None:
     """A node that counts two clients separately counts further ones together, until the first have become idle."""
     Peer(cluster).expect(quota_change({"client-id": None}, producer_byte_rate=1000))
-    for client_ids in ("abcd", "cdab"):
+    for client_ids in ("abcda", "cdabc"):
         peers = [Peer(cluster) for _ in client_ids]
         for peer, client_id in zip(peers, client_ids, strict=True):
             peer.client_id = client_id
             peer.send(_produce(peer, 1500), messages.BY_NAME)
         delays = [peer.receive().throttle_time_ms for peer in peers]
-        cluster.sandbox.expect(f"the delays of the clients {client_ids}", delays, [0, 0, 0, 1000])
+        cluster.sandbox.expect(f"the delays of the clients {client_ids}", delays, [0, 0, 0, 1000, 1000])
         cluster.sandbox.sleep(4000)
