@@ -54,12 +54,12 @@ VARIABLES
     pos,        \* volatile: pos[l][f]: what f told leader l that it has
     has,        \* survives a kill: the records of a log
     safe,       \* survives a power cut
-    observed,   \* ghost: the records that were acknowledged, or read
+    told,       \* ghost: the records that were acknowledged, or read
     count       \* ghost: [made, crashes, losses]
 
 controller == <<ctl, fenced>>
 logs       == <<rot, has, safe>>
-vars       == <<ctl, fenced, up, sure, mute, rot, seen, pos, has, safe, observed, count>>
+vars       == <<ctl, fenced, up, sure, mute, rot, seen, pos, has, safe, told, count>>
 
 -----------------------------------------------------------------------------
 MinReplicas == Enough(Replicas)
@@ -82,7 +82,7 @@ Init ==
     /\ pos = [r \in Replicas |-> Unheard]
     /\ has = [r \in Replicas |-> {}]
     /\ safe = [r \in Replicas |-> {}]
-    /\ observed = {}
+    /\ told = {}
     /\ count = [made |-> 0, crashes |-> 0, losses |-> 0]
 
 -----------------------------------------------------------------------------
@@ -98,7 +98,7 @@ Fence(r, l) ==
     /\ r \notin fenced     \* defensive: else nothing changes
     /\ fenced' = fenced \union {r}
     /\ Settle(ctl.isr \ {r}, {}, Replicas \ (fenced \union {r}), l)
-    /\ UNCHANGED <<up, sure, mute, seen, pos, logs, observed, count>>
+    /\ UNCHANGED <<up, sure, mute, seen, pos, logs, told, count>>
 
 (* r has caught up with the metadata.  It leads if the partition was waiting for it. *)
 Unfence(r, l) ==
@@ -107,7 +107,7 @@ Unfence(r, l) ==
     /\ fenced' = fenced \ {r}
     /\ IF ctl.leader = None THEN Settle(ctl.isr, {}, (Replicas \ fenced) \union {r}, l)
        ELSE ctl' = ctl /\ l = None     \* defensive: there is no l to choose
-    /\ UNCHANGED <<up, sure, mute, seen, pos, logs, observed, count>>
+    /\ UNCHANGED <<up, sure, mute, seen, pos, logs, told, count>>
 
 (* A new process of r registers. *)
 Register(r, l) ==
@@ -118,7 +118,7 @@ Register(r, l) ==
         /\ mute' = mute \union {r}
         /\ fenced' = fenced \union {r}
         /\ Settle(ctl.isr \ {r}, IF whole THEN {} ELSE {r}, Replicas \ (fenced \union {r}), l)
-        /\ UNCHANGED <<seen, pos, logs, observed, count>>
+        /\ UNCHANGED <<seen, pos, logs, told, count>>
 
 (* A new process of r registers with an empty disk. *)
 Replace(r, l) ==
@@ -132,14 +132,14 @@ Replace(r, l) ==
     /\ safe' = [safe EXCEPT ![r] = {}]
     /\ count' = [count EXCEPT !.crashes = @ + 1, !.losses = @ + 1]
     /\ Settle(ctl.isr \ {r}, {r}, Replicas \ (fenced \union {r}), l)
-    /\ UNCHANGED <<seen, pos, observed>>
+    /\ UNCHANGED <<seen, pos, told>>
 
 (* An operator requests an unclean election, and so gives up the records that l lacks.  Former leaders commit no more. *)
 ElectUnclean(l) ==
     /\ ctl.leader = None     \* defensive: the leader would stay
     /\ l \in ForcedLeaders(ctl, Replicas, Replicas \ fenced)
     /\ ctl' = [Settled(ctl, {}, Replicas, {}, l) EXCEPT !.risky = ctl.risky]
-    /\ observed' = observed \intersect has[l]
+    /\ told' = told \intersect has[l]
     /\ seen' = [r \in Replicas |-> Follower]
     /\ count' = [count EXCEPT !.crashes = @ + MinReplicas - 1]     \* l is the only complete replica
     /\ UNCHANGED <<fenced, up, sure, mute, pos, logs>>
@@ -155,7 +155,7 @@ AlterIsr(l, isr, next) ==
         /\ \A f \in isr \ ctl.isr : f \notin mute /\ has[l] \subseteq pos[l][f]
         /\ Settle(isr, gone, Replicas \ (fenced \union gone), next)
         /\ seen' = IF next = l THEN [seen EXCEPT ![l].isr = isr] ELSE seen
-        /\ UNCHANGED <<fenced, up, sure, mute, pos, logs, observed, count>>
+        /\ UNCHANGED <<fenced, up, sure, mute, pos, logs, told, count>>
 
 (* The log of r is damaged: r stops being eligible, if another replica is. *)
 GiveUp(r, l) ==
@@ -163,7 +163,7 @@ GiveUp(r, l) ==
     /\ r \in ctl.isr \union ctl.elr     \* defensive: else nothing changes
     /\ (ctl.isr \union ctl.elr) \ {r} # {}     \* defensive: it would come back as the last leader
     /\ Settle(ctl.isr \ {r}, {r}, Replicas \ (fenced \union {r}), l)
-    /\ UNCHANGED <<fenced, up, sure, mute, seen, pos, logs, observed, count>>
+    /\ UNCHANGED <<fenced, up, sure, mute, seen, pos, logs, told, count>>
 
 -----------------------------------------------------------------------------
 (* Brokers. *)
@@ -175,19 +175,19 @@ Learn(r) ==
         /\ seen[r] # news     \* defensive: else nothing changes
         /\ seen' = [seen EXCEPT ![r] = news]
         /\ pos' = IF seen[r].epoch = news.epoch THEN pos ELSE [pos EXCEPT ![r] = Unheard]
-        /\ UNCHANGED <<controller, up, sure, mute, logs, observed, count>>
+        /\ UNCHANGED <<controller, up, sure, mute, logs, told, count>>
 
 Produce(l) ==
     /\ Leads(l)     \* defensive: such records are truncated when their writer follows
     /\ has' = [has EXCEPT ![l] = @ \union {count.made + 1}]
     /\ count' = [count EXCEPT !.made = @ + 1]
-    /\ UNCHANGED <<controller, up, sure, mute, rot, seen, pos, safe, observed>>
+    /\ UNCHANGED <<controller, up, sure, mute, rot, seen, pos, safe, told>>
 
 Flush(l) ==
     /\ Sync /\ Leads(l)     \* defensive: a flush is always safe
     /\ safe[l] # has[l]     \* defensive: else nothing changes
     /\ safe' = [safe EXCEPT ![l] = has[l]]
-    /\ UNCHANGED <<controller, up, sure, mute, rot, seen, pos, has, observed, count>>
+    /\ UNCHANGED <<controller, up, sure, mute, rot, seen, pos, has, told, count>>
 
 (* f copies the leader's log, and reports that when the copy is as durable as the topic requires. *)
 Copy(f, l) ==
@@ -198,23 +198,23 @@ Copy(f, l) ==
     /\ safe' = IF Sync THEN [safe EXCEPT ![f] = has[l]] ELSE safe
     /\ pos' = [pos EXCEPT ![l][f] = has[l]]
     /\ mute' = mute \ {f}
-    /\ UNCHANGED <<controller, up, sure, rot, seen, observed, count>>
+    /\ UNCHANGED <<controller, up, sure, rot, seen, told, count>>
 
 (* The high watermark passes record x, and clients hear of it. *)
 Commit(l, x) ==
     /\ Leads(l)     \* defensive: only a leader knows an ISR
-    /\ x \notin observed     \* defensive: else nothing changes
+    /\ x \notin told     \* defensive: else nothing changes
     /\ x \in (IF Sync THEN safe[l] ELSE has[l])
     /\ Cardinality(seen[l].isr) >= MinReplicas \/ Bug = "R20"
     /\ \A f \in seen[l].isr \ {l} : x \in pos[l][f]
-    /\ observed' = observed \union {x}
+    /\ told' = told \union {x}
     /\ UNCHANGED <<controller, up, sure, mute, seen, pos, logs, count>>
 
 (* A running broker finds its log damaged.  That counts as a crash with a loss. *)
 Rot(r) ==
     /\ rot' = rot \union {r}
     /\ count' = [count EXCEPT !.crashes = @ + 1, !.losses = @ + 1]
-    /\ UNCHANGED <<controller, up, sure, mute, seen, pos, has, safe, observed>>
+    /\ UNCHANGED <<controller, up, sure, mute, seen, pos, has, safe, told>>
 
 (* A damaged log is replaced by an empty one.  The metadata of r may be old, so r asks the leader, which refuses while r
    may be in either set.  With Bug = "stale" the leader looks only at the ISR. *)
@@ -226,7 +226,7 @@ Mend(r) ==
     /\ rot' = rot \ {r}
     /\ has' = [has EXCEPT ![r] = {}]
     /\ safe' = [safe EXCEPT ![r] = {}]
-    /\ UNCHANGED <<controller, up, sure, mute, seen, pos, observed, count>>
+    /\ UNCHANGED <<controller, up, sure, mute, seen, pos, told, count>>
 
 -----------------------------------------------------------------------------
 (* How a process ends. *)
@@ -241,13 +241,13 @@ Stop(r) ==
     /\ r \in up     \* defensive: else nothing changes
     /\ Ends(r)
     /\ safe' = IF Sync THEN [safe EXCEPT ![r] = has[r]] ELSE safe
-    /\ UNCHANGED <<controller, sure, mute, rot, has, observed, count>>
+    /\ UNCHANGED <<controller, sure, mute, rot, has, told, count>>
 
 (* A kill.  The page cache survives, and the next process can tell that nothing is missing. *)
 Kill(r) ==
     /\ r \in up     \* defensive: else nothing changes
     /\ Ends(r)
-    /\ UNCHANGED <<controller, sure, mute, logs, observed, count>>
+    /\ UNCHANGED <<controller, sure, mute, logs, told, count>>
 
 (* A crash of the machine, perhaps after the process has ended.  The records kept survive; the certificate shows whether
    promised ones were lost. *)
@@ -260,13 +260,13 @@ Crash(r, kept) ==
     /\ rot' = IF Sync /\ ~(safe[r] \subseteq kept) /\ Bug # "certificate" THEN rot \union {r} ELSE rot
     /\ count' = [count EXCEPT !.crashes = @ + 1,
                               !.losses = IF (IF Sync THEN safe[r] ELSE has[r]) \subseteq kept THEN @ ELSE @ + 1]
-    /\ UNCHANGED <<controller, mute, observed>>
+    /\ UNCHANGED <<controller, mute, told>>
 
 (* A process starts, reaches no controller, and is stopped cleanly: the directory proves what it proved before. *)
 Visit(r) ==
     /\ r \notin up     \* defensive: Stop describes a process that has registered
     /\ sure' = IF Bug = "visit" THEN sure \union {r} ELSE sure
-    /\ UNCHANGED <<controller, up, mute, seen, pos, logs, observed, count>>
+    /\ UNCHANGED <<controller, up, mute, seen, pos, logs, told, count>>
 
 -----------------------------------------------------------------------------
 Next ==
@@ -309,10 +309,10 @@ LeaderInIsr == ctl.leader # None => ctl.leader \in ctl.isr
 FencedNotInIsr == ctl.isr \intersect fenced = {}
 
 (* Every replica that may be elected, and would serve, has everything that clients were told. *)
-CandidateCompleteness == \A r \in (ctl.isr \union ctl.elr) \intersect (up \ rot) : observed \subseteq has[r]
+CandidateCompleteness == \A r \in (ctl.isr \union ctl.elr) \intersect (up \ rot) : told \subseteq has[r]
 
 (* So has the leader. *)
-LeaderCompleteness == \A r \in Replicas : (Leads(r) /\ seen[r].epoch = ctl.epoch) => observed \subseteq has[r]
+LeaderCompleteness == \A r \in Replicas : (Leads(r) /\ seen[r].epoch = ctl.epoch) => told \subseteq has[r]
 
 (* An unclean election needs the setting, or as many crashes as replicas had to acknowledge. *)
 MinIsrRecoveryQuorum == ctl.risky => (count.crashes >= MinReplicas \/ Unclean)
@@ -320,13 +320,13 @@ MinIsrRecoveryQuorum == ctl.risky => (count.crashes >= MinReplicas \/ Unclean)
 -----------------------------------------------------------------------------
 (* Witnesses: the states and steps that the configurations must reach. *)
 
-EligibleAfterAck == observed # {} /\ ctl.elr # {}
-LossAfterAck     == \E r \in up : ~(observed \subseteq has[r])
-SuccessorLeads   == observed # {} /\ \E r \in Replicas \ {First} : Leads(r)
-EligibleElected  == observed # {} /\ ctl'.leader \in ctl.elr
-ElectedAfterCrashes == count.crashes = 2 /\ observed # {} /\ ctl.leader = None /\ ctl'.leader # None
-DamageMended     == observed # {} /\ rot \ rot' # {}
-IsrGrows         == observed # {} /\ ctl'.isr \ ctl.isr # {}
-DiskReplaced     == observed # {} /\ \E r \in up' \ up : has'[r] # has[r]
-AckGivenUp       == observed \ observed' # {}
+EligibleAfterAck == told # {} /\ ctl.elr # {}
+LossAfterAck     == \E r \in up : ~(told \subseteq has[r])
+SuccessorLeads   == told # {} /\ \E r \in Replicas \ {First} : Leads(r)
+EligibleElected  == told # {} /\ ctl'.leader \in ctl.elr
+ElectedAfterCrashes == count.crashes = 2 /\ told # {} /\ ctl.leader = None /\ ctl'.leader # None
+DamageMended     == told # {} /\ rot \ rot' # {}
+IsrGrows         == told # {} /\ ctl'.isr \ ctl.isr # {}
+DiskReplaced     == told # {} /\ \E r \in up' \ up : has'[r] # has[r]
+AckGivenUp       == told \ told' # {}
 =============================================================================

@@ -19,7 +19,7 @@ TheMaxLosses  == TraceConstant("MaxLosses")
 
 TraceState ==
     [ctl |-> ctl, fenced |-> fenced, up |-> up, sure |-> sure, rot |-> rot, mute |-> mute, seen |-> seen,
-     pos |-> pos, has |-> has, safe |-> safe, observed |-> observed, count |-> count]
+     pos |-> pos, has |-> has, safe |-> safe, told |-> told, count |-> count]
 
 TraceInit ==
     /\ TraceFirstLine
@@ -33,7 +33,7 @@ TraceInit ==
     /\ pos    = TraceFirst(at, "pos")
     /\ has    = TraceFirst(at, "has")
     /\ safe   = TraceFirst(at, "safe")
-    /\ observed  = TraceFirst(at, "observed")
+    /\ told   = TraceFirst(at, "told")
     /\ count  = TraceFirst(at, "count")
 
 TraceMoves(k) ==
@@ -47,7 +47,7 @@ TraceMoves(k) ==
     /\ pos'    = TraceNew(k, "pos", pos)
     /\ has'    = TraceNew(k, "has", has)
     /\ safe'   = TraceNew(k, "safe", safe)
-    /\ observed' = TraceNew(k, "observed", observed)
+    /\ told'   = TraceNew(k, "told", told)
     /\ count'  = TraceNew(k, "count", count)
 
 TraceAllows(k) ==

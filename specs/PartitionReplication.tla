@@ -12,7 +12,7 @@
    everything below n is as durable as the topic requires; the leader keeps these positions in pos.  The high watermark hw
    is the smallest position in the maximal ISR: the committed ISR as the leader knows it, and the one that it has asked
    for (KIP-497).  hw does not move while the committed ISR is smaller than min.insync.replicas (KIP-966).  Records below
-   hw may be acknowledged with acks=all, and read at the leader or at a follower (KIP-392).  The ghost `observed` is what any
+   hw may be acknowledged with acks=all, and read at the leader or at a follower (KIP-392).  The ghost told is what any
    client received.
 
    The leader asks for another ISR with one request at a time (ask), which may arrive late or never.  The controller
@@ -35,7 +35,7 @@
    received.  Three actions may, and set count.unclean: damage to an eligible replica that recovery takes for a torn tail
    (Shorten), an unclean election (ElectUnclean), and a quorum that is rebuilt from outdated metadata (RecoverQuorum).
 
-   Tiered storage.  The bucket counts as a client: it gets only committed records, so it holds a prefix of `observed`.  log
+   Tiered storage.  The bucket counts as a client: it gets only committed records, so it holds a prefix of told.  log
    includes the uploaded records that a replica has deleted from its disk, or has skipped (SkipUploaded).
 
    Two messages are modelled: ask, and one late fetch request.  A follower uses a fetch response only if its epoch, its
@@ -73,12 +73,12 @@ VARIABLES
     hw,         \* volatile: high watermark
     log,        \* sequence of [epoch, id]
     disk,       \* how many records of log survive what the durability is for: a power cut with Sync, else a kill
-    observed,   \* ghost: the records that clients were told of
+    told,       \* ghost: the records that clients were told of
     count       \* ghost: [made, crashes, losses, unclean]: bounds and assumptions
 
 controller == <<ctl, reserve, reg, fenced>>
 belief     == <<seen, start, pos, pend>>
-vars       == <<ctl, reserve, reg, fenced, ask, late, phase, seen, start, pos, pend, hw, log, disk, observed, count>>
+vars       == <<ctl, reserve, reg, fenced, ask, late, phase, seen, start, pos, pend, hw, log, disk, told, count>>
 
 -----------------------------------------------------------------------------
 Max2(a, b) == IF a > b THEN a ELSE b
@@ -126,7 +126,7 @@ Init ==
     /\ hw = [r \in Replicas |-> 0]
     /\ log = [r \in Replicas |-> <<>>]
     /\ disk = [r \in Replicas |-> 0]
-    /\ observed = <<>>
+    /\ told = <<>>
     /\ count = [made |-> 0, crashes |-> 0, losses |-> 0, unclean |-> FALSE]
 
 -----------------------------------------------------------------------------
@@ -151,7 +151,7 @@ Fence(r, l) ==
     /\ r \notin fenced     \* defensive: else nothing changes
     /\ fenced' = fenced \union {r}
     /\ Settle(ctl.isr \ {r}, ctl.leader, {}, fenced \union {r}, l)
-    /\ UNCHANGED <<reg, ask, late, phase, belief, hw, log, disk, observed>>
+    /\ UNCHANGED <<reg, ask, late, phase, belief, hw, log, disk, told>>
 
 (* r has caught up with the metadata.  It leads if the partition was waiting for it. *)
 Unfence(r, l) ==
@@ -159,13 +159,13 @@ Unfence(r, l) ==
     /\ phase[r] = "up"     \* defensive: an unregistered broker sends no heartbeats
     /\ fenced' = fenced \ {r}
     /\ Settle(ctl.isr, ctl.leader, {}, fenced \ {r}, l)
-    /\ UNCHANGED <<reg, ask, late, phase, belief, hw, log, disk, observed>>
+    /\ UNCHANGED <<reg, ask, late, phase, belief, hw, log, disk, told>>
 
 (* Another leader is preferred. *)
 Elect(l) ==
     /\ l # ctl.leader     \* defensive: else nothing changes
     /\ Settle(ctl.isr, l, {}, fenced, l)
-    /\ UNCHANGED <<reg, fenced, ask, late, phase, belief, hw, log, disk, observed>>
+    /\ UNCHANGED <<reg, fenced, ask, late, phase, belief, hw, log, disk, told>>
 
 (* An operator requests an unclean election. *)
 ElectUnclean(l) ==
@@ -175,7 +175,7 @@ ElectUnclean(l) ==
         /\ ctl' = [leader |-> l, epoch |-> p.epoch, isr |-> p.isr, pepoch |-> ctl.pepoch + 1]
         /\ reserve' = [elr |-> p.elr, last |-> p.last]
         /\ count' = [count EXCEPT !.unclean = p.risky]
-        /\ UNCHANGED <<reg, fenced, ask, late, phase, belief, hw, log, disk, observed>>
+        /\ UNCHANGED <<reg, fenced, ask, late, phase, belief, hw, log, disk, told>>
 
 (* The quorum is rebuilt from metadata in which the replicas whole were in sync or eligible.  All brokers are fenced.  The
    epochs jump beyond all that were used; here one step is enough. *)
@@ -184,7 +184,7 @@ RecoverQuorum(whole) ==
     /\ reserve' = [elr |-> whole, last |-> LastLeaders(Partition)]
     /\ fenced' = Replicas
     /\ count' = [count EXCEPT !.unclean = @ \/ whole # ctl.isr \union reserve.elr]
-    /\ UNCHANGED <<reg, ask, late, phase, belief, hw, log, disk, observed>>
+    /\ UNCHANGED <<reg, ask, late, phase, belief, hw, log, disk, told>>
 
 (* A restarted broker registers.  It is fenced until it has caught up with the metadata, so it leaves the ISR.  It stays
    eligible only if its log cannot have lost a promised record. *)
@@ -195,7 +195,7 @@ Register(r, l) ==
     /\ IF Bug = "R21" THEN UNCHANGED <<ctl, reserve, fenced, count>>
        ELSE /\ fenced' = fenced \union {r}
             /\ Settle(ctl.isr \ {r}, ctl.leader, IF Sync /\ (phase[r] # "blank" \/ Bug = "blank") THEN {} ELSE {r}, fenced \union {r}, l)
-    /\ UNCHANGED <<ask, late, belief, hw, log, disk, observed>>
+    /\ UNCHANGED <<ask, late, belief, hw, log, disk, told>>
 
 (* What the leader asked for. *)
 Acceptable(a) ==
@@ -212,14 +212,14 @@ AlterPartition(l) ==
     /\ Acceptable(ask)
     /\ Settle(ask.isr, ctl.leader, {ask.from} \ ask.isr, fenced, l)
     /\ ask' = NoRequest
-    /\ UNCHANGED <<reg, fenced, late, phase, belief, hw, log, disk, observed>>
+    /\ UNCHANGED <<reg, fenced, late, phase, belief, hw, log, disk, told>>
 
 (* The request is refused, and the leader learns that if it still waits.  A valid request may be refused, too. *)
 RefuseAlter ==
     /\ ask # NoRequest
     /\ ask' = NoRequest
     /\ pend' = IF Leads(ask.from) /\ seen[ask.from].pepoch = ask.pepoch THEN [pend EXCEPT ![ask.from] = {}] ELSE pend
-    /\ UNCHANGED <<controller, late, phase, seen, start, pos, hw, log, disk, observed, count>>
+    /\ UNCHANGED <<controller, late, phase, seen, start, pos, hw, log, disk, told, count>>
 
 -----------------------------------------------------------------------------
 (* Brokers learn of the controller's decisions. *)
@@ -233,7 +233,7 @@ LearnLeader(r) ==
     /\ IF seen[r].leader = r /\ seen[r].epoch = ctl.epoch THEN UNCHANGED <<start, pos>>
        ELSE /\ start' = [start EXCEPT ![r] = Len(log[r])]
             /\ pos' = [pos EXCEPT ![r] = Forget]
-    /\ UNCHANGED <<controller, ask, late, phase, hw, log, disk, observed, count>>
+    /\ UNCHANGED <<controller, ask, late, phase, hw, log, disk, told, count>>
 
 LearnFollower(r) ==
     /\ phase[r] = "up"     \* defensive: a follower that fetches before it registers is not counted
@@ -245,7 +245,7 @@ LearnFollower(r) ==
     /\ pos' = [pos EXCEPT ![r] = Forget]
     /\ IF Bug = "R1" THEN log' = [log EXCEPT ![r] = Cut(@, hw[r])] /\ disk' = [disk EXCEPT ![r] = Min2(@, hw[r])]
        ELSE UNCHANGED <<log, disk>>
-    /\ UNCHANGED <<controller, ask, late, phase, hw, observed, count>>
+    /\ UNCHANGED <<controller, ask, late, phase, hw, told, count>>
 
 -----------------------------------------------------------------------------
 (* The leader. *)
@@ -254,14 +254,14 @@ Produce(l, id) ==
     /\ Leads(l)     \* defensive: only a leader knows an ISR
     /\ log' = [log EXCEPT ![l] = Append(@, [epoch |-> seen[l].epoch, id |-> id])]
     /\ count' = [count EXCEPT !.made = @ + 1]
-    /\ UNCHANGED <<controller, ask, late, phase, belief, hw, disk, observed>>
+    /\ UNCHANGED <<controller, ask, late, phase, belief, hw, disk, told>>
 
 (* The first n records are written, or on the disk, as the durability asks. *)
 Flush(r, n) ==
     /\ n > disk[r]     \* defensive: durable records stay durable
     /\ n <= Len(log[r])
     /\ disk' = [disk EXCEPT ![r] = n]
-    /\ UNCHANGED <<controller, ask, late, phase, belief, hw, log, observed, count>>
+    /\ UNCHANGED <<controller, ask, late, phase, belief, hw, log, told, count>>
 
 End(l, r) == IF r = l THEN Promised(l) ELSE pos[l][r].end
 
@@ -271,7 +271,7 @@ AdvanceHw(l, h) ==
     /\ \A r \in Maximal(l) \union {l} : h <= End(l, r)
     /\ h > hw[l]
     /\ hw' = [hw EXCEPT ![l] = h]
-    /\ UNCHANGED <<controller, ask, late, phase, belief, log, disk, observed, count>>
+    /\ UNCHANGED <<controller, ask, late, phase, belief, log, disk, told, count>>
 
 (* The leader asks for the ISR S: it adds replicas that have caught up, and removes slow ones, or itself if its disk is
    full. *)
@@ -284,14 +284,14 @@ ProposeIsr(l, S) ==
     /\ pend' = [pend EXCEPT ![l] = S]
     /\ ask' = [from |-> l, epoch |-> seen[l].epoch, pepoch |-> seen[l].pepoch, isr |-> S,
                be |-> [f \in S |-> IF f = l THEN reg[l] ELSE pos[l][f].be]]
-    /\ UNCHANGED <<controller, late, phase, seen, start, pos, hw, log, disk, observed, count>>
+    /\ UNCHANGED <<controller, late, phase, seen, start, pos, hw, log, disk, told, count>>
 
 (* Clients learn of everything below n: acknowledgements, and what consumers read. *)
 Tell(r, n) ==
     /\ phase[r] = "up"     \* defensive: a stopped replica has no high watermark
     /\ n <= hw[r]
-    /\ n > Len(observed)
-    /\ observed' = Cut(log[r], n)
+    /\ n > Len(told)
+    /\ told' = Cut(log[r], n)
     /\ UNCHANGED <<controller, ask, late, phase, belief, hw, log, disk, count>>
 
 -----------------------------------------------------------------------------
@@ -319,7 +319,7 @@ Fetch(f, l) ==
     /\ Follows(f, l)     \* defensive: Counts refuses other epochs
     /\ Promised(f) = Len(log[f])
     /\ Counts(Request(f, l))
-    /\ UNCHANGED <<controller, ask, late, phase, seen, start, pend, hw, log, disk, observed, count>>
+    /\ UNCHANGED <<controller, ask, late, phase, seen, start, pend, hw, log, disk, told, count>>
 
 (* A request is delayed, and may outlive its sender. *)
 Delay(f, l) ==
@@ -327,13 +327,13 @@ Delay(f, l) ==
     /\ Promised(f) = Len(log[f])     \* defensive: Fetch is the same, and needs it
     /\ late = NoRequest     \* defensive: one late request is enough
     /\ late' = Request(f, l)
-    /\ UNCHANGED <<controller, ask, phase, belief, hw, log, disk, observed, count>>
+    /\ UNCHANGED <<controller, ask, phase, belief, hw, log, disk, told, count>>
 
 FetchLate ==
     /\ late # NoRequest
     /\ Counts(late)
     /\ late' = NoRequest
-    /\ UNCHANGED <<controller, ask, phase, seen, start, pend, hw, log, disk, observed, count>>
+    /\ UNCHANGED <<controller, ask, phase, seen, start, pend, hw, log, disk, told, count>>
 
 (* The response to a fetch from n with last epoch e: the next k records, and the leader's high watermark.  The follower's
    own, hw[f], does not pass the end of its log. *)
@@ -347,7 +347,7 @@ Answer(f, l, n, e, k) ==
     /\ n + k <= Len(log[l])     \* defensive: there are no more
     /\ log' = [log EXCEPT ![f] = @ \o SubSeq(log[l], n + 1, n + k)]
     /\ hw' = [hw EXCEPT ![f] = Max2(@, Min2(hw[l], Len(log'[f])))]
-    /\ UNCHANGED <<controller, ask, late, phase, belief, disk, observed, count>>
+    /\ UNCHANGED <<controller, ask, late, phase, belief, disk, told, count>>
 
 (* The logs differ: f drops what it has beyond the largest epoch that the leader knows too. *)
 Diverge(f, l) ==
@@ -363,7 +363,7 @@ Diverge(f, l) ==
            ELSE /\ log' = [log EXCEPT ![f] = Cut(@, o)]
                 /\ disk' = [disk EXCEPT ![f] = Min2(@, o)]
                 /\ hw' = [hw EXCEPT ![f] = Min2(@, o)]
-        /\ UNCHANGED <<controller, ask, late, phase, belief, observed, count>>
+        /\ UNCHANGED <<controller, ask, late, phase, belief, told, count>>
 
 (* The disk is full: the appends after the first n records are undone. *)
 GiveUp(r, n) ==
@@ -373,7 +373,7 @@ GiveUp(r, n) ==
     /\ n >= disk[r]
     /\ log' = [log EXCEPT ![r] = Cut(@, n)]
     /\ hw' = [hw EXCEPT ![r] = Min2(@, n)]
-    /\ UNCHANGED <<controller, ask, late, phase, belief, disk, observed, count>>
+    /\ UNCHANGED <<controller, ask, late, phase, belief, disk, told, count>>
 
 (* A follower that changes its role may lower its high watermark to what is written.  It learns the rest again. *)
 Doubt(r, h) ==
@@ -382,31 +382,31 @@ Doubt(r, h) ==
     /\ h < hw[r]     \* defensive: else nothing changes
     /\ h >= disk[r]     \* defensive: a lower high watermark is safe
     /\ hw' = [hw EXCEPT ![r] = h]
-    /\ UNCHANGED <<controller, ask, late, phase, belief, log, disk, observed, count>>
+    /\ UNCHANGED <<controller, ask, late, phase, belief, log, disk, told, count>>
 
 -----------------------------------------------------------------------------
-(* Tiered storage.  The first n records of `observed` are in the bucket. *)
+(* Tiered storage.  The first n records of told are in the bucket. *)
 
 (* r lacks uploaded records.  It empties its log, which then begins after them. *)
 SkipUploaded(r, n) ==
     /\ phase[r] = "up"     \* defensive: a stopped replica has no metadata
     /\ ~Leads(r)     \* defensive: only a deposed leader can lack them
-    /\ n <= Len(observed)
-    /\ ~IsCut(Cut(observed, n), log[r])
-    /\ log' = [log EXCEPT ![r] = Cut(observed, n)]
+    /\ n <= Len(told)
+    /\ ~IsCut(Cut(told, n), log[r])
+    /\ log' = [log EXCEPT ![r] = Cut(told, n)]
     /\ disk' = [disk EXCEPT ![r] = n]
     /\ hw' = [hw EXCEPT ![r] = n]
-    /\ UNCHANGED <<controller, ask, late, phase, belief, observed, count>>
+    /\ UNCHANGED <<controller, ask, late, phase, belief, told, count>>
 
 (* r has restarted with a local log that begins after n uploaded records, so these are committed. *)
 TrustUploaded(r, n) ==
     /\ phase[r] = "up"     \* defensive: a stopped replica has no high watermark
     /\ ~Leads(r)     \* defensive: it would be safe for a leader too
     /\ n > hw[r]     \* defensive: else nothing changes
-    /\ n <= Len(observed)
-    /\ IsCut(Cut(observed, n), log[r])
+    /\ n <= Len(told)
+    /\ IsCut(Cut(told, n), log[r])
     /\ hw' = [hw EXCEPT ![r] = n]
-    /\ UNCHANGED <<controller, ask, late, phase, belief, log, disk, observed, count>>
+    /\ UNCHANGED <<controller, ask, late, phase, belief, log, disk, told, count>>
 
 -----------------------------------------------------------------------------
 (* Crashes and faults of disks. *)
@@ -421,7 +421,7 @@ Stops(r, next, n) ==
     /\ pos' = [pos EXCEPT ![r] = Forget]
     /\ pend' = [pend EXCEPT ![r] = {}]
     /\ disk' = [disk EXCEPT ![r] = Min2(@, n)]
-    /\ UNCHANGED <<controller, ask, late, observed>>
+    /\ UNCHANGED <<controller, ask, late, told>>
 
 (* r dies; n records are left.  A log that could not be read may be readable for the next process. *)
 Crash(r, n) ==
@@ -453,7 +453,7 @@ ReportDamage(f, l) ==
     /\ phase[f] = "damaged"     \* defensive: a lower position is safe
     /\ Leads(l)     \* defensive: a new leader resets the positions
     /\ pos' = [pos EXCEPT ![l][f] = [end |-> 0, be |-> reg[f]]]
-    /\ UNCHANGED <<controller, ask, late, phase, seen, start, pend, hw, log, disk, observed, count>>
+    /\ UNCHANGED <<controller, ask, late, phase, seen, start, pend, hw, log, disk, told, count>>
 
 (* The current leader may have r added to the ISR, because of what r had before its log was damaged. *)
 MayJoin(r) == \E l \in {ctl.leader} \ {None} : seen[l].epoch = ctl.epoch /\ (pos[l][r].end > 0 \/ r \in pend[l])
@@ -534,13 +534,13 @@ Kept(r) == Cut(log[r], Promised(r))
 (* Every running replica that may be elected has everything that clients were told. *)
 CandidateCompleteness ==
     \A r \in ctl.isr \union reserve.elr :
-        (phase[r] = "up" \/ (Sync /\ phase[r] # "blank")) => (IsCut(observed, Kept(r)) \/ count.unclean)
+        (phase[r] = "up" \/ (Sync /\ phase[r] # "blank")) => (IsCut(told, Kept(r)) \/ count.unclean)
 
 (* So has the leader. *)
-ToldInLeader == \A r \in Replicas : (Leads(r) /\ seen[r].epoch = ctl.epoch) => (IsCut(observed, log[r]) \/ count.unclean)
+ToldInLeader == \A r \in Replicas : (Leads(r) /\ seen[r].epoch = ctl.epoch) => (IsCut(told, log[r]) \/ count.unclean)
 
 (* Some replica still has it, as long as fewer than min.insync.replicas replicas lost anything. *)
-NoLossBelowMinIsrFailures == (\E r \in Replicas : IsCut(observed, log[r])) \/ count.unclean
+NoLossBelowMinIsrFailures == (\E r \in Replicas : IsCut(told, log[r])) \/ count.unclean
 
 (* The leader waits for every member of the controller's ISR. *)
 QuorumSuperset ==
@@ -548,7 +548,7 @@ QuorumSuperset ==
 
 (* Consumers read the same records at every replica. *)
 ConsistentRead ==
-    \A r \in Replicas : (Cut(log[r], Min2(hw[r], Len(observed))) = Cut(observed, hw[r])) \/ count.unclean
+    \A r \in Replicas : (Cut(log[r], Min2(hw[r], Len(told))) = Cut(told, hw[r])) \/ count.unclean
 
 HwWithinLog == \A r \in Replicas : hw[r] <= Len(log[r])
 
@@ -572,7 +572,7 @@ UncleanStep == (count'.unclean /\ ~count.unclean) =>
     \/ ~Sync /\ count.crashes >= Enough(Replicas)
     \/ NextOperator
     \/ "shorten" \in Acts /\ \E r \in Replicas : Shorten(r, 0)
-ToldStep == IsCut(observed, observed') \/ count.unclean
+ToldStep == IsCut(told, told') \/ count.unclean
 
 HwMonotonePerLeader == [][HwStep]_vars
 LeaderAppendOnly    == [][AppendStep]_vars
@@ -583,18 +583,18 @@ UncleanHasCause     == [][UncleanStep]_vars
 -----------------------------------------------------------------------------
 (* Witnesses: the states and steps that the configurations must reach. *)
 
-SuccessorLeads     == observed # <<>> /\ \E r \in Replicas \ {First} : Leads(r)
-IsrGrows           == observed # <<>> /\ ctl.isr # {} /\ ctl'.isr \ ctl.isr # {}
-EligibleElected    == observed # <<>> /\ ctl'.leader \in reserve.elr
-ReplicaLosesTold   == \E r \in Replicas : IsCut(observed, log[r]) /\ ~IsCut(observed, log'[r])
+SuccessorLeads     == told # <<>> /\ \E r \in Replicas \ {First} : Leads(r)
+IsrGrows           == told # <<>> /\ ctl.isr # {} /\ ctl'.isr \ ctl.isr # {}
+EligibleElected    == told # <<>> /\ ctl'.leader \in reserve.elr
+ReplicaLosesTold   == \E r \in Replicas : IsCut(told, log[r]) /\ ~IsCut(told, log'[r])
 FetchOfDeadProcess == late # NoRequest /\ late' = NoRequest /\ late.be < reg[late.from]
 FetchOfOldEpoch    == late # NoRequest /\ Leads(late.to) /\ late.epoch < seen[late.to].epoch
 UnsyncedLost       == count'.crashes > count.crashes /\ log' # log
-LeaderLacksTold    == \E r \in Replicas : Leads(r) /\ seen[r].epoch = ctl.epoch /\ ~IsCut(observed, log[r])
-BlankCatchesUp     == count.losses > 0 /\ \E r \in fenced : ~IsCut(observed, log[r]) /\ IsCut(observed, log'[r])
+LeaderLacksTold    == \E r \in Replicas : Leads(r) /\ seen[r].epoch = ctl.epoch /\ ~IsCut(told, log[r])
+BlankCatchesUp     == count.losses > 0 /\ \E r \in fenced : ~IsCut(told, log[r]) /\ IsCut(told, log'[r])
 DamagedRecopies    == ReplicaLosesTold /\ \E r \in Replicas : Recopy(r)
 BlankSkips         == \E r \in Replicas : SkipUploaded(r, 1)
 RestartedTrusts    == \E r \in Replicas : TrustUploaded(r, 1)
-ForcedLoss         == \E l \in Replicas : ~IsCut(observed, log[l]) /\ ElectUnclean(l)
+ForcedLoss         == \E l \in Replicas : ~IsCut(told, log[l]) /\ ElectUnclean(l)
 OutdatedRecovery   == ~count.unclean /\ count'.unclean /\ RecoverQuorum(Replicas)
 =============================================================================

@@ -20,7 +20,7 @@ TheMaxChanges == TraceConstant("MaxChanges")
 TraceState ==
     [ctl |-> ctl, reserve |-> reserve, reg |-> reg, fenced |-> fenced, ask |-> ask, late |-> late, phase |-> phase,
      seen |-> seen, start |-> start, pos |-> pos, pend |-> pend, hw |-> hw, log |-> log, disk |-> disk,
-     observed |-> observed, count |-> count]
+     told |-> told, count |-> count]
 
 TraceInit ==
     /\ TraceFirstLine
@@ -38,7 +38,7 @@ TraceInit ==
     /\ hw      = TraceFirst(at, "hw")
     /\ log     = TraceFirst(at, "log")
     /\ disk    = TraceFirst(at, "disk")
-    /\ observed  = TraceFirst(at, "observed")
+    /\ told    = TraceFirst(at, "told")
     /\ count   = TraceFirst(at, "count")
 
 TraceMoves(k) ==
@@ -56,7 +56,7 @@ TraceMoves(k) ==
     /\ hw'      = TraceNew(k, "hw", hw)
     /\ log'     = TraceNew(k, "log", log)
     /\ disk'    = TraceNew(k, "disk", disk)
-    /\ observed' = TraceNew(k, "observed", observed)
+    /\ told'    = TraceNew(k, "told", told)
     /\ count'   = TraceNew(k, "count", count)
 
 TraceAllows(k) ==

@@ -127,9 +127,9 @@ class Moves:
         if self.part.log[: len(uploaded)] != uploaded:
             if self.leads and goal.seen["epoch"] > self.part.seen["epoch"]:
                 self.learns(seen(NO_ONE, goal.seen["epoch"]), self.part.hw)  # The log is emptied between two roles.
-            self.take("SkipUploaded", self.here, len(uploaded), observed=uploaded)
+            self.take("SkipUploaded", self.here, len(uploaded), told=uploaded)
         elif self.part.hw < len(uploaded):
-            self.take("TrustUploaded", self.here, len(uploaded), observed=uploaded)
+            self.take("TrustUploaded", self.here, len(uploaded), told=uploaded)
 
     # Leading ---------------------------------------------------------------------------------------------------------
 

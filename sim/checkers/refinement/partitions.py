@@ -150,7 +150,7 @@ class PartitionWalk:
             "hw": high_watermark, "log": log, "disk": disk,
             "ctl": now.ctl, "reserve": self.decided[1], "reg": now.reg, "fenced": now.fenced,
             "ask": isr_request if isr_request and isr_request["pepoch"] == now.ctl["pepoch"] else NO_REQUEST,
-            "observed": tuple(self.committed.values[self.first : self._received_batches()]),
+            "told": tuple(self.committed.values[self.first : self._received_batches()]),
             "count": COUNTS[self.unclean],
         }  # fmt: skip
 
@@ -434,7 +434,7 @@ class PartitionWalk:
             self.reached.popleft()
         _, node, shown = self.reached[0]
         walk = self.walk
-        if received - self.first > len(walk["observed"]):
+        if received - self.first > len(walk["told"]):
             parts = self._parts(self.first)
             parts[node - 1] = shown.part(self.first, self.nodes)
             then = layout(walk.spec).state(walk.state, parts, walk["ask"])
