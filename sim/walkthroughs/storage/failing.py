@@ -245,12 +245,12 @@ def failed_calls_stop_the_node(sandbox: Sandbox) -> None:
     for calls in (*in_service, Calls(Sync, "journal/*")):
         cluster.rest()
         batch = log.new_batch(log.segment_bytes if calls.kind is Replace else BATCH_BYTES)
-        log.send(batch)
-        sandbox.run_until(lambda: cluster.device.pending)
-        cluster.client.close()
         if calls != Calls(Append, segments):
             log.add(log.placed(batch, log.end))
-        with cluster.device.delaying(calls, 5):
+        with cluster.device.delaying(calls, 5):  # The batch is written before another call fails.
+            log.send(batch)
+            sandbox.run_until(lambda: cluster.device.pending)
+            cluster.client.close()
             _expect_halt(log, calls)
 
 
