@@ -32,7 +32,7 @@ from odradek.sim.walkthroughs.tiering.client import (
 from odradek.sim.world.bucket import damaged
 
 CONTROLLER: Final = "w1"
-SHORT_SCAN_MS: Final = 4000
+FREQUENT_SCANS: Final = {"tier_scan_ms": 4000}
 
 
 class ClusterWithController(TieredCluster):
@@ -72,9 +72,7 @@ def _recover_quorum(cluster: SandboxCluster, older_files: Any) -> None:
 def recovered_quorum_finds_uploads(sandbox: Sandbox) -> None:
     """Leaders find the uploads that a recovered quorum lacks. If those do not reach the local start, or the quorum has
     forgotten the whole tier, the objects stay and the partition is reported, until its old records are given up."""
-    client = TieredClient(
-        sandbox, None, {TASK_INTERVAL: 1000}, 2, {"tier_scan_ms": SHORT_SCAN_MS}, ClusterWithController
-    )
+    client = TieredClient(sandbox, None, {TASK_INTERVAL: 1000}, 2, FREQUENT_SCANS, ClusterWithController)
     cluster, objects = client.cluster, client.bucket.objects
     adopted, held = [TOPIC, "trimmed"], ["forgotten", "gap"]
     records: dict[str, list[Record]] = {name: [] for name in (*adopted, *held, "unchanged", "plain")}
