@@ -69,7 +69,7 @@ def probed(module: str, text: str, some: Sequence[Mutant] = (), lines: bool = Tr
 
     It calls `ran(line)` before each statement. For the mutant `selected[n]` it calls the method that the mutant's
     `matters` names, with `n` and the value of the expression. For `IF_EQUAL`, the left side goes to `left`, and then
-    the right side to that method. Each method returns the value.
+    the right side to that method. Each method returns the value. `ALWAYS` gets None, before the expression runs.
 
     Without `lines`, `ran` is called only before the statements of these mutants, and once in each turn of a `while`.
     """
@@ -96,11 +96,16 @@ def probed(module: str, text: str, some: Sequence[Mutant] = (), lines: bool = Tr
                 return [ast.Expr(_call("ran", node.lineno)), node]
             for method, number in wrappers.get(node, ()):
                 assert isinstance(node, ast.expr)
-                node = _call(method, number, node)
+                node = _counted_first(number, node) if method == ALWAYS else _call(method, number, node)
             return node
 
     Probing().visit(tree)
     return ast.unparse(tree)
+
+
+def _counted_first(number: int, expression: ast.expr) -> ast.expr:
+    """Count a mutant's case before its expression is evaluated, because a call may raise."""
+    return ast.BoolOp(ast.Or(), [_call(ALWAYS, number, ast.Constant(None)), expression])
 
 
 def _call(method: str, number: int, *values: ast.expr) -> ast.Call:

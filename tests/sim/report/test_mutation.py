@@ -169,3 +169,13 @@ def test_a_saved_result_is_computed_again_only_for_another_key_or_other_source(t
             return SavedResults(pool, tmp_path).submit(key, compute).result()
 
     assert [result("a", b"1"), result("a", b"1"), result("b", b"1"), result("a", b"2")] == [0, 0, 1, 2]
+
+
+def test_a_call_that_raises_is_a_case_for_leaving_it_out(module):
+    text = source_of(module.__name__)
+    left_out = [mutant for mutant in mutants(module.__name__, text) if mutant.new == "None"]
+
+    with probing(module.__name__, text, left_out) as probe, pytest.raises(ValueError, match="refused"):
+        module.f(0, Mock(send=Mock(side_effect=ValueError("refused"))))
+
+    assert probe.cases.total() == 1
