@@ -4,20 +4,19 @@ Invariant: a recovered log is a prefix, at a batch boundary, of what was appende
 durable boundary that certificates and journal prove. Otherwise it is quarantined and left unchanged. Only bad bytes
 above that boundary are a torn tail. If the journal is damaged, the boundary is unknown, and no byte is dropped.
 
-Boot scripts are generators. Each yields a list of effects, whose `then` the caller fills in, and receives the list of
-their results, with a `Fault` in place of a failed one. Nothing is served while they run.
+The functions are generators that yield disk effects, and receive their results (see `boot`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Generator
-from typing import Any, NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import JOURNAL_DAMAGED, RECOVERING, TORN_FRAME, TORN_TAIL
-from odradek.core.effects import Append, Effect, List, Read, Remove, Replace, Sync, Truncate
+from odradek.core.effects import Effect, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.limits import Limits
 from odradek.core.log import journal
+from odradek.core.log.boot import Fault, Unrecoverable, Values
 from odradek.core.log.config import LogConfig
 from odradek.core.log.fullness import RESERVE
 from odradek.core.log.inventory import FILE_NAME, Inventory, base_of, revision_of
@@ -25,29 +24,17 @@ from odradek.core.log.log import Log, LogDirectory
 from odradek.core.log.losses import LOSSES_FILE, SET_ASIDE_FOLDER
 from odradek.core.log.marker import MARKER, OPEN, open_marker, read_marker
 from odradek.core.log.producer_table import decode as decode_producers
-from odradek.core.log.replay import LogPicture, Picture, Pictures
+from odradek.core.log.replay import LogPicture, Pictures
 from odradek.core.log.revisions import leftovers
 from odradek.core.log.segment import Mark, Segment, index_file, log_file
 from odradek.core.log.state import LogState
 from odradek.core.log.state import decode as decode_state
 from odradek.core.log.torn_batch import why_not_torn
+from odradek.core.log.write_back import sync_journaled, write_back
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
 from odradek.core.records.thin import is_thinned
 from odradek.core.types import FileName, Now, Offset
 
-
-class Fault(NamedTuple):
-    """The value that a generator of the recovery (a boot script) receives instead of a result when one of its disk
-    operations has failed."""
-
-    why: str
-
-
-class Unrecoverable(Exception):
-    """The directory as a whole cannot be recovered; the message gives the operator the reason."""
-
-
-Values = list[Any]
 Opening = Generator[list[Effect], Values, "Directory"]
 LogOpening = Generator[list[Effect], Values, Log]
 
@@ -72,7 +59,7 @@ class Directory:
         self.damaged: FileName = ""
         """The name of a journal in which a durable frame is missing or broken, or "" if there is none."""
         self.lost: dict[str, str] = {}
-        """Maps each log whose journaled bytes cannot be written back to its files to the reason."""
+        """By log, why it must be quarantined after the attempt to write its journaled bytes back."""
 
     @property
     def knows_log_starts(self) -> bool:
@@ -141,8 +128,9 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
         if directory.damaged:
             picture.states.clear()
         for base, known in picture.files.items():
-            if puts_back:
-                yield from _put_back(directory, name, log_file(name, base, picture.revisions.get(base, 0)), known, out)
+            file = log_file(name, base, picture.revisions.get(base, 0))
+            if puts_back and (why := (yield from write_back(directory.files, file, known, directory.whole, out))):
+                directory.lost[name] = why
             known.runs.clear()  # Before anything that stays is allocated between them.
     yield from _finish_removals(directory)
     return directory
@@ -191,42 +179,6 @@ def _read_journal(
         out.note("torn frame of the commit journal skipped", level="warning", file=file)
     elif parsed.torn:
         out.note(TORN_FRAME, file=file, at=parsed.end)
-
-
-def _put_back(
-    directory: Directory, name: str, file: FileName, known: Picture, out: Out
-) -> Generator[list[Effect], Values, None]:
-    """Write the journaled bytes that the file lacks.  Does nothing if the file holds them already."""
-    for run in known.unsynced_runs():
-        size = directory.files.get(file)
-        if size < run.at:
-            directory.lost[name] = f"{file} ends at byte {size}, durable bytes before {run.at} are missing"
-            return
-        overlap = min(size - run.at, len(run.data))
-        on_disk: Any = b""
-        if overlap > 0:
-            [on_disk] = yield [Read(file, run.at, overlap, None)]
-        rest: Any = b""
-        if on_disk == run.data[:overlap]:
-            effects: list[Effect] = []
-            missing = run.data[overlap:]
-        else:
-            if size > run.at + len(run.data):
-                end = run.at + len(run.data)
-                [rest] = yield [Read(file, end, size - end, None)]
-                if isinstance(rest, Fault):
-                    directory.lost[name] = f"{file} cannot be read: {rest.why}"
-                    return
-            effects = [Truncate(file, run.at, None)]
-            missing = run.data
-        if not missing:
-            continue
-        out.note("journaled bytes restored", file=file, at=run.at, size=len(missing))
-        effects.append(Append(file, (bytes(missing), rest), None))
-        for value in (yield effects):
-            if isinstance(value, Fault):
-                raise Unrecoverable(f"replaying the journal into {file} failed: {value.why}")
-        directory.files.put(file, max(size, run.at + len(run.data)))
 
 
 def _finish_removals(directory: Directory) -> Generator[list[Effect], Values, None]:
@@ -304,6 +256,7 @@ def _open_files(
     if log.quarantined:  # The scan ended at the damage.
         _list_files(directory, log, now)
         log.extent = max(log.start, picture.start), max(log.written, picture.extent[1])
+        yield from sync_journaled(directory.files, name, picture)
     return log
 
 

@@ -17,6 +17,7 @@ from typing import Any, Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.effects import Append, Effect, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.limits import Limits
+from odradek.core.log.boot import Fault, Unrecoverable, Values
 from odradek.core.log.commit import Committer, files_of
 from odradek.core.log.config import NEVER, Durability, LogConfig
 from odradek.core.log.facts import DirectoryOpened, DirectoryReady, LogOpened
@@ -24,7 +25,7 @@ from odradek.core.log.fullness import RESERVE
 from odradek.core.log.inventory import FILE_NAME
 from odradek.core.log.log import Log
 from odradek.core.log.marker import MARKER, open_marker
-from odradek.core.log.recovery import Directory, Fault, Unrecoverable, Values, open_directory, open_log
+from odradek.core.log.recovery import Directory, open_directory, open_log
 from odradek.core.log.replay import Pictures
 from odradek.core.log.rounds import (
     FileSynced,

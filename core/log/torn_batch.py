@@ -20,7 +20,7 @@ def why_not_torn(
     segment: Segment, data: bytes, file_bytes: int, chunk_bytes: int
 ) -> Generator[list[Effect], list[Any], str]:
     """Return why no interrupted write can have left the batch after the recovered part of `segment`, or "" if one can.
-    The batch begins with `data`. This is a boot script (see `recovery`), which reads the rest of the file."""
+    The batch begins with `data`. This is a boot script (see `boot`), which reads the rest of the file."""
     header = parse(data)
     search = EndSearch(header)
     at = segment.size + len(data)

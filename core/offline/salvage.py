@@ -12,12 +12,12 @@ from odradek.core.limits import MIB
 from odradek.core.log.epochs import AFTER_ALL_OFFSETS
 from odradek.core.log.inventory import base_of, revision_of
 from odradek.core.log.segment import log_file
+from odradek.core.log.write_back import BLOCK_BYTES
 from odradek.core.offline.ports import disk_fault
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
 from odradek.core.types import FileName, Offset
 
 BATCH_BYTES_MAX = 256 << 20
-BLOCK_BYTES = 4096
 RECORD_BYTES_MIN = 7
 SKIP_MAX = 1 << 40
 """The largest plausible jump in offsets. If a batch is further ahead of the last intact one, its base offset is taken

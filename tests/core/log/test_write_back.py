@@ -1,0 +1,60 @@
+"""Records that only the commit journal has made durable reach their file, even if their log is then quarantined."""
+
+import attrs
+import pytest
+
+from odradek.core.effects import Read
+from odradek.core.events import Failed
+from odradek.core.log.write_back import BLOCK_BYTES
+from tests.core.log.log_world import TINY, World, batch
+
+
+def world_with_a_journaled_batch():
+    """Return a world, and its one segment file: a synced batch, and then one that is durable only in the journal."""
+    world = World(7, attrs.evolve(TINY, journal_bytes_max=1 << 20, direct_sync_files=0)).boot()
+    world.create("t")
+    world.append("t", batch(2, fill=1))
+    world.run()
+    world = world.stop()
+    world.append("t", batch(2, fill=2))
+    world.run()
+    file = world.disk.files[world.log("t").active.file]
+    assert 0 < len(file.platter) < len(file.cache)
+    return world, file
+
+
+def make_unreadable(world, position, monkeypatch):
+    perform, name = type(world.disk)._perform, world.log("t").active.file
+
+    def failing(disk, effect):
+        if isinstance(effect, Read) and effect.file == name and effect.at <= position < effect.at + effect.size:
+            return Failed(effect.then, "EIO")
+        return perform(disk, effect)
+
+    monkeypatch.setattr(type(world.disk), "_perform", failing)
+
+
+def test_an_unreadable_block_after_a_hole_costs_only_that_block(monkeypatch):
+    world, file = world_with_a_journaled_batch()
+    acknowledged = bytes(file.cache)
+    file.platter = file.platter.ljust(len(acknowledged), b"\0").ljust(3 * BLOCK_BYTES, b"x")
+    file.cache = bytearray(file.platter)
+    make_unreadable(world, BLOCK_BYTES + 1, monkeypatch)
+
+    again = world.power()
+
+    assert "cannot be read" in again.log("t").quarantined
+    assert file.platter == acknowledged.ljust(BLOCK_BYTES, b"x") + bytes(BLOCK_BYTES) + b"x" * BLOCK_BYTES
+
+
+@pytest.mark.parametrize("crash", [World.kill, World.power])
+def test_the_journaled_bytes_of_a_quarantined_log_are_synced_before_the_journal_is_removed(crash, monkeypatch):
+    world, file = world_with_a_journaled_batch()
+    acknowledged = bytes(file.cache)
+    make_unreadable(world, len(acknowledged) - 1, monkeypatch)
+
+    again = crash(world)
+    again.rest()
+
+    assert again.log("t").quarantined
+    assert file.platter == acknowledged
