@@ -15,7 +15,8 @@ from odradek.core.base.machine import Out
 from odradek.core.base.notes import REPLICA_REMOVED
 from odradek.core.base.work import Sweep
 from odradek.core.cluster.neighbours import Neighbour
-from odradek.core.configs import TopicConfig, topic_config, with_dynamic
+from odradek.core.config.setting import ConfigError
+from odradek.core.configs import TopicConfig, check_dynamic, topic_config, with_dynamic
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.features import ReplicaHooks, RoleChange
@@ -89,7 +90,7 @@ class Catalog:
         self._hooks = broker.features.replica_hooks
         self._static = broker.config
         """The broker's configuration at the start, without dynamic settings."""
-        self._dynamic: object = None
+        self._dynamic: tuple[dict[str, str], dict[str, str]] | None = None
         """The dynamic broker settings from which `broker.config` was last derived."""
         self._context = ReplicaContext(
             NodeId(broker.config.node_id), image.brokers, replica_config(broker.config, broker.limits)
@@ -178,6 +179,7 @@ class Catalog:
         """Apply the whole image: after a start, or when a snapshot replaced it."""
         self._context.epoch = self._broker.epoch
         self.reconfigure_broker()
+        self._warn_of_unusable_settings(out)
         for topic_id in [
             known_id for known_id in self._broker.topics_by_id if known_id not in self._image.topics_by_id
         ]:
@@ -365,6 +367,7 @@ class Catalog:
         """Apply the changed settings of a broker or of a topic."""
         if kind == BROKER_RESOURCE:
             self.reconfigure_broker()
+            self._warn_of_unusable_settings(out)
             self.compacts |= "compact" in self._config_with_overrides({}).cleanup_policy
             scheduler = self._broker.scheduler
             for earlier in tuple(scheduler.lanes.get(self, ())):
@@ -397,6 +400,15 @@ class Catalog:
         replicas, config = self._broker.replicas, self._broker.config
         replicas.leader_throttle.limit(config.leader_replication_throttled_rate)
         replicas.follower_throttle.limit(config.follower_replication_throttled_rate)
+
+    def _warn_of_unusable_settings(self, out: Out) -> None:
+        """Log a warning if `with_dynamic` has left out stored limits, because they would admit no client here."""
+        if self._dynamic is None or not any(self._dynamic):
+            return
+        try:
+            check_dynamic(self._static, *self._dynamic)
+        except ConfigError as error:
+            out.note("dynamic limits for addresses are not applied on this node", level="warning", why=error.message)
 
     def _reconfigure(self, topic: Topic, now: Now, out: Out) -> None:
         config = self.config_of(topic.name)

@@ -206,5 +206,6 @@ def brokers_share_their_defaults(sandbox: Sandbox) -> None:
     cluster.settle()
     for node in cluster.hosts:
         sandbox.require(Peer(cluster, node=node).is_served(), f"no client can connect to {node}")
+    cluster.sandbox.require(cluster.logged("dynamic limits for addresses"), "a node ignores a limit without a warning")
     admin.expect(incremental([CLUSTER], ("max.connections.per.ip", DELETE, None)))
     cluster.settle()
