@@ -87,6 +87,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "None if self._seeks_max_timestamp else self.target",
         "LogFollowsItsModel",
     ),
+    "journal-gone-before-the-sync": _without(
+        "core.log.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"
+    ),
     "journal-behind-a-read-error": _without("core.log.write_back", "if is_cache_intact:", "if True:", "AckedSurvives"),
     "last-copy-behind-lost-metadata": _without(
         "core.offline.repair", "if log.name == METADATA_LOG and not", "if False and not", "AckedSurvives"

@@ -49,5 +49,7 @@ BUGS: Final[tuple[Canary, ...]] = (
         "    _roll_back_producers(log, to, now, out)", "    log.producers.clear_undo(to)"),
     bug("WL20", "RepairRespectsOtherNodes", "a repair trusts shortened metadata", "offline.survey",
         "if former_end.isdigit()", "if False"),
+    bug("WL21", "QuarantineKeepsJournaledRecords", "only a file that was never synced is synced", "log.write_back",
+        "journaled.synced.position < journaled.proven", "journaled.synced.position == 0"),
 )
 # fmt: on

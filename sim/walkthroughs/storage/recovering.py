@@ -249,6 +249,23 @@ def _restore_journaled_bytes(cluster: StorageCluster) -> None:
         log.check()
 
 
+def quarantine_keeps_journaled_records(sandbox: Sandbox) -> None:
+    """A log that a recovery quarantines keeps the records that were durable only in the commit journal, even through a
+    later power cut, when that journal is gone."""
+    cluster = StorageCluster(sandbox, limits={"direct_sync_files": 0})
+    log = new_log(cluster, "events")
+    log.fill(4)
+    cluster.cycle(Ending.SHUTDOWN)
+    log.fill(2)
+    cluster.rewrite(log.file_at(0), None)
+    intact_files = log.files()
+    for ending in (sandbox.rng.choice((Ending.KILL, Ending.POWER_CUT)), Ending.POWER_CUT):
+        cluster.cycle(ending)
+        cluster.rest()
+        sandbox.expect("the quarantined logs", cluster.newly_quarantined(), [log.folder])
+        sandbox.require(log.files() == intact_files, "a quarantined log has lost acknowledged records in a crash")
+
+
 def _damage_journal_and_tail(log: LogModel) -> None:
     """Without the journal, nothing shows that an incomplete batch was never durable."""
     cluster = log.cluster

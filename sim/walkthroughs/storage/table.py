@@ -34,6 +34,7 @@ SCRIPTS: Final[ScriptsByFeature] = {
         reading.overtaken_reads_do_no_harm,
         recovering.torn_tails_are_dropped,
         recovering.journal_damage_is_told_from_tears,
+        recovering.quarantine_keeps_journaled_records,
         repairing.repair_salvages_the_most,
         repairing.repair_ends_transactions,
         replicas.truncation_leaves_no_trace,
