@@ -4,7 +4,8 @@ from typing import Any, Final
 
 from odradek.core.errors import ErrorCode
 from odradek.core.metadata import snapshots
-from odradek.core.quorum.records import TopicRecord
+from odradek.core.quorum import records
+from odradek.core.quorum.image import BROKER_RESOURCE
 from odradek.core.raft.control import build_control, voters_record
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.wire import fetch, quorum
@@ -88,9 +89,9 @@ class ModelledFollower(ScriptedQuorum):
         voters = {node.node_id for node in self.caller.call(message(quorum.DescribeQuorumRequest)).nodes}
         self.sandbox.expect(f"the voters after {after}", voters, {NODE, *self.voter_sets[max(self.voter_sets)]})
 
-    def new_topic(self) -> TopicRecord:
+    def new_topic(self) -> records.TopicRecord:
         topic_id = self.rng.randbytes(16)
-        return TopicRecord(name=topic_id.hex(), topic_id=topic_id)
+        return records.TopicRecord(name=topic_id.hex(), topic_id=topic_id)
 
     def append_voters(self, port: int = QUORUM_PORT) -> None:
         others = self.voter_sets[self.log.end] = (*OTHERS, self.rng.randint(3, 99))
@@ -245,12 +246,33 @@ def _send_bad_snapshots(follower: ModelledFollower, snapshot: SnapshotId, data: 
     follower.compare("a snapshot that did not fit on the disk", FETCH_MS // 2 - SOON_MS)
 
 
+def _commit_records_of_many_kinds(follower: ModelledFollower) -> None:
+    """Commit metadata that the next snapshot lacks."""
+    log = follower.log
+    topic = follower.new_topic()
+    topic.name = follower.topics[log.end] = "soon.gone"
+    changes = (
+        topic,
+        records.PartitionRecord(topic_id=topic.topic_id, partition_id=0, replicas=(2,), isr=(2,), leader=2),
+        records.ConfigRecord(resource_type=BROKER_RESOURCE, name="min.insync.replicas", value="2"),
+        records.RegisterBrokerRecord(broker_id=2),
+        records.RegisterControllerRecord(controller_id=2),
+        records.FeatureLevelRecord(name="group.version", feature_level=1),
+        records.ProducerIdsRecord(next_producer_id=1000),
+    )
+    log.extend(metadata_batch(log.end, follower.epoch, *changes))
+    follower.high_watermark = log.end
+    follower.respond(records=log.batches[-1].data, high_watermark=log.end)
+    follower.compare("records of many kinds", 0)
+
+
 def _snapshot_replaces_the_log(sandbox: Sandbox) -> None:
     """A follower fetches only a snapshot that it needs, and installs it only if every byte is right. Its metadata and
     voters are then those of the snapshot, also after a crash, and its older snapshot is removed (KIP-630)."""
     follower = ModelledFollower(sandbox)
     for number in range(3):
         follower.replicate()
+        _commit_records_of_many_kinds(follower)
         follower.log.extend(metadata_batch(follower.log.end, follower.epoch))
         follower.respond(records=follower.log.batches[-1].data)
         follower.compare("an uncommitted record", 0)
@@ -275,6 +297,14 @@ def _snapshot_replaces_the_log(sandbox: Sandbox) -> None:
         follower.topics = {0: topic.name}
         follower.voter_sets = {0: others}
         follower.compare("a snapshot", 0)
+        image = follower.node.image
+        sandbox.expect(
+            "the metadata after a snapshot",
+            (list(image.records()), list(image.topics_by_id)),
+            ([topic], [topic.topic_id]),
+        )
+        derived = (image.partition_count, image.colliding, image.replica_counts, image.preferred_leader_counts)
+        sandbox.require(not any(derived), f"a snapshot leaves {derived} of the earlier metadata")
         sandbox.sleep(1000)
         files = [name for name, _ in follower.node.host.disk.listing() if name.endswith(".checkpoint")]
         sandbox.expect("the snapshots on the disk", files, [snapshots.file_of(snapshot)])

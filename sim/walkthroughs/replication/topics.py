@@ -196,7 +196,9 @@ def _topics_follow_the_model(sandbox: Sandbox) -> None:
         (topic,) = assigned_topic("a.b", [(2,), (2,)]).topics
         topic.assignments[0].partition_index, topic.assignments[1].partition_index = indexes
         model.create(topic)
-    for assignment in (*([replicas] for replicas in INVALID_REPLICAS), [(2,), BROKERS], [(2,)] * (PER_REQUEST + 1)):
+    invalid: list[list[tuple[int, ...]]] = [[(2,), BROKERS], [(2,)] * (PER_REQUEST + 1)]
+    invalid += [[replicas] for replicas in INVALID_REPLICAS]
+    for assignment in invalid:
         model.create(*assigned_topic("a.b", assignment).topics)
     model.create(*(topic_creation(name, 1, {}).topics[0] for name in (*INVALID_NAMES, *NAMES)))
     for _ in range(2):

@@ -205,6 +205,21 @@ def _voter_changes_fail_cleanly(sandbox: Sandbox) -> None:
     expect_error(sandbox, "a change under a replaced leader", admin.receive(SOON_MS), ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
 
+def _removed_leader_runs_again(sandbox: Sandbox) -> None:
+    """A leader that crashes before its removal is committed may have the only copy of that record. So it runs again,
+    and resigns when it has committed it."""
+    leader = ModelledLeader(sandbox, (0,))
+    leader.catch_up(0, 0)
+    Caller(leader.node).send(_voter_change(quorum.RemoveRaftVoterRequest, NODE, voter_directory_id=leader.directory_id))
+    leader.voters = [0]
+    leader.read_log()
+    leader.crash()
+    leader.begin_epoch()
+    leader.compare()
+    leader.caller.call(leader.fetch_at(0, leader.log.end))
+    leader.expect_role("Resigned", "the commit of its removal")
+
+
 def _static_voters_stay(sandbox: Sandbox) -> None:
     """Voters that the settings name cannot change, and count whatever their directory ids are. No feature rises while
     one of them is not registered. A response to BeginQuorumEpoch can end the leadership."""
@@ -248,4 +263,4 @@ def _static_voters_stay(sandbox: Sandbox) -> None:
 
 def voters_change_one_at_a_time(sandbox: Sandbox) -> None:
     """The voters change only by one committed step after another, and only in a quorum that can change."""
-    in_turn(sandbox, _voters_come_and_go, _voter_changes_fail_cleanly, _static_voters_stay)
+    in_turn(sandbox, _voters_come_and_go, _voter_changes_fail_cleanly, _removed_leader_runs_again, _static_voters_stay)

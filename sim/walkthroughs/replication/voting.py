@@ -105,7 +105,7 @@ class ModelledVoter(ScriptedQuorum):
         is_pre_vote = self.sandbox.happens(0.4)
         node, directory = candidate = (self.rng.choice(OTHERS), directory_of(self.rng.choice((0, 0, 0, 9))))
         last_epoch = self.log.last_epoch + self.rng.choice((-1, 0, 0, 0, 1))
-        end = self.rng.choices((-1, 0, self.log.end - 1, self.log.end, self.log.end + 1), (1, 1, 2, 8, 2))[0]
+        end = self.rng.choices((-1, 0, self.log.end - 1, self.log.end, self.log.end + 1), (1, 1, 4, 7, 2))[0]
         addressee, is_misdirected = self._draw_addressee()
         is_from_future = last_epoch > epoch or (last_epoch == epoch and not is_pre_vote)
         error = first_error(
@@ -196,8 +196,11 @@ def votes_follow_the_model(sandbox: Sandbox) -> None:
     voter.caller.expect(message(quorum.DescribeQuorumRequest), ErrorCode.NOT_LEADER_OR_FOLLOWER)
     voter.caller.expect(assigned_topic("orders", [(2,)]), ErrorCode.NOT_CONTROLLER)
     operations = (voter.request_vote, voter.begin_or_end_epoch, voter.fetch, voter.replicate, voter.restart)
-    for operation in sandbox.rng.choices(operations, (60, 20, 4, 10, 3), k=400):
-        operation()
+    for _ in range(4):
+        for operation in sandbox.rng.choices(operations, (50, 25, 4, 15, 3), k=80):
+            operation()
+        for _ in range(50):  # These epochs get no leader, so the candidates compete for the vote.
+            voter.request_vote()
 
 
 class Election(ScriptedQuorum):
