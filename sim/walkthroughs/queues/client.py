@@ -92,7 +92,7 @@ class QueueClient(SandboxClient):
         else:
             self.create_topic(TOPIC, 1, {"segment.bytes": sandbox.rng.choice((4096, 1 << 20))})
         self.configure_group({RESET: "earliest", **of_group})
-        sandbox.at_end.append(self._check_memory_is_freed)
+        sandbox.at_end.insert(0, self._check_memory_is_freed)  # It runs when the work of the cluster has ended.
 
     @property
     def topic_id(self) -> bytes:
