@@ -108,7 +108,8 @@ class LostCluster:
             all(left.next_offset <= right.base_offset for left, right in pairwise(headers)),
             f"batches overlap in {what}",
         )
-        sandbox.expect(f"the offsets of {what}", (log.new_start, log.end), (self.start, self.end))
+        end = max(self.end, headers[-1].next_offset)  # A lost marker may be replaced after the last uploaded record.
+        sandbox.expect(f"the offsets of {what}", (log.new_start, log.end), (self.start, end))
 
         def intact(headers: list[Header]) -> list[tuple[int, int]]:
             saved = [header for header in headers if self.start < header.next_offset <= self.saved[name]]
