@@ -31,8 +31,11 @@ def _of_directory(committer: Committer) -> Claims:
     yield "no commit is pending", not (committer.dirty or committer.stalled or committer.round)
     yield "no removal is pending", not (committer.removing or committer.deleted_log_removals or committer.recreated)
     yield "no new journal is pending", committer.checkpoint is None
-    yield "all entries of the journal are durable", recorder.all_durable and not recorder.in_flight
-    yield "nothing waits for the journal", not (recorder.certificates or recorder.pending_cuts or recorder.starts)
+    # The truncation of bytes that were never durable is recorded only with the next frame.
+    has_lazy_cut = 0 in recorder.pending_cuts.values()
+    yield "all other entries of the journal are durable", recorder.all_durable or has_lazy_cut
+    yield "no frame is in flight", not (recorder.in_flight or any(recorder.pending_cuts.values()))
+    yield "nothing waits for the journal", not (recorder.certificates or recorder.starts)
     yield "only existing logs wait for a flush", committer.flushes.by_name.keys() <= committer.logs.keys()
     cache = committer.indexes
     closed = [(log.name, segment.base) for log in committer.logs.values() for segment in log.segments[:-1]]
