@@ -356,7 +356,9 @@ class Scanner:
         """Recover the log."""
         known = self._newest_usable_state()
         start = self.picture.start
-        if bases and not self.directory.knows_log_starts:
+        # If the journal is only torn, and proves no byte of this log, its first file may follow a lost append.
+        is_tail = self.directory.has_gaps and not self.directory.damaged and self.picture.proven_end is None
+        if bases and not self.directory.knows_log_starts and not is_tail:
             start = max(start, bases[0])
         if known is not None:
             here = tuple(pair for pair in known.segments if pair[0].base in bases)

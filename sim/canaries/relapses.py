@@ -110,6 +110,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "repair-drops-a-compacted-segment": _without(
         "core.log.recovery", ", *self.picture.unscanned]", "]", "AckedSurvives"
     ),
+    "began-behind-a-lost-append": _without(
+        "core.log.recovery", " and not is_tail:", ":", "JournalDamageIsToldFromTears"
+    ),
     "beheaded-journal": _without(
         "core.log.recovery",
         "parsed.headless",

@@ -102,6 +102,7 @@ def journal_damage_is_told_from_tears(sandbox: Sandbox) -> None:
     log.delete_before(6)
     _damage_the_marker(log)
     _tear_the_journal(log)
+    _tear_before_a_stray_segment(new_log(cluster, "emptied"))
     table = new_log(cluster, "table", 2, {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0})
     table.fill(1)
     _lose_a_compaction(log, table)
@@ -162,6 +163,21 @@ def _tear_the_journal(log: LogModel) -> None:
     file, frames = _journal(cluster)
     cluster.rewrite(file, b"".join([*frames, frames[-1], frames[0], bytes(50)]))
     _expect_start(log, "a power cut that exposes old frames", RECOVERING, TORN_FRAME)
+
+
+def _tear_before_a_stray_segment(log: LogModel) -> None:
+    """A power cut tears a frame and keeps the next. Of two new segments of an empty log, it keeps only the second."""
+    cluster = log.cluster
+    log.append()
+    log.delete_before(log.end)
+    cluster.rest()
+    stray = log.placed(log.new_batch(), log.end + 2)
+    cluster.end(Ending.POWER_CUT)
+    file, frames = _journal(cluster)
+    cluster.rewrite(file, b"".join([*frames[:-1], b"torn", frames[-1]]))
+    cluster.rewrite(log.file_at(log.end + 2), stray)
+    _expect_start(log, "a torn frame before a whole one", RECOVERING)
+    cluster.client.delete_topic(log.topic)
 
 
 def _damage_frame(cluster: StorageCluster, field: str, number: int | None = None) -> None:

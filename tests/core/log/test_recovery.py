@@ -251,3 +251,21 @@ def test_a_journal_that_has_replaced_others_is_damaged_if_only_its_first_frame_i
     assert directory is not None
     assert directory.damaged == file
     assert kept or "journal" in world.power().log("a").quarantined
+
+
+def test_a_torn_frame_does_not_let_a_log_begin_behind_a_lost_append() -> None:
+    world = World(3).boot()
+    world.create("t")
+    world.create("other")
+    world.append("other", batch(2))
+    world.rest()
+    torn = world.disk.files[world.store.committer.recorder.file]
+    last = torn.cache.rindex(b"OJF1")
+    torn.cache[last:last] = b"torn"
+    torn.platter = bytes(torn.cache)
+    stray = world.disk.files["t/00000000000000000004.log"] = File()
+    stray.cache = batch(2)
+    place(stray.cache, 4, 0)
+    stray.platter = bytes(stray.cache)
+    log = world.power().log("t")
+    assert (log.start, log.end, log.quarantined) == (0, 0, "")
