@@ -148,6 +148,7 @@ def _copies_may_be_interrupted(sandbox: Sandbox) -> None:
         topic.serve()  # This fetch is of the earlier epoch.
         host.timed_disk.hung_until = sandbox.world.now + 4 * SOON_MS * MS
         topic.serve()
+        host.timed_disk.hung_until = 0  # Only the copy's first read hangs, so the next epoch begins before it ends.
         for log, kept in zip(topic.logs, whole, strict=True):
             log.batches = kept
 
