@@ -19,7 +19,8 @@ from odradek.core.replica.follower import reports_loss
 from odradek.core.replica.followers import Followers
 from odradek.core.replica.leader import Leader
 from odradek.core.requests import wide_fetch
-from odradek.core.requests.fetch import NO_RECORDS, FetchCall, Replica
+from odradek.core.requests.fetch import NO_RECORDS, FetchCall
+from odradek.core.requests.fetch_views import Replica
 from odradek.core.types import Instant, NodeId, Now, Offset, TopicPartition
 from odradek.core.wire.fetch import (
     FetchableTopicResponse,

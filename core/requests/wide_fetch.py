@@ -18,7 +18,8 @@ from odradek.core.connections.session import Call
 from odradek.core.kernel.broker import Broker
 from odradek.core.replica.leader import Leader
 from odradek.core.requests import fetch
-from odradek.core.requests.fetch import ANYWHERE, AT_LEADERS, NO_RECORDS, READ_COMMITTED, ByTopic, ClientView, FetchCall
+from odradek.core.requests.fetch import NO_RECORDS, READ_COMMITTED, ByTopic, FetchCall
+from odradek.core.requests.fetch_views import ANYWHERE, AT_LEADERS, ClientView, view_of
 from odradek.core.security.acl import Operation, ResourceType
 from odradek.core.types import NO_EPOCH, Now, TopicId, TopicPartition
 from odradek.core.wire.fetch import FetchPartition, FetchRequest, PartitionData
@@ -39,7 +40,7 @@ _data = maker(PartitionData)
 def serve(broker: Broker, call: Call, now: Now, out: Out) -> None:
     """Handle a client's Fetch request (key 1), on the fast path if possible."""
     named = _named(call.body, broker.limits.fetch_partitions_max)
-    if named and (view := fetch.view_of(broker, call)) in (ANYWHERE, AT_LEADERS):
+    if named and (view := view_of(broker, call)) in (ANYWHERE, AT_LEADERS):
         WideFetch(broker, call, named, view).serve(now, out)
     else:
         fetch.serve(broker, call, now, out)
