@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 NAME, KIND = "walkthroughs", "walkthrough"
 FEATURES: Final = frozenset(walkthrough.feature for walkthrough in WALKTHROUGHS.values())
 """The features that have walkthroughs."""
-SHARE, SHARE_WITH_FEATURE = 0.2, 0.5
+SHARE, SHARE_WITH_FEATURE = 0.1, 0.4
 """The probability that a plan has a given walkthrough: without the workload of its feature, and with it."""
 PLAYED: Final = "walkthroughs played"
 NOTE_PREFIX: Final = "in a walkthrough: "

@@ -20,6 +20,8 @@ RECORDED = json.loads((Path(__file__).parent / "canaries.json").read_text())
 STEPS_GROWN = 10
 HUNTS = 5
 BUGS = [canary for canary in CANARIES if canary.rules]
+IN_DRAWN_PLANS = [canary for canary in BUGS if canary.workloads != ("walkthroughs",)]
+"""`test_walkthroughs.py` plays the plans of the other bugs with the clean build."""
 NULLS = [canary for canary in CANARIES if not canary.rules]
 
 
@@ -42,7 +44,7 @@ def test_a_planted_bug_is_found_in_its_recorded_seed(canary):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("canary", BUGS, ids=named)
+@pytest.mark.parametrize("canary", IN_DRAWN_PLANS, ids=named)
 def test_the_clean_build_finds_nothing_in_as_many_steps_of_that_seed(canary):
     known = RECORDED[canary.id]
 

@@ -20,7 +20,7 @@ def test_a_walkthrough_passes(name):
 
 
 def test_plain_seeds_draw_every_walkthrough():
-    drawn = {name for seed in range(50) for name in names_in(draw_plan(str(seed), workloads=(DRAWN,)))}
+    drawn = {name for seed in range(120) for name in names_in(draw_plan(str(seed), workloads=(DRAWN,)))}
 
     assert drawn == set(WALKTHROUGHS)
 
