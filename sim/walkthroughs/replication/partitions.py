@@ -268,7 +268,7 @@ class ModelledController:
     def change_min_isr(self) -> None:
         """A higher minimum begins a partition epoch, so that a leader cannot shrink its ISR without knowing it."""
         name = self.rng.choice(TOPICS)
-        min_isr = self.rng.randint(1, 3)
+        min_isr = self.rng.choice([size for size in (1, 2, 3) if size != self.partitions[name, 0].min_isr])
         epochs = [state.partition_epoch for state in self.node.image.topics[name].partitions]
         self.admin.expect(alteration(TOPIC_RESOURCE, name, {"min.insync.replicas": str(min_isr)}))
         for index, state in enumerate(self.node.image.topics[name].partitions):
@@ -282,6 +282,9 @@ class ModelledController:
                 model.elect(self.live)
                 epochs[index] += complete != model.complete
             self.sandbox.expect("the partition epoch after a new minimum", state.partition_epoch, epochs[index])
+        for (other, _), model in self.partitions.items():
+            if other != name and model.isr and model.complete != model.isr:
+                model.elect(self.live)  # The controller reviews every ELR, which may also complete a reassignment.
 
     # Invalid requests --------------------------------------------------------------------------------------------
 
