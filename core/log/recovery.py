@@ -356,8 +356,11 @@ class Scanner:
         """Recover the log."""
         known = self._newest_usable_state()
         start = self.picture.start
-        # If the journal is only torn, and proves no byte of this log, its first file may follow a lost append.
-        is_tail = self.directory.has_gaps and not self.directory.damaged and self.picture.proven_end is None
+        # If a torn journal describes this log and proves no byte of it, its first file may follow a lost append.
+        # A log without a description keeps its files, because the broken frame may have been that description.
+        is_torn = self.directory.has_gaps and not self.directory.damaged
+        is_described = known is not None or self.directory.journal_id == 1  # The first journal has all of its history.
+        is_tail = is_torn and is_described and self.picture.proven_end is None
         if bases and not self.directory.knows_log_starts and not is_tail:
             start = max(start, bases[0])
         if known is not None:

@@ -253,8 +253,11 @@ def test_a_journal_that_has_replaced_others_is_damaged_if_only_its_first_frame_i
     assert kept or "journal" in world.power().log("a").quarantined
 
 
-def test_a_torn_frame_does_not_let_a_log_begin_behind_a_lost_append() -> None:
+@pytest.mark.parametrize(("may_lack_its_description", "extent"), [(False, (0, 0)), (True, (4, 6))])
+def test_after_a_torn_frame_only_a_described_log_drops_its_first_file(may_lack_its_description, extent) -> None:
     world = World(3).boot()
+    if may_lack_its_description:
+        world = world.stop()
     world.create("t")
     world.create("other")
     world.append("other", batch(2))
@@ -268,4 +271,4 @@ def test_a_torn_frame_does_not_let_a_log_begin_behind_a_lost_append() -> None:
     place(stray.cache, 4, 0)
     stray.platter = bytes(stray.cache)
     log = world.power().log("t")
-    assert (log.start, log.end, log.quarantined) == (0, 0, "")
+    assert (log.start, log.end, log.quarantined) == (*extent, "")
