@@ -27,6 +27,7 @@ def write_back(
 ) -> Generator[list[Effect], Values, str]:
     """Write the journaled bytes that a file lacks. Returns why its log must be quarantined, or "".
 
+    `files` has the size of each file, and `journaled` is what the journal records about this one.
     `is_cache_intact` means that only the process has ended since the file was written, and not the machine.
     """
     problem = ""
@@ -45,7 +46,7 @@ def write_back(
             if isinstance(result, Fault):
                 problem = f"{file} cannot be read: {result.why}"
                 if is_cache_intact:
-                    return problem  # The file has no holes, so nothing in it is given up.
+                    return problem  # The file has no holes to fill, and may be readable again later.
                 result = yield from _readable_blocks(file, copy_end, size)
             effects.append(Truncate(file, copy.at, None))
             missing = copy.data
@@ -63,7 +64,11 @@ def write_back(
 
 def sync_journaled(files: Inventory, name: str, picture: LogPicture) -> Generator[list[Effect], Values, None]:
     """Sync the files of a quarantined log that have bytes which are durable only in the journal. A checkpoint does that
-    for the other logs before it removes the journal, but it does not know what the files of this one hold."""
+    for the other logs before it removes the journal, but it skips a log that recovery has quarantined.
+
+    `picture` is what the journal records about the log: for each file, how many bytes were `synced` in the file itself,
+    and how many are `proven` to be durable in either place.
+    """
     for base, journaled in picture.files.items():
         file = log_file(name, base, picture.revisions.get(base, 0))
         if journaled.synced.position < journaled.proven and file in files:

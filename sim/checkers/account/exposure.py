@@ -23,25 +23,29 @@ from odradek.sim.world.host import Host
 
 
 class Exposure:
-    """This `Watcher` follows the exposed logs of each node, and reports those behind a bad journal to `risks`."""
+    """This class follows the exposed logs of each node, and reports them to `risks` if the node's journal is damaged.
+
+    It is called when a process begins, takes a step or dies. A process has `served` once its recovery is over.
+    """
 
     def __init__(self, hosts: Mapping[str, Host], risks: Risks) -> None:
         self._risks = risks
         self._is_single_node = len(hosts) == 1
         self.after_power_cut: set[str] = set()
-        """The logs that may lose unsynced records in the latest power cut. In a cluster, these include the logs that
+        """The logs that may have lost unsynced records in the latest power cut. In a cluster, these include those that
         were exposed in earlier cuts or wiped, because the replica that lost records then may be elected now."""
         self._changed: defaultdict[str, set[str]] = defaultdict(set)
         """By node, the logs whose segments a power cut has changed since the node last served."""
         self._trimmed: defaultdict[str, set[str]] = defaultdict(set)
         """By node, the logs of which it has deleted, truncated or compacted records."""
         self._bad_journals: set[str] = set()
-        """The nodes on whose present disk a fault has struck a file outside of the logs."""
+        """The nodes whose journal may be damaged: an fsync has failed, or a fault has struck a file of no log."""
         for host in hosts.values():
             host.disk.fault_observers.append(partial(self._around_fault, host))
 
     @contextmanager
     def _around_fault(self, host: Host, kind: str, file: FileName) -> Iterator[None]:
+        """Compare a disk before and after a fault that strikes one file, or all if `file` is empty."""
         before = set() if file else segment_contents(host.disk)
         yield
         if kind == POWER_CUT:

@@ -4,7 +4,7 @@ Faults or an operator can leave a partition with a leader that lacks committed r
 must truncate them to follow that leader. Its copies may be the last ones, so it must first list the loss, and save the
 records in a file (`docs/operating/lost-records.md`).
 
-Invariant (LossIsSetAside): when a follower truncates such a record, its disk already has the entry and the saved copy.
+Invariant (LossIsSetAside): when a follower truncates such a record, it has already written the list and the saved copy.
 """
 
 from typing import Final
@@ -40,7 +40,8 @@ class Truncations:
     def dies(self, host: Host, power: bool) -> None: ...
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
-        if type(event) is ev.Failed or host.disk.capacity != host.capacity:
+        is_filled_by_a_fault = host.disk.capacity != host.capacity
+        if type(event) is ev.Failed or is_filled_by_a_fault:
             self._had_disk_trouble.add(host.name)
         evidence = self._ledger.evidence
         log_ends = self._log_ends[host.name]
@@ -53,6 +54,7 @@ class Truncations:
                 self._check(host, partition, truncated)
 
     def _check(self, host: Host, partition: Partition, truncated: range) -> None:
+        """Check the truncated records that were committed, and whose absence from the leader a fault has explained."""
         if host.name in self._had_disk_trouble or partition.log in self._ledger.evidence.risks.damaged:
             return
         lost = self._ledger.entries[partition.name].committed & partition.copies.explained.keys()
