@@ -120,6 +120,7 @@ def test_a_page_that_refreshes_itself_sends_nothing_to_the_cluster(serve, monkey
     monkeypatch.setattr(Link, "send", lambda link, *it, **more: sent.append(link._client_id) or send(link, *it, **more))
     url, refresh = serve(client_id="counted"), {"X-Refresh": "1"}
     until(lambda: ask(f"{url}/metrics").status == 200)
+    assert ask(f"{url}/health/metrics").status == 200  # This waits for the first health check, in another thread.
     before = sent.count("counted")
     monkeypatch.setattr("odradek.io.web.console.watch.RECENT_S", 0)
     for page in ("", "cluster", "topics", "partitions", "consumers", "groups", "group"):
