@@ -228,7 +228,8 @@ class Shard:
             refuse(out, ticket, HeartbeatResponse(error_code=refused.code), refused.code)
 
     def leave(self, request: LeaveGroupRequest, version: int, ticket: Ticket, now: Now, out: ShardOut) -> None:
-        """Handle LeaveGroup, versions 0 to 5."""
+        """Handle LeaveGroup, versions 0 to 5. If the group becomes empty, the response waits until that is
+        committed."""
         ctx = self.context(now, out)
         try:
             group = self._group_of_member(request.group_id)

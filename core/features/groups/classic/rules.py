@@ -3,7 +3,7 @@
 Invariant: a group that leaves the shard's table has no parked request.
 """
 
-from odradek.core.coordinator.out import Budget, Ticket
+from odradek.core.coordinator.out import Budget, Reply, Ticket
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups import commits
 from odradek.core.features.groups.classic import joining, rebalance, syncing
@@ -59,7 +59,12 @@ class ClassicRules(GroupRules[Group]):
         elif isinstance(request, SyncGroupRequest):
             syncing.sync(ctx, group, request, ParkedRequest(ticket, version))
         else:
-            ctx.out.reply(ticket, syncing.leave(ctx, group, request, version))
+            had_members = bool(group.members)
+            response = syncing.leave(ctx, group, request, version)
+            # A group that has become empty is written to the log. The response waits for that record, as in Kafka, or
+            # a crash would bring back a member that has left.
+            is_written = had_members and not group.members
+            ctx.out.acts.append(Reply(ticket, response, after_commit=is_written, tentative=is_written))
 
     def wake(self, ctx: ShardContext, group: Group, due: Timer, budget: Budget) -> None:
         """Pass an expired timer of the group to the rule for its kind."""

@@ -267,6 +267,18 @@ def test_members_that_wait_when_the_disk_is_full_are_sent_to_look_again() -> Non
     assert one.request(joining("g", first.member_id), 5).error_code == 0
 
 
+def test_the_last_member_cannot_leave_while_the_empty_group_cannot_be_stored() -> None:
+    lab, client = bench()
+    joined = join(client, 5)
+    sync(client, 3, joined)
+    lab.fail = lambda effect: "ENOSPC" if isinstance(effect, ef.Append) else None
+    assert leave(client, joined.member_id).error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
+    lab.fail = lambda effect: None
+    lab.sleep(6000)
+    assert leave(client, joined.member_id).members[0].error_code == 0
+    assert not described(Lab(files=lab.files).boot().connect(), "g")[0].members
+
+
 def test_a_group_lives_on_after_a_full_disk() -> None:
     lab, client = bench()
     assert commit(client, "g", "t", 5) == 0

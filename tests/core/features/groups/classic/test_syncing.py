@@ -1,6 +1,7 @@
 from typing import Any
 
 from odradek.core.errors import ErrorCode
+from odradek.core.wire.membership import LeaveGroupRequest
 
 
 def two_joined(lab: Any) -> tuple[str, str]:
@@ -123,6 +124,19 @@ def test_the_members_of_a_group_that_does_not_exist_are_unknown(lab: Any) -> Non
     body = lab.leave("x", group="none")
     assert (body.error_code, [one.error_code for one in body.members]) == (0, [ErrorCode.UNKNOWN_MEMBER_ID])
     assert lab.leave("x", group="").error_code == ErrorCode.INVALID_GROUP_ID
+
+
+def test_only_the_leave_that_empties_the_group_waits_for_a_commit(lab: Any) -> None:
+    (first, last), _ = lab.stable(2)
+    lab.holding = True
+    assert lab.leave(first).error_code == 0
+
+    ticket = lab.ticket()
+    lab.step(lab.shard.leave, LeaveGroupRequest(group_id="g", member_id=last), 2, ticket)
+
+    assert ticket not in lab.answers
+    lab.committed()
+    assert lab.answers[ticket].error_code == 0
 
 
 def test_several_members_leave_at_once(lab: Any) -> None:
