@@ -7,6 +7,7 @@ that depends on it.
 from collections.abc import Callable, Generator, Iterable
 from typing import Any, Final
 
+from odradek.core.node import Node
 from odradek.core.offline.quorum import QuorumRecovery
 from odradek.core.offline.repair import Repair, RepairChoice
 from odradek.core.quorum.image import Image
@@ -55,11 +56,27 @@ class Operator:
         self.world.step(subject, OPERATOR + act)
         self.world.count(OPERATOR + act)
 
+    def _active_controller(self) -> Node | None:
+        """Return the active controller, or None if there is not exactly one."""
+        nodes = [host.node for host in self.controllers if host.node is not None and host.node.stage in AMONG_NODES]
+        active = [node for node in nodes if node.broker.metadata.controller is not None]
+        return active[0] if len(active) == 1 else None
+
     def metadata(self) -> Image | None:
         """Return the metadata of the active controller, or None if there is not exactly one."""
-        nodes = [host.node for host in self.controllers if host.node is not None and host.node.stage in AMONG_NODES]
-        active = [node.broker.metadata.image for node in nodes if node.broker.metadata.controller is not None]
-        return active[0] if len(active) == 1 else None
+        node = self._active_controller()
+        return None if node is None else node.broker.metadata.image
+
+    def has_quorum_without(self, hosts: Iterable[Host]) -> bool:
+        """Return whether there is an active controller, and a majority of its voters is not among `hosts`.
+
+        An active controller alone proves nothing: it resigns only some seconds after it has lost its majority.
+        """
+        node = self._active_controller()
+        if node is None or node.broker.metadata.raft is None:
+            return False
+        voters = set(node.broker.metadata.raft.voters.ids)
+        return 2 * len(voters - {host.plan.node_id for host in hosts}) > len(voters)
 
     # Machines ----------------------------------------------------------------------------------------------------
 

@@ -82,7 +82,7 @@ def _repair_metadata(operator: Operator) -> Program:
         return
     operator.start(host for host in halting if host not in damaged)
     has_others = any(host not in damaged for host in operator.controllers)
-    if not (has_others and (yield from wait_until(operator.metadata, ELECTION_MS))):
+    if not (has_others and (yield from wait_until(lambda: operator.has_quorum_without(damaged), ELECTION_MS))):
         survivor = _recover_quorum(operator)
         damaged = [host for host in damaged if host is not survivor]
         operator.start(host for host in operator.hosts if host not in damaged)
