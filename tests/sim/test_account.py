@@ -89,7 +89,10 @@ def test_a_deletion_up_to_the_high_watermark_covers_what_was_committed_before_it
 def test_an_operator_puts_only_the_partitions_at_risk_that_have_an_unclean_election_afterwards():
     def image(*unclean_epochs):
         topic = Fake(name="t", topic_id=bytes(16))
-        states = [(topic, index, Fake(unclean_epoch=epoch, isr=(1,))) for index, epoch in enumerate(unclean_epochs)]
+        states = [
+            (topic, index, Fake(unclean_epoch=epoch, isr=(1,), replicas=(1,)))
+            for index, epoch in enumerate(unclean_epochs)
+        ]
         return Fake(topics={}, partitions=lambda: states)
 
     risks = Risks()
@@ -117,7 +120,7 @@ def test_a_recovered_quorum_risks_a_partition_only_if_it_relies_on_a_replica_tha
 def test_a_damaged_journal_risks_only_the_logs_that_a_power_cut_has_changed():
     synced, unsynced = "a" * 32 + "-0", "b" * 32 + "-0"
     disk, risks = Disk(stream("disk")), Risks()
-    exposure = Exposure({"n1": Fake(name="n1", disk=disk, served=False)}, risks)
+    exposure = Exposure({"n1": Fake(name="n1", plan=Fake(node_id=1), disk=disk, served=False)}, risks)
     for file in ("journal/1", log_file(synced, 0)):
         disk.append(file, b"bytes")
         disk.sync(file)
@@ -127,6 +130,19 @@ def test_a_damaged_journal_risks_only_the_logs_that_a_power_cut_has_changed():
     assert (exposure.after_power_cut, risks.affect(unsynced)) == ({unsynced}, False)
     disk.flip("journal/1", 0, 0)
     assert (risks.affect(synced), risks.affect(unsynced)) == (False, True)
+    assert risks.nodes_with_bad_journals == {1}
+
+
+@pytest.mark.parametrize(("replicas", "is_at_risk"), [((1, 2), True), ((2, 3), False)])
+def test_a_damaged_journal_explains_an_unclean_election_only_where_its_node_has_a_replica(replicas, is_at_risk):
+    state = PartitionImage(replicas, (2,), 2, 1, 1, unclean_epoch=1)
+    risks = Risks()
+    risks.damage_in("journal")
+    risks.nodes_with_bad_journals.add(1)
+
+    risks.learn(Fake(topics={}, partitions=lambda: [(Fake(name="t", topic_id=bytes(16)), 0, state)]))
+
+    assert risks.affect_partition(("t", 0)) == is_at_risk
 
 
 OWN = ("own", 0)
@@ -184,6 +200,18 @@ def test_the_shares_end_with_the_records_that_are_unaccounted_for():
 
     assert lines[0] == "4 records acknowledged"
     assert lines[1:] == ["3 read back (75.0%)", "1 lost by damage (25.0%)", "0 unaccounted for (0.0%)"]
+
+
+def test_the_operator_does_not_take_a_controller_that_has_just_lost_its_majority_for_a_quorum():
+    run = Run(attrs.evolve(small_plan("2", 3, ()), clients=(), faults=(), safety_ms=1000), hashed=False)
+    run.all()
+    followers = [host for host in run.hosts.values() if host.node.broker.metadata.controller is None]
+
+    run.operator.stop(followers)
+
+    assert run.operator.metadata() is not None
+    assert run.operator.has_quorum_without(followers[:1])
+    assert not run.operator.has_quorum_without(followers)
 
 
 def handled(incident, is_careful, nodes, *workloads):

@@ -69,6 +69,7 @@ class Exposure:
     def _report(self, host: Host) -> None:
         """Put the exposed logs of a node at risk, if it has to recover them with a bad journal."""
         if host.name in self._bad_journals:
+            self._risks.nodes_with_bad_journals.add(host.plan.node_id)
             for log in self._exposed(host):
                 self._risks.damage_in(log)
 

@@ -40,6 +40,9 @@ class Risks:
         """The logs of which a replica may lead although it lacks committed records."""
         self.damaged_tails: set[tuple[str, int]] = set()
         """The replicas, by log and node id, that a recovery may have truncated at damaged bytes."""
+        self.nodes_with_bad_journals: set[int] = set()
+        """The ids of the nodes whose commit journal a fault may have damaged. Such a node cannot prove that its logs
+        are complete, so its replicas may no longer be eligible to lead."""
         self.has_outage = False
         """Whether whole nodes may be out of service, after a fault of their journals or metadata or a recovery of the
         quorum. That explains a request that fails, but no missing record."""
@@ -120,7 +123,7 @@ class Risks:
         elected = state.isr or state.last_known_elr  # The same commit may have fenced the new leader.
         if self._operator_takes_risks or any((log, node) in self.damaged_tails for node in elected):
             self.incomplete.names.add(log)
-        elif self.has_outage:  # A bad journal may have cost the complete replicas their eligibility.
+        elif not self.nodes_with_bad_journals.isdisjoint(state.replicas):
             self.damaged.names.add(log)
 
 
