@@ -84,6 +84,13 @@ class Sandbox:
         self.world.step(self.rule, f"waits {ms} ms")
         self.run_until(lambda: False, max(ms, 0))
 
+    def sleep_until_next_millisecond(self) -> None:
+        """Run the world until the instant at which `now_ms` changes."""
+        world = self.world
+        end = (world.now // MS + 1) * MS
+        world.run_before(end, ACTIONS_MAX)
+        world.now = end
+
     def fail(self, what: str) -> NoReturn:
         raise Violation(self.rule, f"{what} (at {self.world.clock} of the walkthrough)")
 

@@ -212,6 +212,9 @@ def _check_fetched_bytes(cluster: SandboxCluster) -> None:
     position = messages.FetchPosition(messages.produced(responses[0]).base_offset)
     request = messages.fetch([(PARTITION, position)], messages.FetchLimits(0, 0, 1 << 20))
     sandbox.sleep(3000)
+    # The first fetch is charged before it reads the disk. It is sent as a millisecond begins, so that the read ends
+    # within that millisecond, and the delays that follow are whole milliseconds on the clock.
+    sandbox.sleep_until_next_millisecond()
     for batches, promised_ms in ((2, 0), (1, 3 * len(batch) - 2000), (1, len(batch))):
         records = _expect_delay(peer, request, promised_ms).responses[0].partitions[0].records
         sandbox.expect("the bytes of a fetch under a quota", len(records), batches * len(batch))
