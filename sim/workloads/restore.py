@@ -7,20 +7,18 @@ Invariant (RestoreComplete): a restore returns each committed record in the rang
 the record was in the spoiled object and is reported as lost.
 """
 
-from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 import attrs
 
-from odradek.core.features.tiering.formats import DamagedObject
 from odradek.core.offline.restore.lost_logs import TIERED, LostLogs, newest_description
-from odradek.core.offline.restore.remains import Gone, Missing, Remains
-from odradek.core.records.batch import Damage
+from odradek.core.offline.restore.remains import Gone, Remains
 from odradek.sim.checkers.account.evidence import Partition
 from odradek.sim.checkers.account.stored import Records, records_in
 from odradek.sim.clients.client import Client, Program
+from odradek.sim.operating.bucket_copy import RULE, BucketCopy
 from odradek.sim.plans.plan import ClientPlan, Plan
 from odradek.sim.world import Violation
 from odradek.sim.world.bucket import damaged
@@ -30,11 +28,8 @@ if TYPE_CHECKING:
     from odradek.sim.run import Run
 
 KIND: Final = "restorer"
-RULE: Final = "RestoreComplete"
 RESTORED: Final = "records restored from the bucket"
 RESTORES: Final = 12
-
-T = TypeVar("T")
 
 
 def fits(plan: Plan) -> bool:
@@ -52,28 +47,6 @@ def extend(plan: Plan, rng: Random) -> Plan:
 def attach(run: "Run") -> None:
     """Give the run the operator's program."""
     run.programs[KIND] = partial(restorer, run)
-
-
-class BucketCopy(dict[str, bytes]):
-    """A copy of the bucket's objects by name, as a `ReadableBucket`."""
-
-    def listing(self, folder: str) -> Iterator[tuple[str, int]]:
-        return ((name, len(self[name])) for name in sorted(self) if name.startswith(folder + "/"))
-
-    def read(self, name: str, size: int, decode: Callable[[bytes], T], at: int = 0) -> T:
-        if name not in self:
-            raise Missing("is missing")
-        data = self[name][at : at + size]
-        try:
-            return decode(data)
-        except (DamagedObject, Damage) as error:
-            raise Gone(f"is damaged: {error}", data) from None
-
-    def in_order(self, tasks: Iterable[Callable[[], T]]) -> Iterator[T]:
-        return (task() for task in tasks)
-
-    def failure(self, message: str) -> Exception:
-        return Violation(RULE, f"the restore stops: {message}")
 
 
 def restorer(run: "Run", client: Client) -> Program:

@@ -12,12 +12,12 @@ from odradek.core.offline.restore.remains import Remains
 from odradek.core.quorum.image import TOPIC_RESOURCE
 from odradek.core.records.batch import Header, parse
 from odradek.core.types import TopicPartition
+from odradek.sim.operating.bucket_copy import BucketCopy
 from odradek.sim.walkthroughs.mirror.batches import PlacedTopic
 from odradek.sim.walkthroughs.sandbox import Sandbox
 from odradek.sim.walkthroughs.tiering.bucket import needed_objects
 from odradek.sim.walkthroughs.tiering.client import DESCRIPTION_INTERVAL, TASKS_MS, TIERED_TOPIC, TOPIC, TieredClient
 from odradek.sim.walkthroughs.tiering.history import draw_batches, split, transactions_in
-from odradek.sim.workloads.restore import BucketCopy
 from odradek.sim.world import Violation
 from odradek.sim.world.bucket import damaged
 
