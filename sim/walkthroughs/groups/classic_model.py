@@ -276,7 +276,7 @@ class ClassicModel:
     # Generations -------------------------------------------------------------------------------------------------
 
     def _rebalance(self) -> None:
-        """Begin a rebalance unless one is in progress, and end it if the group waits for nobody."""
+        """Begin a rebalance unless one is in progress, and end it if every member has joined."""
         before = self.state
         self.state = PREPARING
         if before == COMPLETING:

@@ -39,7 +39,7 @@ def _assignment_with(user_data: bytes) -> bytes:
 
 def migration_keeps_owners(sandbox: Sandbox) -> None:
     """Through an upgrade and a downgrade, each classic member keeps its generation and every partition that it may be
-    reading. A request that waits is told to join again. In a consumer group, a classic member is removed when its own
+    reading. A member whose request waits must rejoin. In a consumer group, a classic member is removed when its own
     timeouts have passed. A group that cannot be converted keeps its type."""
     client = GroupClient(sandbox, nodes=1)
     for group in ("stable", "completing", "preparing"):
@@ -112,7 +112,7 @@ def _check_timeouts(client: GroupClient) -> None:
     """Leave a classic member in each of several consumer groups. The id of a group says what its member did last."""
     sandbox = client.sandbox
     join = partial(classic_join, session_timeout_ms=SESSION_MS, rebalance_timeout_ms=REBALANCE_MS)
-    joined = {group: client.start_classic(join(group)) for group in ("upgraded", "told to rejoin")}
+    joined = {group: client.start_classic(join(group)) for group in ("upgraded", "must rejoin")}
     for group in ("synced", "beat", "downgraded"):
         client.check(consumer_heartbeat(group))
         joined[group] = client.start_classic(
@@ -120,7 +120,7 @@ def _check_timeouts(client: GroupClient) -> None:
         )
     sandbox.sleep(1000)
 
-    for group in ("upgraded", "told to rejoin", "joined", "joined without haste"):
+    for group in ("upgraded", "must rejoin", "joined", "joined without haste"):
         client.check(consumer_heartbeat(group))
     joined["joined"] = client.check(join("joined"))
     joined["joined without haste"] = client.check(join("joined without haste", rebalance_timeout_ms=LONG_MS))
@@ -129,10 +129,10 @@ def _check_timeouts(client: GroupClient) -> None:
     client.check(consumer_heartbeat("downgraded", member_epoch=LEAVES))
     began_ms = sandbox.now_ms
     for _ in range(2):  # The second heartbeat must not extend the time to rejoin.
-        client.check(classic_heartbeat("told to rejoin", joined["told to rejoin"]), "REBALANCE_IN_PROGRESS")
+        client.check(classic_heartbeat("must rejoin", joined["must rejoin"]), "REBALANCE_IN_PROGRESS")
         sandbox.sleep(700)
 
-    late = ["joined", "told to rejoin"]
+    late = ["joined", "must rejoin"]
     for timeout_ms, event, groups in (
         (REBALANCE_MS, "member did not rejoin in time", late),
         (SESSION_MS, "session expired", sorted(joined.keys() - late)),

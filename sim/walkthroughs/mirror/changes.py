@@ -119,7 +119,7 @@ def _variants(topic: ModelTopic) -> list[dict[str, Any]]:
     starts += [start(3, -1), start(3, PARTITIONS), start(topic.starts[0], missed=1), start(77, missed=1)]
     pairs = [(start(9), start(4, 1)), (start(5), start(5)), (start(6), start(6, 1, missed=-1))]
     return [
-        *({"partitions": (one,)} for one in starts),
+        *({"partitions": (start,)} for start in starts),
         *({"partitions": pair} for pair in pairs),
         *({"generation": generation} for generation in (wire.ANY, topic.generation + 1)),
         *({"source_cluster_id": "c" * length} for length in (255, 256)),

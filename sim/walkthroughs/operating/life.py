@@ -142,7 +142,7 @@ def _check_listener_for_brokers(cluster: SandboxCluster, admin: Peer) -> None:
 
 
 def node_stops_at_any_point(sandbox: Sandbox) -> None:
-    """A node that is told to stop, at any point of its start or of a change, ends without an error and loses nothing.
+    """A node that is shut down, at any point of its start or of a change, ends without an error and loses nothing.
     It does not report that it is ready after that, and does not deny a topic whose creation it has confirmed."""
     cluster = nearby_node(sandbox, {"offsets.topic.replication.factor": None})
     host = cluster.hosts["w1"]

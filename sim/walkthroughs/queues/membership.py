@@ -39,7 +39,7 @@ UNKNOWN: Final = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
 class Subscriber:
-    """A member of the group, which knows only what the responses to its heartbeats have said."""
+    """A member of the group, which takes all of its state from the responses to its heartbeats."""
 
     def __init__(self, client: QueueClient, member_id: str) -> None:
         self.client = client

@@ -31,7 +31,7 @@ class ModelPartition:
         self.order_of_loss: list[int] = []
         """The replicas in the order in which they last entered `catching_up`."""
         self.empty: set[int] = set()
-        """Those of `catching_up` that have had no leader to copy from."""
+        """The replicas in `catching_up` that have had no leader to copy from."""
         self.awaited = [self.leader]
         """The replicas that may lead if none is complete."""
 
