@@ -108,6 +108,20 @@ class FetchSession:
                     known.partition = partition
                 self.dirty.setdefault(key, known)
 
+    def growth(self, request: FetchRequest) -> int:
+        """Return by how many partitions `update` would enlarge the session; negative if it would shrink."""
+        named = {
+            (topic.topic, topic.topic_id, partition.partition)
+            for topic in request.topics
+            for partition in topic.partitions
+        }
+        forgotten = {
+            (topic.topic, topic.topic_id, index)
+            for topic in request.forgotten_topics_data
+            for index in topic.partitions
+        }
+        return len(named.difference(self.cached)) - len(self.cached.keys() & (forgotten - named))
+
     def served(self, key: Key) -> None:
         """Move a partition that got records to the end, so that the next fetch begins with the others and each gets its
         share (KIP-227)."""
@@ -206,7 +220,9 @@ class FetchSessions:
             raise Refused(ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR)
         if request.session_epoch != session.epoch:
             raise Refused(ErrorCode.INVALID_FETCH_SESSION_EPOCH)
-        if len(session.cached) + count > self._partitions_max or self.partitions + count > self._partitions_total:
+        growth_max = min(self._partitions_max - len(session.cached), self._partitions_total - self.partitions)
+        # A request that would fit even if all its partitions were new needs no exact count.
+        if count > growth_max and session.growth(request) > growth_max:
             self._forget(session.id)
             raise Refused(ErrorCode.FETCH_SESSION_ID_NOT_FOUND, "the session has grown past its bound, begin a new one")
 

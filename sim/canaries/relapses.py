@@ -87,6 +87,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "None if self._seeks_max_timestamp else self.target",
         "LogFollowsItsModel",
     ),
+    "session-dropped-for-its-updates": _without(
+        "core.connections.fetch_sessions", " and session.growth(request) > growth_max:", ":", "FetchSessionsAreBounded"
+    ),
     "journal-gone-before-the-sync": _without(
         "core.log.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"
     ),

@@ -424,7 +424,9 @@ def test_partitions_in_fetch_sessions_stop_at_their_cap(victim):
     first = client.request(tail_fetch(0, partitions=10, session_epoch=0), 12)
     second = client.request(tail_fetch(0, partitions=10, session_epoch=0), 12)
     too_many = client.request(tail_fetch(0, partitions=11, session_epoch=0), 12)
-    grown = client.request(tail_fetch(0, partitions=10, session_id=first.session_id, session_epoch=1), 12)
+    one_more = tail_fetch(0, session_id=first.session_id, session_epoch=1)
+    one_more.topics[0].partitions[0].partition = 10
+    grown = client.request(one_more, 12)
 
     assert first.session_id != 0
     assert second.session_id == 0

@@ -311,6 +311,9 @@ def fetch_sessions_are_bounded(sandbox: Sandbox) -> None:
     fetched = model.cluster.metric("kafka_server_brokertopicmetrics_totalfetchrequests_total", topic="orders")
     poll(9, active)
     model.check_metrics("orders", totalfetchrequests=int(fetched))  # A session does not read unchanged partitions.
+    active.send([position(partition, 0) for partition in partitions[:9]])  # New positions do not enlarge a session.
+    active.receive()
+    poll(9, active)
     poll(4, in_session=False)
     lose_session(4, poll(3, poll(2, poll(3))))
     idle = poll(1)

@@ -165,6 +165,23 @@ def test_a_session_that_outgrows_its_bound_must_begin_anew() -> None:
     assert (code, len(sessions)) == (ErrorCode.FETCH_SESSION_ID_NOT_FOUND, 0)
 
 
+@pytest.mark.parametrize("bound", ["partitions", "total"])
+@pytest.mark.parametrize(("named", "forgotten"), [((0, 1), ()), ((1, 2), (0,)), ((0, 1), (0,))])
+def test_a_full_session_may_update_and_replace_its_partitions(bound, named, forgotten) -> None:
+    sessions = cache(**{bound: 2})
+    first = opened(sessions, 0, 1)
+    again, _ = sessions.open(request(*named, session=first.id, epoch=1, offset=9, forget=forgotten), False, 0)
+    assert (again.id, sorted(wanted(again)), sessions.partitions) == (first.id, list(named), 2)
+
+
+@pytest.mark.parametrize(("named", "forgotten"), [((2,), (7,)), ((2, 3), (0, 0)), ((0, 2), (0,))])
+def test_only_partitions_that_leave_a_session_make_room_in_it(named, forgotten) -> None:
+    sessions = cache(partitions=2)
+    first = opened(sessions, 0, 1)
+    code = refusal(lambda: sessions.open(request(*named, session=first.id, epoch=1, forget=forgotten), False, 0))
+    assert (code, sessions.partitions) == (ErrorCode.FETCH_SESSION_ID_NOT_FOUND, 0)
+
+
 def loud(session: FetchSession) -> list[int]:
     return [key[2] for key in session.dirty]
 
