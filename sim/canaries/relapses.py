@@ -90,6 +90,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "session-dropped-for-its-updates": _without(
         "core.connections.fetch_sessions", " and session.growth(request) > growth_max:", ":", "FetchSessionsAreBounded"
     ),
+    "largest-uploaded-timestamp-deleted": _without(
+        "core.features.tiering.lookup", "self._bisect(candidate, found)", "None", "RemoteReadsFollowModel"
+    ),
     "journal-gone-before-the-sync": _without(
         "core.log.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"
     ),

@@ -26,7 +26,18 @@ if TYPE_CHECKING:
 class TieredLookup:
     """One search by timestamp in both tiers. It is used like `TimeLookup`, but `next` may raise `Awaited`."""
 
-    __slots__ = ("_at", "_candidate", "_found", "_local", "_local_start", "_log", "_target", "_tiering", "_upto")
+    __slots__ = (
+        "_at",
+        "_candidate",
+        "_ceiling",
+        "_found",
+        "_local",
+        "_local_start",
+        "_log",
+        "_target",
+        "_tiering",
+        "_upto",
+    )
 
     def __init__(self, tiering: Tiering, log: Log, target: WallMs | None, upto: Offset) -> None:
         self._tiering = tiering
@@ -36,6 +47,8 @@ class TieredLookup:
         self._at: Offset = 0
         """The offset before which the uploaded records were searched."""
         self._candidate: CandidateBatch | None = None
+        self._ceiling: WallMs = NO_TIMESTAMP
+        """A timestamp that no remaining record of the candidate batch exceeds."""
         self._found: FoundRecord | None = None
         """The best match found so far among the uploaded records."""
         self._local: TimeLookup | None = None
@@ -117,13 +130,26 @@ class TieredLookup:
         if self._tiering.reader.holds(probe.file):
             assert probe.time is not None
             self._candidate = CandidateBatch(memoryview(data), parse(data), probe.time, range(self._at, self._upto))
+            self._ceiling = self._candidate.header.max_timestamp
 
     def searched(self, found: FoundRecord | None) -> None:
-        """Record the result of searching the candidate batch, and move on past that batch."""
+        """Record the result of searching the candidate batch. Move on past that batch, unless it may have a better
+        match."""
         candidate, self._candidate = self._candidate, None
         if candidate is None:
             assert self._local is not None
             self._local.searched(found)
             return
-        self._at = candidate.header.next_offset
         self._found = found or self._found
+        if self._target is None and candidate.header.base_offset < candidate.offsets.start:
+            self._candidate = self._bisect(candidate, found)
+        if self._candidate is None:
+            self._at = candidate.header.next_offset
+
+    def _bisect(self, candidate: CandidateBatch, found: FoundRecord | None) -> CandidateBatch | None:
+        """Return the next search for the largest timestamp of the batch in which the log starts, or None if it is
+        known. The header's largest timestamp may be that of a deleted record. Each search halves the range."""
+        if found is None:
+            self._ceiling = candidate.target - 1
+        best = NO_TIMESTAMP if self._found is None else self._found.timestamp
+        return candidate._replace(target=(best + self._ceiling + 1) // 2) if best < self._ceiling else None

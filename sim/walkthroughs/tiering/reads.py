@@ -85,13 +85,10 @@ def _check_searches(client: TieredClient, batches: list[bytes], start: int) -> N
     """Search for the largest timestamp, and at and just after each timestamp that exceeds all earlier ones."""
     records = [record for record, _ in messages.fetched(b"".join(batches), start)]
     newest = max(records, key=lambda record: record.timestamp)
-    its_batch = next(header for header in map(parse, batches) if header.next_offset > newest.offset)
     where = f"in the log from offset {start} on"
-    # As in Kafka, this search relies on the headers of batches, whose largest time may be that of a deleted record.
-    if its_batch.max_timestamp == newest.timestamp:
-        client.sandbox.expect(
-            f"the offset of the largest time {where}", client.offset(EVENTS, MAX_TIMESTAMP), newest.offset
-        )
+    client.sandbox.expect(
+        f"the offset of the largest time {where}", client.offset(EVENTS, MAX_TIMESTAMP), newest.offset
+    )
     time = 0
     while True:
         found = next((record for record in records if record.timestamp >= time), None)

@@ -63,3 +63,23 @@ def test_a_search_by_time_reads_one_path_and_times_out_alone(monkeypatch):
     lab.fail = lambda effect: gets.append(effect) if isinstance(effect, ef.GetObject) else None
     assert offset_for(lab, client, target).offset == 200
     assert len(gets) <= 7
+
+
+def uploaded(*batches):
+    """Return a node and its client. Only the bucket has these batches, each given as the relative times of its records.
+    All later records are older."""
+    lab = tiered_lab()
+    client = lab.connect()
+    create(client, "t", **TIERED)
+    began = lab.wall - 9000
+    for times in (*batches, *[(0,)] * 70):
+        produce(client, "t", batch(*[bytes(50)] * len(times), ts=[began + time for time in times]))
+    lab.sleep(2 * CHECK_MS)
+    return lab, client
+
+
+@pytest.mark.parametrize(("start", "offset"), [(0, 0), (1, 2), (3, 3), (4, 5), (6, 7)])
+def test_the_largest_timestamp_may_be_in_a_batch_whose_newest_record_was_deleted(start, offset):
+    lab, client = uploaded((900, 200, 800, 800, 300, 400, 100), (400,))
+    delete_before(lab, client, start)
+    assert offset_for(lab, client, MAX_TIMESTAMP).offset == offset
