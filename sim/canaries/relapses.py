@@ -93,6 +93,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "largest-uploaded-timestamp-deleted": _without(
         "core.features.tiering.lookup", "self._bisect(candidate, found)", "None", "RemoteReadsFollowModel"
     ),
+    "offsets-outlive-their-topic": _without(
+        "core.features.groups.shard", "undo is appended.undo", "False", "RefusedRecordsChangeNoGroup"
+    ),
     "journal-gone-before-the-sync": _without(
         "core.log.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"
     ),

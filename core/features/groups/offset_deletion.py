@@ -36,6 +36,12 @@ class DeletedTopics:
             self.groups[topic] = dict.fromkeys(self._ledger.by_topic[topic])
             self._group = None  # It may have offsets of a second topic of this name by now.
 
+    def put_back(self, keys: Iterable[OffsetKey]) -> None:
+        """Hide these offsets and schedule their deletion again, because the log has rejected their tombstones."""
+        for key in keys:
+            self.groups.setdefault(key.topic, {})[key.group] = None
+        self._group = None  # The current pass may be past these offsets.
+
     def _concerns(self, group: str, topic: str) -> bool:
         return group in self.groups.get(topic, ())
 

@@ -80,6 +80,9 @@ RECORD_WORK = 3
 TIMER_WORK = 5
 """The units of work for handling one timer of a group (see `Budget`)."""
 
+ERASE_RETRY_MS = 1000
+"""The pause after the log has rejected tombstones for the offsets of a deleted topic."""
+
 
 class Shard:
     """The groups of one partition, with one method for each request.
@@ -94,6 +97,7 @@ class Shard:
 
     __slots__ = (
         "_deleted_meanwhile",
+        "_erasures",
         "_expiring",
         "_groups_to_build",
         "_has_topic",
@@ -153,6 +157,8 @@ class Shard:
         """The transactional id of each producer with pending offsets. It is missing if the offsets were loaded from the
         log."""
         self.deleted_topics = DeletedTopics(self.ledger)
+        self._erasures: list[Undo] = []
+        """The undo values of the latest batches of tombstones for deleted topics, by which `refused` knows them."""
         self.deleting: dict[str, Ticket] = {}
         """The groups that are too large to be deleted in one step, each with the ticket of its DeleteGroups request."""
         self._high_watermark = high_watermark
@@ -344,7 +350,9 @@ class Shard:
         for group_id in dict.fromkeys([change.name.group for change in changes]):
             ctx.label(group_id, "TopicDeleted")
         expiry.log_dropped_offsets(ctx, changes, "the topic was deleted")
+        first = len(ctx.out.acts)
         self._erase(ctx, changes)
+        self._erasures = [act.undo for act in ctx.out.acts[first:] if isinstance(act, ShardAppend)]
 
     # Administration ----------------------------------------------------------------------------------------------
     def describe(self, group_id: str, version: int, ticket: Ticket, out: ShardOut) -> None:
@@ -599,6 +607,9 @@ class Shard:
                 self.ledger.set_offers(name.name, value)
             else:
                 self.ledger.put(name, value)
+        if any(undo is appended.undo for undo in self._erasures):
+            self.deleted_topics.put_back(name for name, _ in appended.undo if isinstance(name, OffsetKey))
+            ctx.arm(Timer(ERASE, ""), ERASE_RETRY_MS)
         for ticket, body in appended.replies:
             out.reply(ticket, responses.failed(body, code))
         out.note("records refused", partition=self.partition, code=code.name, records=len(appended.records))

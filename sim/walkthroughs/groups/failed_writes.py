@@ -119,6 +119,21 @@ def refused_records_change_no_group(sandbox: Sandbox) -> None:
     client.configure(OFFSETS_TOPIC, {"segment.bytes": 1 << 20})
     sandbox.sleep(2 * SESSION_MS + MARGIN_MS)  # A group that becomes classic restarts the sessions of its members.
     client.delete_all_groups()
+    _refuse_tombstones_of_a_topic(client, suffix)
+
+
+def _refuse_tombstones_of_a_topic(client: GroupClient, group: str) -> None:
+    """The offsets of a deleted topic stay hidden while the log rejects their tombstones, and are deleted afterwards."""
+    sandbox = client.sandbox
+    client.check(offsets_commit(group, PARTITIONS))
+    client.configure(OFFSETS_TOPIC, {"segment.bytes": SMALL_BATCH_BYTES})
+    client.delete_topic(TOPIC)
+    client.create_topic(TOPIC, len(PARTITIONS))
+    sandbox.sleep(MARGIN_MS)
+    client.check(offsets_commit(group, PARTITIONS[:1]), "INVALID_COMMIT_OFFSET_SIZE")
+    sandbox.expect("the offsets for a new topic of the same name", client.offsets(group), {})
+    client.configure(OFFSETS_TOPIC, {"segment.bytes": 1 << 20})
+    sandbox.eventually("the groups after the tombstones are accepted", lambda: list(client.groups()), [])
 
 
 def group_records_fit_into_batches(sandbox: Sandbox) -> None:

@@ -6,6 +6,7 @@ from odradek.core.coordinator.out import Budget
 from odradek.core.errors import ErrorCode
 from odradek.core.features.groups.feature import GROUPS
 from odradek.core.features.groups.offset_deletion import DeletedTopics
+from odradek.core.features.groups.shard import ERASE_RETRY_MS
 from odradek.core.limits import Limits
 from odradek.core.wire.groups import DeletableGroupResult
 from tests.support.exchanges import booted, commit, committed, create, deletion, find
@@ -41,6 +42,38 @@ def test_a_commit_for_a_new_topic_of_that_name_stays(make_lab: Any) -> None:
     lab.commit({("t", 0): 9})
     lab.wait(10)
     lab.fail_over()
+    assert lab.offsets() == {("t", 0): 9}
+
+
+def test_refused_tombstones_are_written_again_after_a_pause(make_lab: Any) -> None:
+    lab = make_lab(Limits(shard_work_per_step=10))
+    lab.commit(WIDE | {("u", 0): 2})
+    lab.shard.topic_deleted("t", lab.now)
+    lab.refusing = ErrorCode.NOT_ENOUGH_REPLICAS
+    lab.wake()
+    lab.wait(ERASE_RETRY_MS - 10)
+    assert (lab.offsets(), len(lab.shard.ledger.offsets["g"])) == ({("u", 0): 2}, 31)
+    lab.wait(20)
+    assert list(lab.shard.ledger.offsets["g"]) == [("u", 0)]
+
+
+def test_a_refused_commit_for_a_new_topic_does_not_bring_the_old_offsets_back(make_lab: Any) -> None:
+    lab = make_lab(Limits())
+    lab.commit(WIDE)
+    lab.shard.topic_deleted("t", lab.now)
+    lab.refusing = ErrorCode.NOT_ENOUGH_REPLICAS
+    lab.commit({("t", 0): 9})
+    assert lab.offsets() == {}
+
+
+def test_a_refused_commit_after_the_tombstones_deletes_nothing(make_lab: Any) -> None:
+    lab = make_lab(Limits())
+    lab.commit(WIDE)
+    lab.shard.topic_deleted("t", lab.now)
+    lab.commit({("t", 0): 9})
+    lab.refusing = ErrorCode.NOT_ENOUGH_REPLICAS
+    lab.commit({("t", 0): 10})
+    lab.wait(2 * ERASE_RETRY_MS)
     assert lab.offsets() == {("t", 0): 9}
 
 
