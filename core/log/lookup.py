@@ -3,7 +3,8 @@
 The search narrows from segment to index entry to batch, and finally to one record. It reads no file itself: it returns
 the range that the caller must read.
 
-Invariant: every result lies in [log start, upto). Records are used only if their batch has the right CRC.
+Invariant: every result lies in [log start, upto). Records are used only if their batch has the right CRC, and the
+base offset and leader epoch that the log expects there.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from odradek.core.log.reader import Probe
 from odradek.core.log.segment import Segment
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
 from odradek.core.records.read import searching
-from odradek.core.types import NO_TIMESTAMP, Now, Offset, WallMs
+from odradek.core.types import NO_EPOCH, NO_TIMESTAMP, Now, Offset, WallMs
 
 if TYPE_CHECKING:
     from odradek.core.log.log import Log
@@ -69,6 +70,7 @@ class TimeLookup:
         "_generation",
         "_log",
         "_max_timestamp",
+        "_offset",
         "_result",
         "_seeks_max_timestamp",
         "_step",
@@ -91,6 +93,8 @@ class TimeLookup:
         """Base of the segment that is being searched; -1 before the first."""
         self._file = ""
         self._at = 0
+        self._offset: Offset = 0
+        """The offset at which the batch at the file position `_at` must begin."""
         self._batch_bytes = 0
         """The size of the current batch if it did not fit into the last read, and otherwise 0."""
         self._step = log.config.index_interval_bytes
@@ -143,6 +147,9 @@ class TimeLookup:
             if header.length < LENGTH_MIN or header.magic != MAGIC or probe.at + at + header.size > file_end:
                 self._quarantine(probe.file, out)
                 return
+            if self._is_misplaced(header):
+                self._quarantine(probe.file, out)
+                return
             if header.base_offset >= self.upto:
                 self._at = BEYOND_ANY_FILE
                 return
@@ -161,10 +168,24 @@ class TimeLookup:
                     self._quarantine(probe.file, out)
                 return
             at += header.size
-            self._at += header.size
+            self._skip(header)
             self._batch_bytes = 0
         if at == 0:
             self._quarantine(probe.file, out)
+
+    def _is_misplaced(self, header: Header) -> bool:
+        """Whether the base offset or the leader epoch of the current batch is damaged. No CRC covers them."""
+        log = self._log
+        if not self._offset <= header.base_offset <= max(self._offset, log.start):
+            return True
+        if header.next_offset <= log.start:
+            return False  # The log has forgotten the epochs of deleted records.
+        return log.epochs.at(max(header.base_offset, log.start)) not in (header.leader_epoch, NO_EPOCH)
+
+    def _skip(self, header: Header) -> None:
+        """Move on past the current batch."""
+        self._at += header.size
+        self._offset = header.next_offset
 
     def _target_in(self, header: Header) -> WallMs | None:
         """Return the timestamp to search for in the records of a batch, or None if its header says enough. The header
@@ -195,7 +216,7 @@ class TimeLookup:
         elif found is not None:
             self._end(found)
         else:
-            self._at += candidate.header.size
+            self._skip(candidate.header)
 
     def _bisect(self, candidate: CandidateBatch, found: FoundRecord | None) -> None:
         """Narrow down the largest timestamp of the remaining records of the batch in which the log starts. Each search
@@ -207,7 +228,7 @@ class TimeLookup:
         if self._max_timestamp < self._ceiling:
             self._candidate = candidate._replace(target=(self._max_timestamp + self._ceiling + 1) // 2)
         else:
-            self._at += candidate.header.size
+            self._skip(candidate.header)
 
     def _is_replaced(self) -> bool:
         """Whether compaction has replaced the segment that is being searched."""
@@ -252,6 +273,7 @@ class TimeLookup:
                     return segment
                 entry = segment.index.before_time(self.target)
             self._base, self._file, self._at = segment.base, segment.file, entry.position
+            self._offset = entry.offset
             return None
         self._exhausted()
         return None

@@ -96,6 +96,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "offsets-outlive-their-topic": _without(
         "core.features.groups.shard", "undo is appended.undo", "False", "RefusedRecordsChangeNoGroup"
     ),
+    "time-lookup-trusts-a-header": _without(
+        "core.log.lookup", "if self._is_misplaced(header):", "if False:", "ReadersFindDamage"
+    ),
     "journal-gone-before-the-sync": _without(
         "core.log.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"
     ),

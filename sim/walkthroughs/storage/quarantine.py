@@ -12,7 +12,6 @@ from odradek.sim.walkthroughs.storage.cluster import CHECK_MS, TRUST_MS, Ending,
 from odradek.sim.walkthroughs.storage.damage import (
     CUTS,
     KINDS,
-    MISPLACED_BATCHES,
     MISSING,
     UNREADABLE,
     inflict,
@@ -100,7 +99,7 @@ def _let_requests_find_damage(sandbox: Sandbox) -> None:
     searched = _victims(cluster, "searched")
     cluster.cycle(Ending.SHUTDOWN)  # The node forgets where the batches of these logs begin.
     fetched = _victims(cluster, "fetched")
-    timed = _victims(cluster, "timed", [kind for kind in KINDS if kind not in MISPLACED_BATCHES])
+    timed = _victims(cluster, "timed")
     intact = new_log(cluster, "intact")
     victims = searched + fetched + timed
     _strike(victims)

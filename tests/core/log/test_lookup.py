@@ -4,6 +4,7 @@ import pytest
 
 from odradek.core.base.machine import Out
 from odradek.core.log.lookup import FoundRecord
+from odradek.core.records.batch import HEADER_BYTES, parse
 from odradek.core.records.build import Record, build
 from tests.core.log.log_world import World, batch, filled
 
@@ -90,6 +91,16 @@ def test_a_length_that_reaches_beyond_its_file_quarantines_the_log(timestamp) ->
     world = filled(20, index_interval_bytes=4096)
     world.disk.flip("t/00000000000000000000.log", 9)
     assert found(world, timestamp) is None
+    assert "is damaged" in world.log("t").quarantined
+
+
+@pytest.mark.parametrize("at", [0, 7, 12, 15], ids=["far offset", "near offset", "far epoch", "near epoch"])
+@pytest.mark.parametrize("number", [0, 1], ids=["first batch", "second batch"])
+def test_damage_that_no_crc_covers_quarantines_the_log(at, number) -> None:
+    world = filled(20, index_interval_bytes=4096)
+    file = "t/00000000000000000000.log"
+    world.disk.flip(file, number * parse(world.disk.read(file, 0, HEADER_BYTES)).size + at)
+    assert found(world, 1000 + 10 * number) is None
     assert "is damaged" in world.log("t").quarantined
 
 
