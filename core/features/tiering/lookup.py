@@ -28,6 +28,7 @@ class TieredLookup:
 
     __slots__ = (
         "_at",
+        "_batch_range",
         "_candidate",
         "_ceiling",
         "_found",
@@ -46,6 +47,8 @@ class TieredLookup:
         self._upto = upto
         self._at: Offset = 0
         """The offset before which the uploaded records were searched."""
+        self._batch_range = slice(0)
+        """The bytes of the next candidate batch within the chunk that is being read."""
         self._candidate: CandidateBatch | None = None
         self._ceiling: WallMs = NO_TIMESTAMP
         """A timestamp that no remaining record of the candidate batch exceeds."""
@@ -94,8 +97,9 @@ class TieredLookup:
             positions, ends, times, _ = chunk.table
             at = next((at for at in range(bisect_right(ends, self._at), len(ends)) if times[at] >= time), None)
             if at is not None:
-                size = positions[at + 1] - positions[at]
-                return Probe(chunk.file, positions[at], size, -1, -1, -1, -1, time, False)
+                # Only the checksum of the whole chunk covers the base offset and the leader epoch of the batch.
+                self._batch_range = slice(positions[at], positions[at + 1])
+                return Probe(chunk.file, 0, chunk.entry.size, -1, -1, -1, -1, time, False)
             self._at = min(entry.next, log.start)
         return None
 
@@ -129,7 +133,8 @@ class TieredLookup:
         self._tiering.reader.learn(probe, data, now, out)
         if self._tiering.reader.holds(probe.file):
             assert probe.time is not None
-            self._candidate = CandidateBatch(memoryview(data), parse(data), probe.time, range(self._at, self._upto))
+            batch = data[self._batch_range]
+            self._candidate = CandidateBatch(memoryview(batch), parse(batch), probe.time, range(self._at, self._upto))
             self._ceiling = self._candidate.header.max_timestamp
 
     def searched(self, found: FoundRecord | None) -> None:

@@ -7,6 +7,7 @@ import pytest
 from odradek.core import effects as ef
 from odradek.core.errors import ErrorCode
 from odradek.core.events import UNAVAILABLE
+from odradek.core.log.tier import CACHE
 from tests.support.exchanges import (
     MAX_TIMESTAMP,
     batch,
@@ -83,3 +84,14 @@ def test_the_largest_timestamp_may_be_in_a_batch_whose_newest_record_was_deleted
     lab, client = uploaded((900, 200, 800, 800, 300, 400, 100), (400,))
     delete_before(lab, client, start)
     assert offset_for(lab, client, MAX_TIMESTAMP).offset == offset
+
+
+@pytest.mark.parametrize("at", [7, 15], ids=["base offset", "leader epoch"])
+def test_damage_that_no_crc_of_a_cached_batch_covers_changes_no_result(at):
+    lab, client = uploaded((100,))
+    intact = offset_for(lab, client, 0)
+    cached = [data for name, data in lab.files.items() if name.startswith(CACHE)]
+    assert cached
+    for data in cached:
+        data[at] ^= 1
+    assert offset_for(lab, client, 0) == intact
