@@ -11,6 +11,9 @@ from odradek.core.types import NO_EPOCH, NO_OFFSET, Offset
 AFTER_ALL_OFFSETS: Final[Offset] = 2**63 - 1
 """Larger than the offset of any record."""
 
+EPOCH_MAX: Final = 2**31 - 1
+"""The largest leader epoch that the header of a batch can hold."""
+
 
 class Epochs:
     """The leader-epoch cache of one log (KIP-101, KIP-279)."""

@@ -23,7 +23,7 @@ from odradek.core.log import checked, cutting, following, reader, retention
 from odradek.core.log import producers as producer_rules
 from odradek.core.log.checked import Checked, Unchecked
 from odradek.core.log.config import SYNC, LogConfig
-from odradek.core.log.epochs import Epochs
+from odradek.core.log.epochs import EPOCH_MAX, Epochs
 from odradek.core.log.facts import LogMoved, LogQuarantined
 from odradek.core.log.index import encode as encode_index
 from odradek.core.log.lookup import TimeLookup
@@ -334,7 +334,7 @@ class Log:
         )
         return Refused(ErrorCode.KAFKA_STORAGE_ERROR, why)
 
-    def append_as_follower(self, buffer: memoryview, now: Now, out: Out, epoch_max: int = 2**31 - 1) -> AppendInfo:
+    def append_as_follower(self, buffer: memoryview, now: Now, out: Out, epoch_max: int = EPOCH_MAX) -> AppendInfo:
         """Append whole batches as their leader wrote them.  Nothing is patched, and retries are not checked again.
 
         All or nothing.  Refuses with KAFKA_STORAGE_ERROR as `append` does, and while the log is not `steady`; with

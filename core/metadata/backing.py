@@ -77,7 +77,7 @@ class Backing:
 
     def replicate(self, batches: memoryview, now: Now, out: Out) -> None:
         decoded = read(batches)
-        self.log.append_as_follower(batches, now, out)
+        self.log.append_as_follower(batches, now, out)  # Raft has already refused epochs beyond its own.
         self.tail.add(decoded)
 
     def truncate(self, to: Offset, now: Now, out: Out) -> bool:

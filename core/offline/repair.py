@@ -19,6 +19,7 @@ from odradek.core.errors import Unusable
 from odradek.core.log import journal, state
 from odradek.core.log.commit import Committer
 from odradek.core.log.config import LogConfig
+from odradek.core.log.epochs import EPOCH_MAX
 from odradek.core.log.log import Log
 from odradek.core.log.recovery import Directory, open_log
 from odradek.core.log.store import partition_of
@@ -36,7 +37,6 @@ from odradek.core.quorum.names import METADATA_TOPIC
 from odradek.core.types import FileName, NodeId, Offset
 
 INTERRUPTED = "a repair was interrupted: run `odradek log repair` again"
-EPOCH_MAX = 2**31 - 1
 
 EFFECTS = {
     "__consumer_offsets": "groups may go back to older offsets, or have none: check `odradek group list`",
