@@ -46,6 +46,7 @@ __all__ = [
     "QuorumVoter",
     "Setting",
     "TopicConfig",
+    "apply_dynamic",
     "check_broker_setting",
     "check_broker_settings",
     "check_dynamic",
@@ -374,15 +375,28 @@ def with_dynamic(static: BrokerConfig, cluster: Mapping[str, str], broker: Mappi
     broker's own dynamic settings (KIP-226).
 
     The node's topology stays as it is, with the free ports that were chosen at startup.
+    """
+    config, _ = apply_dynamic(static, cluster, broker)
+    return config
+
+
+def apply_dynamic(
+    static: BrokerConfig, cluster: Mapping[str, str], broker: Mapping[str, str]
+) -> tuple[BrokerConfig, str]:
+    """Return the configuration in force (see `with_dynamic`), and why it leaves out the stored limits for addresses, or
+    "" if it does not.
 
     The controller checks a change against its own file and settings only. So the stored limits for addresses may admit
     no client on this node, which then keeps the limits of its file.
     """
     dynamic = _in_effect(cluster) | _in_effect(broker)
     try:
-        return _overridden(static, dynamic)
-    except ConfigError:
-        return _overridden(static, {name: text for name, text in dynamic.items() if name not in _ADDRESS_LIMITS})
+        return _overridden(static, dynamic), ""
+    except ConfigError as error:
+        if error.name not in _ADDRESS_LIMITS:
+            raise
+        usable = {name: text for name, text in dynamic.items() if name not in _ADDRESS_LIMITS}
+        return _overridden(static, usable), error.message
 
 
 def check_dynamic(static: BrokerConfig, cluster: Mapping[str, str], broker: Mapping[str, str]) -> None:

@@ -15,8 +15,7 @@ from odradek.core.base.machine import Out
 from odradek.core.base.notes import REPLICA_REMOVED
 from odradek.core.base.work import Sweep
 from odradek.core.cluster.neighbours import Neighbour
-from odradek.core.config.setting import ConfigError
-from odradek.core.configs import TopicConfig, check_dynamic, topic_config, with_dynamic
+from odradek.core.configs import TopicConfig, apply_dynamic, topic_config
 from odradek.core.errors import ErrorCode
 from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.features import ReplicaHooks, RoleChange
@@ -81,6 +80,7 @@ class Catalog:
         "_known_topics",
         "_last_log_config",
         "_static",
+        "_why_limits_unused",
         "compacts",
     )  # fmt: skip
 
@@ -92,6 +92,8 @@ class Catalog:
         """The broker's configuration at the start, without dynamic settings."""
         self._dynamic: tuple[dict[str, str], dict[str, str]] | None = None
         """The dynamic broker settings from which `broker.config` was last derived."""
+        self._why_limits_unused = ""
+        """Why `broker.config` leaves out the stored limits for addresses; "" if it does not."""
         self._context = ReplicaContext(
             NodeId(broker.config.node_id), image.brokers, replica_config(broker.config, broker.limits)
         )
@@ -394,7 +396,7 @@ class Catalog:
         own = str(self._static.node_id)
         dynamic = dict(self._image.settings(BROKER_RESOURCE, "")), dict(self._image.settings(BROKER_RESOURCE, own))
         if dynamic != self._dynamic:
-            self._broker.config = with_dynamic(self._static, *dynamic)
+            self._broker.config, self._why_limits_unused = apply_dynamic(self._static, *dynamic)
             self._dynamic = dynamic
             self._config_cache.clear()
         replicas, config = self._broker.replicas, self._broker.config
@@ -402,13 +404,9 @@ class Catalog:
         replicas.follower_throttle.limit(config.follower_replication_throttled_rate)
 
     def _warn_of_unusable_settings(self, out: Out) -> None:
-        """Log a warning if `with_dynamic` has left out stored limits, because they would admit no client here."""
-        if self._dynamic is None or not any(self._dynamic):
-            return
-        try:
-            check_dynamic(self._static, *self._dynamic)
-        except ConfigError as error:
-            out.note("dynamic limits for addresses are not applied on this node", level="warning", why=error.message)
+        """Log a warning if `apply_dynamic` has left out stored limits, because they would admit no client here."""
+        if why := self._why_limits_unused:
+            out.note("dynamic limits for addresses are not applied on this node", level="warning", why=why)
 
     def _reconfigure(self, topic: Topic, now: Now, out: Out) -> None:
         config = self.config_of(topic.name)

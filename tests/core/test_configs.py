@@ -18,6 +18,7 @@ from odradek.core.configs import (
     BrokerConfig,
     Listener,
     TopicConfig,
+    apply_dynamic,
     check_broker_setting,
     check_broker_settings,
     check_topic_settings,
@@ -411,3 +412,15 @@ def test_stored_limits_that_would_admit_no_client_leave_those_of_the_file_in_for
     static = parse_broker({"max.connections.per.ip": "7"})
     config = with_dynamic(static, {"max.connections.per.ip": "0", "max.connections": "9"}, {})
     assert (config.max_connections_per_ip, config.max_connections) == (7, 9)
+
+
+def test_a_reason_is_given_only_if_stored_limits_are_left_out() -> None:
+    static, closed = parse_broker({}), {"max.connections.per.ip": "0"}
+    assert "no client could connect" in apply_dynamic(static, closed, {})[1]
+    assert apply_dynamic(static, closed, {"max.connections.per.ip.overrides": "localhost:1"})[1] == ""
+
+
+@pytest.mark.parametrize("text", ["nowhere:1", "localhost:many", "localhost:-1", "localhost"])
+def test_unreadable_stored_overrides_are_left_out(text) -> None:
+    static = parse_broker({})
+    assert with_dynamic(static, {"max.connections.per.ip.overrides": text}, {}) == static
