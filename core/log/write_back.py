@@ -47,7 +47,7 @@ def write_back(
                 problem = f"{file} cannot be read: {result.why}"
                 if is_cache_intact:
                     return problem  # The file has no holes to fill, and may be readable again later.
-                result = yield from _readable_blocks(file, copy_end, size)
+                result = yield from _readable_blocks(file, copy_end, size, out)
             effects.append(Truncate(file, copy.at, None))
             missing = copy.data
             following = result
@@ -84,12 +84,15 @@ def _read(file: FileName, at: int, size: int) -> Generator[list[Effect], Values,
     return result
 
 
-def _readable_blocks(file: FileName, at: int, end: int) -> Generator[list[Effect], Values, bytes]:
+def _readable_blocks(file: FileName, at: int, end: int, out: Out) -> Generator[list[Effect], Values, bytes]:
     """Read a range again, block by block. A block that fails again becomes zeros, which a repair reports as lost."""
     data = bytearray()
     while at < end:
         size = min(end - at, BLOCK_BYTES - at % BLOCK_BYTES)
         block = yield from _read(file, at, size)
-        data += bytes(size) if isinstance(block, Fault) else block
+        if isinstance(block, Fault):
+            out.note("unreadable block replaced by zeros", level="warning", file=file, at=at, size=size, why=block.why)
+            block = bytes(size)
+        data += block
         at += size
     return bytes(data)

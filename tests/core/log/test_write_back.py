@@ -3,8 +3,9 @@
 import attrs
 import pytest
 
-from odradek.core.effects import Read
+from odradek.core.effects import Read, Sync
 from odradek.core.events import Failed
+from odradek.core.log.facts import DirectoryFailed
 from odradek.core.log.write_back import BLOCK_BYTES
 from tests.core.log.log_world import TINY, World, batch
 
@@ -45,6 +46,8 @@ def test_an_unreadable_block_after_a_hole_costs_only_that_block(monkeypatch):
 
     assert "cannot be read" in again.log("t").quarantined
     assert file.platter == acknowledged.ljust(BLOCK_BYTES, b"x") + bytes(BLOCK_BYTES) + b"x" * BLOCK_BYTES
+    [logged] = [note.fields for note in again.disk.notes if note.text == "unreadable block replaced by zeros"]
+    assert (logged["level"], logged["at"], logged["size"]) == ("warning", BLOCK_BYTES, BLOCK_BYTES)
 
 
 @pytest.mark.parametrize("crash", [World.kill, World.power])
@@ -58,3 +61,22 @@ def test_the_journaled_bytes_of_a_quarantined_log_are_synced_before_the_journal_
 
     assert again.log("t").quarantined
     assert file.platter == acknowledged
+
+
+def test_the_journal_stays_if_the_file_of_a_quarantined_log_cannot_be_synced(monkeypatch):
+    world, file = world_with_a_journaled_batch()
+    acknowledged = bytes(file.cache)
+    make_unreadable(world, len(acknowledged) - 1, monkeypatch)
+    perform, name = type(world.disk)._perform, world.log("t").active.file
+
+    def failing(disk, effect):
+        return Failed(effect.then, "EIO") if isinstance(effect, Sync) and effect.file == name else perform(disk, effect)
+
+    monkeypatch.setattr(type(world.disk), "_perform", failing)
+    failed = world.kill()
+    failed.rest()
+    assert DirectoryFailed(f"{name} cannot be synced: EIO") in failed.facts
+
+    monkeypatch.undo()
+    file.cache = bytearray(file.platter)  # The failed sync has lost the cached bytes.
+    assert failed.power().read("t", 0) == (acknowledged, 4)
