@@ -259,6 +259,8 @@ def _check_forgetting(client: TxnClient) -> None:
     settings = {"producer.id.expiration.ms": expiration_ms, "producer.id.expiration.check.interval.ms": 200}
     client.cluster.restart(settings=settings, limits={"producers_max": limit})
     client.create_topic(TOPIC, 2)
+    # The start may have warned of the log of the earlier topic, which was deleted just before the restart.
+    earlier_warnings = len(client.cluster.logged("idle producers forgotten"))
     quiet = (TOPIC, 1)
     in_transaction = client.new_producer("open")
     client.expect(OK, client.batch_request(in_transaction), ORDERS)
@@ -291,7 +293,7 @@ def _check_forgetting(client: TxnClient) -> None:
         by_use.append(by_use.pop(-sandbox.rng.randint(1, min(6, len(by_use)))))
         produce(by_use[-1])
         check_bound(limit)
-    warned_logs = {fields["log"] for fields in client.cluster.logged("idle producers forgotten")}
+    warned_logs = {fields["log"] for fields in client.cluster.logged("idle producers forgotten")[earlier_warnings:]}
     sandbox.expect("the number of logs with a warning", len(warned_logs), 1)
     client.cluster.restart(limits={"producers_max": 8})
     check_bound(8)
