@@ -99,6 +99,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "time-lookup-trusts-a-header": _without(
         "core.log.lookup", "if self._is_misplaced(header):", "if False:", "ReadersFindDamage"
     ),
+    "member-back-after-its-leave": _without(
+        "core.features.groups.classic.rules", "had_members and not group.members", "False", "OffsetsExpireOnTime"
+    ),
     "journal-gone-before-the-sync": _without(
         "core.log.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"
     ),
@@ -158,7 +161,7 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "if False:",
         "NoDoubleOwnership",
     ),
-    "default-that-admits-nobody": _without("core.configs", " if name not in _ADDRESS_LIMITS", "", "ConfigError"),
+    "default-that-admits-no-client": _without("core.configs", " if name not in _ADDRESS_LIMITS", "", "ConfigError"),
     "deleted-and-quarantined": _without(
         "core.log.commit", "log.generation = next(self.generations)", "pass", "OvertakenReadsDoNoHarm"
     ),
