@@ -29,7 +29,7 @@ def repair_and_read(client: Client, operator: Operator, auditor: Auditor) -> Pro
     for number in range(1, ROUNDS_MAX + 1):
         yield from _repair_metadata(operator)
         if all(partition.forgotten for partition in auditor.ledger.evidence.partitions.values()):
-            return
+            return  # The metadata that is left has none of the topics, so there is nothing to read.
         for host in operator.brokers:
             if _needs_repair(host):
                 operator.stop([host])
@@ -39,6 +39,7 @@ def repair_and_read(client: Client, operator: Operator, auditor: Auditor) -> Pro
         if image is not None and any(
             state.leader == NO_LEADER and is_undecidable(state) for _, _, state in image.partitions()
         ):
+            # Every replica of a partition has lost its log, and the controller cannot know which has copied the most.
             yield from operator.elect_uncleanly(client)
         yield from auditor.read(client, number * PATIENCE_MS)
         if not auditor.unreadable:
@@ -70,7 +71,7 @@ def _has_damaged_metadata(host: Host) -> bool:
 
 
 def _repair_metadata(operator: Operator) -> Program:
-    """Deal with the nodes that stop because their metadata log cannot be used."""
+    """Deal with the nodes that are down or refuse to start, because their metadata log cannot be used."""
     halting = [
         host
         for host in operator.hosts
@@ -96,7 +97,8 @@ def _repair_metadata(operator: Operator) -> Program:
 
 
 def _recover_quorum(operator: Operator) -> Host:
-    """Recover the quorum on the controller with the most metadata, and return that controller."""
+    """Recover the quorum on the controller with the most metadata, and return that controller. If no controller has
+    any readable metadata, nothing can be recovered, and the account learns that all topics are lost."""
     operator.stop(operator.hosts)
     positions = {host: survey_of(host).metadata().last for host in operator.controllers}
     survivor = max(positions, key=lambda host: (positions[host].epoch, positions[host].end))

@@ -57,12 +57,16 @@ class Truncations:
                 self._check(host, partition, truncated)
 
     def _may_be_unable_to_save(self, host: Host, partition: Partition) -> bool:
-        """Return whether the node's disk was full or failed shortly before the partition got its leader, or since."""
+        """Return whether the node's disk was full or failed shortly before the partition got its leader, or since.
+        A process that a fault has paused notices free space that much later."""
         trouble_at = self._disk_trouble_at.get(host.name)
         return trouble_at is not None and partition.led_since <= trouble_at + NOTICE_MS * MS + host.longest_pause
 
     def _check(self, host: Host, partition: Partition, truncated: range) -> None:
-        """Check the truncated records that were committed, and whose absence from the leader a fault has explained."""
+        """Check the truncated records that were committed, and whose absence from the leader a fault has explained.
+
+        The effects of this step have not reached the disk yet, so the segments still hold these records.
+        """
         if self._may_be_unable_to_save(host, partition) or partition.log in self._ledger.evidence.risks.damaged:
             return
         lost = self._ledger.entries[partition.name].committed & partition.copies.explained.keys()

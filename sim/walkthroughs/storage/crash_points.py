@@ -40,7 +40,7 @@ def copy_of(disk: Disk) -> Disk:
 def cut_power(disk: Disk) -> None:
     """Lose all unsynced changes, those of some files, or some sectors of them."""
     if disk.rng.random() < 0.5:
-        disk.write_back()
+        disk.write_back()  # The kernel has flushed a random subset of the files.
     disk.power(disk.rng.choice((LOSES_ALL, LOSES_ALL, LOSES_SOME_SECTORS)))
 
 
@@ -95,6 +95,7 @@ class CrashPoints:
         require(log.end >= model.end, f"{subject} has the end {log.end}, and not {model.end}")
         sizes = survey.segments(model.folder)
         require(sum(sizes.values()) == log.size, f"{subject} has files that are not part of it: {sizes}")
+        # A segment with a revision was rewritten by compaction, so only the batches after it are compared.
         first_unchanged = max([log.start, *(segment.next for segment in log.segments if segment.revision)])
         content = b"".join(survey.disk.read(file, 0, size) for file, size in sorted(sizes.items()))
         acknowledged = joined([batch for batch in model.batches if batch.header.next_offset > first_unchanged])
@@ -111,8 +112,8 @@ class CrashPoints:
 
 
 def expect_durable(logs: list[LogModel], after: str) -> None:
-    """Let the disk come to rest, and expect that these logs would survive a power cut. The journal must also know how
-    long they are: recovery must notice or restore a missing last byte."""
+    """Wait until the disk is idle, and expect that these logs would survive a power cut. The node's commit journal must
+    also have their lengths: recovery must notice or restore a missing last byte."""
     cluster = logs[0].cluster
     cluster.rest()
     CrashPoints(cluster, logs, 0).try_now(after)
