@@ -18,7 +18,16 @@ from odradek.io.cli.listings import output_option, show_errors, show_gaps, show_
 from odradek.io.cli.places import FORM, partitions_named, topic_names
 from odradek.io.cli.terminal import Parser, add_cluster_options, client, run, verbs
 from odradek.io.client import Client, Partition, TopicPartition
-from odradek.io.client.admin.partitions import PREFERRED, UNCLEAN, Move, Outcomes, elect, reassign, reassignments
+from odradek.io.client.admin.partitions import (
+    PREFERRED,
+    UNCLEAN,
+    Move,
+    Outcomes,
+    await_replicas,
+    elect,
+    reassign,
+    reassignments,
+)
 from odradek.io.client.admin.throttles import throttle, unthrottle
 from odradek.io.client.errors import ClientError
 from odradek.io.client.retries import Results
@@ -203,10 +212,11 @@ def _current_assignment(connected: Client, targets: Iterable[TopicPartition]) ->
     return json.dumps({"version": 1, "partitions": rows})
 
 
-def _wait(connected: Client, targets: Iterable[TopicPartition], throttled: bool, output: str) -> None:
-    """Wait until all reassignments are complete."""
+def _wait(connected: Client, targets: Mapping[TopicPartition, Sequence[int]], throttled: bool, output: str) -> None:
+    """Wait until all reassignments are complete, and the brokers report the new replicas."""
     try:
         _watch(connected, targets, output)
+        await_replicas(connected, targets)
     except KeyboardInterrupt:
         if throttled:
             print("odradek: the throttle stays; run the same command again to wait and to remove it", file=sys.stderr)

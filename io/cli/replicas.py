@@ -5,7 +5,8 @@ import sys
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
 from odradek.io.cli.progress import StatusLine
-from odradek.io.client import Client
+from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.partitions import await_replicas
 from odradek.io.tools.balance.execution import Execution
 from odradek.io.tools.balance.factor import with_factor
 from odradek.io.tools.balance.model import Impossible
@@ -27,3 +28,4 @@ def set_replicas(connected: Client, topic: str, factor: int, throttle: int | Non
         except Impossible as error:
             raise Failed(str(error)) from None
         execution.run(changes, COPIES_PER_BROKER, elections=False)
+        await_replicas(connected, {TopicPartition(topic, change.load.partition): change.replicas for change in changes})

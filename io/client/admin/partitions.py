@@ -4,6 +4,7 @@ Invariant: each requested partition has a result; None means success.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
@@ -15,7 +16,7 @@ from odradek.core.wire.placement import (
     ReassignableTopic,
     TopicPartitions,
 )
-from odradek.io.client import Client, TopicPartition
+from odradek.io.client import Client, Cluster, TopicPartition
 from odradek.io.client.admin.groups import by_topic
 from odradek.io.client.admin.topics import TIMEOUT_MS, WAIT_S
 from odradek.io.client.errors import ADMIN_RETRIABLE, ClientError, check, error_of
@@ -23,6 +24,9 @@ from odradek.io.client.link import Link
 from odradek.io.client.retries import Results
 
 PREFERRED, UNCLEAN = 0, 1
+
+PROPAGATION_S = 5.0
+"""The longest wait for all brokers to learn that a reassignment is complete."""
 
 Outcomes = Results[TopicPartition, None]
 
@@ -100,6 +104,33 @@ def reassignments(client: Client, through: Link | None = None) -> dict[TopicPart
         return {partition: moves[partition] for partition in sorted(moves)}
 
     return client.retry(act, retriable=ADMIN_RETRIABLE)
+
+
+def await_replicas(client: Client, targets: Mapping[TopicPartition, Sequence[int]]) -> None:
+    """Wait until every live broker reports the result of these completed reassignments, for at most `PROPAGATION_S`.
+
+    The controller knows of a completion before the brokers do, and any broker may serve the next Metadata request.
+    This raises no `ClientError`: the reassignments are complete even if a broker is down, hangs or lags.
+    """
+    names = sorted({partition.topic for partition in targets})
+    with suppress(ClientError), client.deadline.within(PROPAGATION_S):
+        for address in client.nodes().values():
+            with suppress(ClientError), client.twin(client.deadline.left_s, PROPAGATION_S, address) as broker:
+                backoff = broker.backoff()
+                while not _shows_targets(broker.cluster(names), targets):
+                    if not backoff.pause():
+                        break
+
+
+def _shows_targets(cluster: Cluster, targets: Mapping[TopicPartition, Sequence[int]]) -> bool:
+    """Whether the partitions have their target replicas, and the live ones are in sync.  A reassignment that only adds
+    replicas lists them from its start, so only the ISR shows its end."""
+    return all(
+        partition.replicas == tuple(target) and all(node in partition.isr for node in target if node in cluster.nodes)
+        for name, topic in cluster.topics.items()
+        for partition in topic.partitions
+        if (target := targets.get(TopicPartition(name, partition.number))) is not None
+    )
 
 
 def elect(client: Client, places: Iterable[TopicPartition] | None, kind: int = PREFERRED) -> Outcomes:

@@ -4,6 +4,8 @@ import json
 
 import pytest
 
+from tests.support.scraping import wait_until
+
 pytestmark = pytest.mark.usefixtures("at_cluster")
 INFINITE = '{"partitions": [{"topic": "t", "partition": Infinity, "replicas": [1]}]}'
 
@@ -48,6 +50,18 @@ def test_a_partition_moves_and_what_it_said_takes_it_back(odradek, tmp_path):
     assert listed(odradek, "moved") == [before]
 
 
+@pytest.mark.parametrize(
+    "command", ["partition reassign {}:0=1,2,3 --wait", "topic alter {} --replicas 3"], ids=["reassign", "alter"]
+)
+def test_every_broker_lists_the_new_replicas_when_the_command_returns(odradek, at_cluster, name, command):
+    odradek.ok("topic", "create", name, "-r", "1")
+
+    odradek.ok(*command.format(name).split())
+
+    for node in at_cluster.nodes:
+        assert sorted(listed(odradek, name, "-b", node.bootstrap_servers)[0]["isr"]) == [1, 2, 3]
+
+
 def test_a_move_leaves_no_throttle_behind(odradek):
     odradek.ok("topic", "create", "slow", "-r", "1")
     (home,) = listed(odradek, "slow")[0]["replicas"]
@@ -58,7 +72,7 @@ def test_a_move_leaves_no_throttle_behind(odradek):
     assert done.lines[0] == "The inter-broker throttle limit was set to 1000000 B/s"
     assert done.lines[-1] == "The throttle was removed."
     assert listed(odradek, "slow")[0]["isr"] == [other]
-    assert "throttled" not in odradek.ok("topic", "describe", "slow").out
+    wait_until(lambda: "throttled" not in odradek.ok("topic", "describe", "slow").out, "the throttle stays")
 
 
 def test_the_preferred_replica_is_elected_once(odradek):
@@ -70,8 +84,7 @@ def test_the_preferred_replica_is_elected_once(odradek):
     assert odradek.ok("partition", "elect", "led:0").out == (
         "Successfully completed leader election (PREFERRED) for partition led-0\n"
     )
-    told = (listed(odradek, "led")[0]["leader"] for _ in range(20))  # Any node answers, and may hear of it a bit later.
-    assert turned[0] in told
+    wait_until(lambda: listed(odradek, "led")[0]["leader"] == turned[0], "the preferred replica does not lead")
     assert odradek.ok("partition", "elect", "led").out == "Valid replica already elected for partitions led-0\n"
     odradek.ok("partition", "elect", "--all")  # Other tests stop nodes, and these led something.
     assert (
