@@ -1,7 +1,5 @@
 """The command line's client with three real nodes, of which one is down or does not respond."""
 
-from time import sleep
-
 import pytest
 
 from odradek.core.records.read import Record
@@ -13,6 +11,7 @@ from odradek.io.client.admin.configs import SOURCES
 from odradek.io.client.admin.groups import commit, committed_offsets
 from odradek.io.client.admin.throttles import BROKER, RATES
 from odradek.io.client.producer import Producer
+from tests.support.scraping import wait_until
 
 HERE = Place("on", 0)
 
@@ -21,14 +20,23 @@ def record(value):
     return Record(0, -1, None, b"%d" % value)
 
 
+def reports_full_recovery(node):
+    """Whether this node lists all three brokers, and a leader and a full ISR for each partition."""
+    with Client(node.bootstrap_servers) as connected:
+        cluster = connected.metadata()
+    partitions = [partition for topic in cluster.topics.values() for partition in topic.partitions]
+    return len(cluster.nodes) == 3 and not any(state.leader < 0 or state.is_under_replicated() for state in partitions)
+
+
 @pytest.fixture
 def client(at_cluster, odradek):
-    """It has a topic `on` with one partition; all nodes are back after the test."""
+    """It has a topic `on` with one partition; all nodes are in sync after the test, as other files share them."""
     odradek.ok("topic", "create", "on", "-r", "3", "--if-not-exists")
     with Client(at_cluster.bootstrap_servers) as connected:
         yield connected
     at_cluster.start()
     odradek.ok("topic", "delete", "on")
+    wait_until(lambda: all(map(reports_full_recovery, at_cluster.nodes)), "the cluster does not recover")
 
 
 @pytest.mark.extended
@@ -63,8 +71,9 @@ def test_a_broker_that_says_nothing_is_left_for_another(client, at_cluster, monk
 def test_a_partition_moves_away_from_a_node_that_is_gone_with_a_throttle(client, at_cluster, odradek):
     odradek.ok("partition", "reassign", "on:0=1,2", "--wait")
     at_cluster.nodes[1].kill()
-    while 2 in client.nodes():
-        sleep(0.05)
+    for node in (at_cluster.nodes[0], at_cluster.nodes[2]):
+        with Client(node.bootstrap_servers) as survivor:
+            wait_until(lambda: 2 not in survivor.nodes(), "node 2 is not fenced")
 
     moved = odradek.ok("partition", "reassign", "on:0=1,3", "--throttle", "10000000", "--wait")
 
