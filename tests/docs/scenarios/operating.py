@@ -314,7 +314,8 @@ def disk_full(page):
     """All three disks fill, with the default size of segments."""
     expect_errors("the disk is full")
     cluster = page.cluster(small_disks=True)
-    page.shell("until odradek topic create events --if-not-exists; do sleep 0.2; done")
+    # A follower's disk may be full although none of its writes has failed.  It keeps deleted files for this delay.
+    page.shell("until odradek topic create events -c file.delete.delay.ms=5000 --if-not-exists; do sleep 0.2; done")
     acknowledged = write_until_refused(cluster.bootstrap_servers, "events")
     page.wait_for("disk-full", "odradek cluster health")
 
