@@ -139,6 +139,7 @@ def restored(servers: str, backup: Path) -> Found:
 def records(servers: str, topic: str, level: str = COMMITTED) -> list[tuple[int, bytes, bytes]]:
     """Offset, key and value of each record of the first partition."""
     consumer = reader(servers, "reader", {"isolation.level": level})
+    consumer.list_topics(topic, ANSWER_S)  # Without a known leader, librdkafka delays ListOffsets by 500 ms.
     consumer.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
     read = [(message.offset(), message.key(), message.value()) for message in messages(consumer)]
     consumer.close()

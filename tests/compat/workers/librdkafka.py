@@ -134,10 +134,11 @@ class Librdkafka:
         starts = {p: ends[p][1] if start is None else start for p, start in starts.items()}
         reading = Reading(starts, {p: high for p, (_, high) in ends.items()})
         consumer = self.reader()
+        consumer.list_topics(topic, TIMEOUT_S)  # Without a known leader, librdkafka delays ListOffsets by 500 ms.
         from_start = OFFSET_BEGINNING if since is None else None
         consumer.assign([TopicPartition(topic, p, from_start or starts[p]) for p in reading.missing])
         while not reading.done:
-            for message in consumer.consume(1000, 0.5):
+            for message in consumer.consume(1000, 0.05):
                 assert message.error() is None, message.error()
                 reading.add(record_of(message))
         consumer.close()
