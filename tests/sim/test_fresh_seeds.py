@@ -51,9 +51,10 @@ def parent():
     return commits.split()[0 if changed else 1]
 
 
-def fails_at(revision, seed, nodes, home):
-    """Whether a seed fails with the code of a commit."""
+def fails_at(revision, seed, nodes, home, *options):
+    """Whether a seed fails with the code of a commit.  `options` are further ones of `sim run`."""
     command = [*running(revision, home), "odradek.sim.main", "run", "--quiet", "--seed", seed, "--nodes", str(nodes)]
+    command += options
     return subprocess.run(command, capture_output=True, check=False, timeout=RUN_TIMEOUT_S).returncode != OK
 
 
@@ -85,4 +86,4 @@ def test_other_code_meets_other_seeds(tmp_path):
 def test_a_seed_is_run_with_the_code_of_a_commit(tmp_path):
     revision = parent()
 
-    assert not revision or fails_at(revision, "1", 1, tmp_path) is False
+    assert not revision or fails_at(revision, "1", 1, tmp_path, "--safety-ms", "4000", "--workload", "none") is False
