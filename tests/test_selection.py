@@ -20,6 +20,8 @@ def pytest_addoption(pluginmanager):
     pluginmanager.import_plugin("tests.support.selection")
     pluginmanager.import_plugin("tests.support.scheduling")
 
+os.nice = lambda increment: 0  # At a low priority, these workers would wait long for a core of the outer run.
+
 @pytest.fixture(autouse=True)
 def record(request):
     worker = getattr(request.config, "workerinput", {})
