@@ -3,13 +3,17 @@
 python -m tests.support.downloads
 """
 
+from concurrent.futures import ThreadPoolExecutor
+
 from tests.support import go, jvm, seaweed
 
 POMS = ("kafka", "flink", "debezium", "apicurio")
 """The Maven projects whose jars are downloaded. The suite does not need those of Spark and Spring."""
 
 if __name__ == "__main__":
-    for name in POMS:
-        print(jvm.jars(name), flush=True)
-    print(go.built())
-    print(seaweed.program())
+    with ThreadPoolExecutor(1) as pool:
+        go_program = pool.submit(go.built)  # The compiler works while the downloads wait for the network.
+        for name in POMS:
+            print(jvm.jars(name), flush=True)
+        print(seaweed.program(), flush=True)
+        print(go_program.result())
