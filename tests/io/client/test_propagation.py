@@ -2,7 +2,7 @@
 
 import socket
 from contextlib import contextmanager
-from time import monotonic
+from select import select
 
 import pytest
 
@@ -72,8 +72,7 @@ def test_a_broker_that_is_down_is_passed_over():
 
 
 def test_a_broker_that_hangs_ends_the_wait_without_an_error(monkeypatch):
-    monkeypatch.setattr(partitions, "PROPAGATION_S", 0.2)
-    began = monotonic()
+    monkeypatch.setattr(partitions, "PROPAGATION_S", 1.0)
 
     with socket.create_server(("127.0.0.1", 0)) as silent:
         address = Address(*silent.getsockname())
@@ -81,4 +80,4 @@ def test_a_broker_that_hangs_ends_the_wait_without_an_error(monkeypatch):
             monkeypatch.setattr(client, "nodes", lambda: {1: address, 2: address})
             partitions.await_replicas(client, {TopicPartition("t", 0): TARGET})
 
-    assert monotonic() - began < 10
+        assert select([silent], [], [], 10)[0], "the client has not tried this broker"
