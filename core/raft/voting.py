@@ -166,7 +166,7 @@ def _vote(raft: Raft, voter: int, part: q.VoteRequestPartitionData, now: Now, ou
         return ErrorCode.INVALID_REQUEST, False
     if part.replica_epoch < raft.epoch:
         return ErrorCode.FENCED_LEADER_EPOCH, False
-    if not meant_for(raft, voter, part.voter_directory_id):
+    if not meant_for(raft, voter, part.voter_directory_id) or _is_mistaken_for_a_static_voter(raft, part):
         return ErrorCode.INVALID_VOTER_KEY, False
 
     candidate = ReplicaKey(NodeId(part.replica_id), bytes(part.replica_directory_id))
@@ -179,6 +179,16 @@ def _vote(raft: Raft, voter: int, part: q.VoteRequestPartitionData, now: Now, ou
     if granted and raft.ballot.election.voted is None:
         raft.become_unattached(raft.epoch, now, out, voted=candidate)
     return ErrorCode.NONE, granted
+
+
+def _is_mistaken_for_a_static_voter(raft: Raft, part: q.VoteRequestPartitionData) -> bool:
+    """Return whether a candidate of a static quorum requests the vote of a new node that was never in that quorum.
+
+    A static quorum knows its voters by node id alone, and each of them has `controller.quorum.voters`. A node without
+    that setting and without a log only has the id of such a voter, as the new machines have after the recovery of a
+    lost quorum. With its vote, one lost voter that returns would lead a second quorum.
+    """
+    return bytes(part.voter_directory_id) == NO_DIRECTORY and not raft.voters.ids and raft.log.end == 0
 
 
 def up_to_date(their_epoch: int, their_end: Offset, our_epoch: int, our_end: Offset) -> bool:

@@ -102,6 +102,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "member-back-after-its-leave": _without(
         "core.features.groups.classic.rules", "had_members and not group.members", "False", "OffsetsExpireOnTime"
     ),
+    "second-quorum-with-a-new-machine": _without(
+        "core.raft.voting", " or _is_mistaken_for_a_static_voter(raft, part):", ":", "StaleLeaderResigns"
+    ),
     "journal-gone-before-the-sync": _without(
         "core.log.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"
     ),

@@ -4,7 +4,7 @@ Each function builds a scene from a seed. Many seeds of a scene reach its target
 are, because it arranges the faults that they need.
 """
 
-from odradek.sim.canaries.scenes import Scene
+from odradek.sim.canaries.scene_builder import Scene
 from odradek.sim.plans.draw import with_changing_voters
 from odradek.sim.workloads.controllers import dedicated
 

@@ -5,7 +5,7 @@ import pytest
 
 from odradek.core.node import Node
 from odradek.core.types import MS
-from odradek.sim.canaries.scenes import Scene
+from odradek.sim.canaries.scene_builder import Scene
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.report.box import box
 from odradek.sim.report.fleet import run_one

@@ -6,9 +6,10 @@ from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
 from odradek.core.raft import messages as m
 from odradek.core.raft.ballot import ElectionStored
+from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.ports import SendRequest, SendResponse
 from odradek.core.raft.roles import Candidate, RaftFollower
-from odradek.core.raft.voters import ReplicaKey
+from odradek.core.raft.voters import ReplicaKey, VoterSet
 from odradek.core.raft.voting import up_to_date
 from tests.core.raft.raft_world import CLUSTER, Plan, World
 
@@ -89,6 +90,21 @@ def test_a_vote_meant_for_the_disk_that_was_here_before_is_refused(follower):
     out = ask(follower, follower.raft.epoch + 1, voter=voter)
     assert answer(out).error_code == ErrorCode.INVALID_VOTER_KEY
     assert follower.raft.ballot.election == before
+
+
+@pytest.mark.parametrize(
+    ("names_directory", "knows_voters", "code"),
+    [(False, False, ErrorCode.INVALID_VOTER_KEY), (True, False, ErrorCode.NONE), (False, True, ErrorCode.NONE)],
+)
+def test_an_empty_node_votes_in_a_static_quorum_only_if_its_settings_name_voters(names_directory, knows_voters, code):
+    node, candidate, *_ = World(1, Plan(**QUIET, seconds=0, observers=0)).all()
+    if not knows_voters:
+        node.raft.history = VoterHistory(VoterSet())
+    voter = node.raft.key if names_directory else ReplicaKey(node.id)
+
+    response = answer(ask(node, 0, pre=True, candidate=candidate.raft.key, last=(0, 0), voter=voter))
+
+    assert (response.error_code, response.vote_granted) == (code, code == ErrorCode.NONE)
 
 
 def test_another_cluster_is_refused(follower):

@@ -4,7 +4,8 @@ import attrs
 import pytest
 
 from odradek.sim.canaries.edits import Edit, edited
-from odradek.sim.canaries.scenes import DATA, Scene
+from odradek.sim.canaries.scene_builder import Scene
+from odradek.sim.canaries.scenes import DATA
 from odradek.sim.run import perform
 from odradek.sim.workloads.table import extended
 from odradek.sim.world.bucket import REFUSING

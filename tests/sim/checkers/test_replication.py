@@ -2,7 +2,7 @@
 
 import pytest
 
-from odradek.sim.canaries.scenes import Scene
+from odradek.sim.canaries.scene_builder import Scene
 from odradek.sim.checkers.refinement.replication import RETURNED
 from odradek.sim.run import perform
 

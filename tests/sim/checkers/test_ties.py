@@ -9,7 +9,8 @@ from odradek.core.quorum import partitions
 from odradek.core.raft.leader import RaftLeader
 from odradek.core.replica.follower import Follower
 from odradek.core.types import MS
-from odradek.sim.canaries.scenes import DATA, Scene
+from odradek.sim.canaries.scene_builder import Scene
+from odradek.sim.canaries.scenes import DATA
 from odradek.sim.canaries.tiering import EAGER, TIERED
 from odradek.sim.checkers.refinement import compared_time
 from odradek.sim.checkers.refinement.damage import intact
