@@ -96,7 +96,7 @@ def _describe(body: Any, of: str, parts: list[str]) -> None:
             parts.append(f"{LABELS[field]} {value}")
         elif field == "error_code" and value:
             parts.append(ErrorCode(value).name)
-        elif field == "records" and value:
+        elif field == "records" and value and not isinstance(value, int):  # DescribeShareWaits has a count.
             parts.append(f"{len(value)}b")
         elif isinstance(value, tuple):
             for element in value:

@@ -82,6 +82,11 @@ def test_explain_has_a_line_for_each_step_in_fixed_columns(tmp_path, capsys):
     assert any("Produce v12" in line and "append" in line for line in lines)
 
 
+def test_explain_shows_a_response_whose_field_records_is_a_count(capsys):
+    assert command.main(["explain", "--seed", "1", "--walkthrough", "RecordsWaitAsConfigured"]) == OK
+    assert "send #1 DescribeShareWaits" in capsys.readouterr().out
+
+
 def test_explain_shows_only_lines_that_hold_a_text(capsys):
     command.main(["explain", "--seed", "3", *FEW, "--grep", "Produce v12"])
 
