@@ -87,8 +87,12 @@ class RetryModel:
     def reconfigure(self) -> None:
         self.backoff_ms = self.sandbox.rng.choice((200, 400, 800))
         self.backoff_max_ms = self.sandbox.rng.choice((0, 150, 1000))
+        began_ms = self.sandbox.now_ms
         self.client.configure_group({BACKOFF: self.backoff_ms, BACKOFF_MAX: self.backoff_max_ms})
-        self.pauses = {offset: min(pause, self._new_pause(pause.deliveries)) for offset, pause in self.pauses.items()}
+        # The leader shortens the pauses when it next looks at them: at some time between the request and now.
+        ago_ms = (self.sandbox.now_ms - began_ms) // 2
+        for offset, pause in self.pauses.items():
+            self.pauses[offset] = min(pause, self._new_pause(pause.deliveries, ago_ms))
 
     def crash(self) -> None:
         self.client.cluster.crash()
@@ -109,9 +113,9 @@ class RetryModel:
             late_ms = pause.until_ms - self.pauses[offset].until_ms
             self.sandbox.require(abs(late_ms) <= LATENCY_MS, f"the pause of offset {offset} ends {late_ms} ms late")
 
-    def _new_pause(self, deliveries: int) -> Pause:
+    def _new_pause(self, deliveries: int, ago_ms: int = 0) -> Pause:
         doubled_ms = self.backoff_ms * 2 ** (deliveries - 1)
-        return Pause(deliveries, self.sandbox.now_ms + min(doubled_ms, self.backoff_max_ms or doubled_ms))
+        return Pause(deliveries, self.sandbox.now_ms - ago_ms + min(doubled_ms, self.backoff_max_ms or doubled_ms))
 
     def _compare(self, state: str, deliveries: dict[int, int], *, is_over: bool) -> None:
         """Check that these are the records whose pauses are over, or are not. One that ends just now may be either."""
