@@ -111,7 +111,9 @@ Becomes(d, isr, lost, live) ==
                        !.since = [b \in Brokers |-> IF b \in sync THEN d.since[b] ELSE IF b = l THEN d.reg[b] ELSE 0]]
         \* If several replicas may have copied records since all lost their logs, only an operator can choose.
         undecided == Whole(new, sync, all, lost) = {} /\ Cardinality(d.last \intersect d.fresh) > 1
-    IN  {Lead(l) : l \in Leaders(new, sync, all, lost, live) \union (IF undecided THEN {None} ELSE {})}
+        \* A fresh replica does not take the place of a last leader that has returned.
+        barred == IF Whole(new, sync, all, lost) = {} /\ d.last \intersect all \intersect live # {} THEN d.fresh \ d.last ELSE {}
+    IN  {Lead(l) : l \in (Leaders(new, sync, all, lost, live) \ barred) \union (IF undecided THEN {None} ELSE {})}
 
 (* b leaves the ISR and stops leading.  If it is in neither ISR nor ELR, nothing changes. *)
 Without(b, d, lost) == IF b \in d.isr \union d.elr THEN Becomes(d, d.isr \ {b}, lost, Live(d)) ELSE {d}

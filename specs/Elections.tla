@@ -29,14 +29,15 @@ Eligible(p, isr, all, lost) ==
 
 Whole(p, isr, all, lost) == IF isr # {} THEN isr ELSE Eligible(p, isr, all, lost)
 
-(* The possible leaders among live.  The leader of p stays if it can. *)
+(* The possible leaders among live.  The leader of p stays if it can.  If no replica is complete, the partition waits for
+   its last leader.  A live replica that has reported a longer log then takes its place; the reports are not modelled. *)
 Leaders(p, isr, all, lost, live) ==
     LET whole == Whole(p, isr, all, lost)
         able  == whole \intersect live
         last  == IF whole = {} THEN p.last \intersect all \intersect live ELSE {}
     IN  CASE p.leader \in able                     -> {p.leader}
           [] able # {}                             -> able
-          [] last # {}                             -> last
+          [] last # {}                             -> all \intersect live
           [] Unclean /\ all \intersect live # {}   -> all \intersect live
           [] OTHER                                 -> {None}
 

@@ -6,7 +6,7 @@
    move, so a replica that leaves it has every committed record.  Such a replica stays eligible: it is in elr, the
    eligible leader replicas (KIP-966).  When the ISR is large enough again, elr is emptied, because records are then
    committed without its members.  A leader is elected from the ISR; if that is empty, from elr.  If both are empty, the
-   last leader returns, and records may be lost.
+   last leader returns, or a replica with a longer log takes its place, and records may be lost.
 
    A replica is eligible as long as its log is complete, and a broker says in its registration whether it is.  After a
    clean stop, or a kill of the process alone, the log is complete: the broker names its previous broker epoch, and stays

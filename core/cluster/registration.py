@@ -18,6 +18,7 @@ from typing import Any, Final, Protocol
 
 from odradek.core.base.machine import Out
 from odradek.core.cluster.links import RequestFailure
+from odradek.core.cluster.out_of_sync import OutOfSyncLogs
 from odradek.core.cluster.ports import ClusterServices
 from odradek.core.config.node import protocol_code
 from odradek.core.errors import ErrorCode
@@ -80,6 +81,7 @@ class BrokerRegistration:
         "_leave_by",
         "_no_response_since",
         "_sent_at",
+        "out_of_sync",
         "request",
         "state",
     )
@@ -93,6 +95,8 @@ class BrokerRegistration:
         """The time at which a controlled shutdown ends even without the controller's permission."""
         self._no_response_since: Instant = 0
         """During a controlled shutdown: since when no controller has responded without an error."""
+        self.out_of_sync = OutOfSyncLogs(broker)
+        """The logs whose ends the heartbeats report."""
         self.request = request
         """The registration request of this process (see the function `registration`)."""
         self.state = RegistrationState.AWAY
@@ -133,8 +137,8 @@ class BrokerRegistration:
     def poke(self, now: Now, out: Out) -> None:
         """Send the next request now, without waiting for the heartbeat interval.
 
-        This is called when there is a new controller, when this broker was fenced, or when a request waits for
-        `in_session`.
+        This is called when there is a new controller, when this broker was fenced, when it has log ends to report, or
+        when a request waits for `in_session`.
         """
         if self.state is not RegistrationState.GONE and not self._in_flight:
             self._send_next(now, out)
@@ -166,6 +170,7 @@ class BrokerRegistration:
                 broker_epoch=self._broker.epoch,
                 current_metadata_offset=metadata.applied - 1,
                 want_shut_down=self.state is RegistrationState.LEAVING,
+                log_ends=self.out_of_sync.report(),
             )
         self._broker.controllers.send_request(body, config.broker_session_timeout_ms // 2, self, now, out)
         if self.state is RegistrationState.LEAVING:

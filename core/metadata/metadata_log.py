@@ -23,6 +23,7 @@ from odradek.core.base.notes import UNCLEAN_ELECTION
 from odradek.core.base.work import Computation
 from odradek.core.cluster.advice import Advice
 from odradek.core.cluster.links import RequestFailure
+from odradek.core.cluster.out_of_sync import log_end
 from odradek.core.connections.session import Call
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.log.log import Log
@@ -41,6 +42,7 @@ from odradek.core.quorum import features
 from odradek.core.quorum import records as r
 from odradek.core.quorum.controller import Controller
 from odradek.core.quorum.image import Image, TopicImage
+from odradek.core.quorum.log_ends import LogEnds
 from odradek.core.quorum.records import Metadata
 from odradek.core.quorum.view import DecisionAction
 from odradek.core.raft import ports
@@ -518,6 +520,7 @@ class MetadataLog:
         rng = Random(self._rng.getrandbits(64))
         labels: list[DecisionAction] | None = None if self.written is None else []
         self.controller = Controller(draft, self._broker.config, self._broker.limits, rng, labels, self._voter_ids)
+        self.controller.log_ends = LogEnds(NodeId(self._broker.config.node_id), partial(log_end, self._broker.store))
 
     def _voter_ids(self) -> tuple[NodeId, ...]:
         assert self.raft is not None

@@ -18,6 +18,7 @@ from odradek.core.limits import Limits
 from odradek.core.quorum import brokers, damage, features, in_sync, leaders, reassign, settings, topics
 from odradek.core.quorum import records as r
 from odradek.core.quorum.image import BROKER_RESOURCE, TOPIC_RESOURCE, Image, feature_ranges
+from odradek.core.quorum.log_ends import LogEnds
 from odradek.core.quorum.settings import Altered, Replacement, ResourceChange
 from odradek.core.quorum.view import Decision, DecisionAction, View
 from odradek.core.types import NodeId
@@ -69,7 +70,7 @@ class Controller:
     voters.
     """
 
-    __slots__ = ("_config", "_layers", "_limits", "_rng", "_static", "_voters", "image", "labels")
+    __slots__ = ("_config", "_layers", "_limits", "_rng", "_static", "_voters", "image", "labels", "log_ends")
 
     def __init__(
         self,
@@ -87,6 +88,8 @@ class Controller:
         self.labels = labels
         """If this is a list, it receives the actions of the formal specification that the last decision stands for, so
         that a checker can compare the two."""
+        self.log_ends: LogEnds | None = None
+        """Where the logs of out-of-sync replicas end. The caller sets and updates this; decisions only read it."""
         self._static = config
         self._config = config
         self._layers: tuple[dict[str, str], dict[str, str]] = ({}, {})
@@ -298,4 +301,4 @@ class Controller:
     def _view(self) -> View:
         if self.labels:
             self.labels.clear()  # The last decision was written to the log, or never will be.
-        return View(self.image, self.config(), self._limits, self._rng, self.labels)
+        return View(self.image, self.config(), self._limits, self._rng, self.labels, self.log_ends)

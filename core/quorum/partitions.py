@@ -14,8 +14,9 @@ Invariants:
   in an unclean election that was requested.
 """
 
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from enum import Enum
+from functools import partial
 from typing import Any, NamedTuple
 
 from odradek.core.configs import BrokerConfig, topic_config, with_dynamic
@@ -24,11 +25,14 @@ from odradek.core.quorum.image import BROKER_RESOURCE, NO_LEADER, TOPIC_RESOURCE
 from odradek.core.quorum.view import View
 from odradek.core.types import NodeId, TopicId, TopicPartition
 
+LongestLog = Callable[[NodeId, Sequence[NodeId]], NodeId]
+"""A function that takes the last leader and other replicas, and returns the one that is known to have most records."""
+
 
 class Electable(Enum):
     """The kind of a leader election, which determines the replicas that may be elected. A "whole" replica has all
-    committed records. In every kind, the partition's last leader may be re-elected if no other replica is left
-    (KIP-966)."""
+    committed records. In every kind, if no whole replica is left, the partition waits for its last leader (KIP-966).
+    That replica is then elected, or one that is known to have more records (see `log_ends`)."""
 
     ONLINE = "the leader there is, else any replica that is whole"
     PREFERRED = "the first replica if it is whole, else as ONLINE"
@@ -93,7 +97,10 @@ class PartitionChanges:
         old = self.partition(topic, number)
         if election is None:
             election = Electable.UNCLEAN if settings.unclean else Electable.ONLINE
-        new = settled(old, wanted, settings.min_insync, live, election, lost)
+        longest_log = None
+        if self._view.log_ends is not None and not settings.synced:
+            longest_log = partial(self._view.log_ends.longest, self._view.image, TopicPartition(topic.topic_id, number))
+        new = settled(old, wanted, settings.min_insync, live, election, lost, longest_log)
         if new != old:
             first = topic.partitions[number]
             elected = new.leader_epoch > first.leader_epoch
@@ -185,6 +192,7 @@ def settled(
     live: Container[NodeId],
     election: Electable,
     lost: NodeId | None,
+    longest_log: LongestLog | None = None,
 ) -> PartitionImage:
     """Return the new state of the partition `old` after its ISR, replicas or leader recovery state are changed to those
     of `wanted`.
@@ -206,7 +214,7 @@ def settled(
     last = wanted.last_known_elr or (old.leader,)
     new = PartitionImage(replicas, isr, NO_LEADER, 0, 0, (), (), elr, last, False, catching_up, empty)
     new = new._replace(last_known_elr=_last_resort(new))
-    leader, clean = _elected(old.leader, new, live, election)
+    leader, clean = _elected(old.leader, new, live, election, longest_log)
 
     returned = new.last_known_elr == (leader,) and not (isr or elr or catching_up)
     recovering = wanted.recovering
@@ -274,7 +282,9 @@ def is_undecidable(partition: PartitionImage) -> bool:
     return sum(node in partition.catching_up and node not in partition.empty for node in last) > 1
 
 
-def _elected(before: NodeId, new: PartitionImage, live: Container[NodeId], election: Electable) -> tuple[NodeId, bool]:
+def _elected(
+    before: NodeId, new: PartitionImage, live: Container[NodeId], election: Electable, longest_log: LongestLog | None
+) -> tuple[NodeId, bool]:
     """Return the leader of `new`, and whether it has every record that was ever committed. `before` is the current
     leader."""
     replicas, whole = new.replicas, new.isr or new.elr
@@ -283,9 +293,11 @@ def _elected(before: NodeId, new: PartitionImage, live: Container[NodeId], elect
         stays = before in able and not (election is Electable.PREFERRED and able[0] == replicas[0])
         return before if stays else able[0], True
     back = [node for node in new.last_known_elr if node in live]
-    if not whole and back and not is_undecidable(new):
-        return back[0], False
     running = [node for node in replicas if node in live]
+    if not whole and back and not is_undecidable(new):
+        if longest_log is None:
+            return back[0], False
+        return longest_log(back[0], [node for node in running if node not in new.catching_up]), False
     if election is Electable.UNCLEAN and running:
         return min(running, key=lambda node: _unclean_rank(new, node)), False
     return NO_LEADER, True

@@ -9,6 +9,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from odradek.core.configs import BrokerConfig
 from odradek.core.limits import Limits
 from odradek.core.quorum.image import Image
+from odradek.core.quorum.log_ends import LogEnds
 from odradek.core.quorum.records import Metadata
 from odradek.core.types import TopicPartition
 
@@ -35,6 +36,8 @@ class View(NamedTuple):
     labels: list[DecisionAction] | None = None
     """If a checker compares the controller with its TLA+ specification, this list collects the specification's action
     for each decision. Otherwise it is None."""
+    log_ends: LogEnds | None = None
+    """Where the logs of out-of-sync replicas end. Only the active controller knows that."""
 
     def label(self, partition: TopicPartition | None, action: str, *witnesses: Any) -> None:
         """Record which action of `specs/Controller.tla` is being decided. Does nothing if `labels` is None."""

@@ -93,6 +93,8 @@ def heartbeat(broker: Broker, call: Call, now: Now, out: Out) -> None:
     def decide(controller: Controller) -> Decision[BrokerHeartbeatResponse]:
         controller_tasks = metadata.controller_tasks
         assert controller_tasks is not None
+        assert controller.log_ends is not None
+        controller.log_ends.receive(controller.image, body)
         decision = controller.heartbeat(body, controller_tasks.handover_known(node, body.broker_epoch))
         controller_tasks.renew_session(node, body.broker_epoch, call.session.conn, now)
         if not controller_tasks.knows_its_fencing(node, body.current_metadata_offset + 1):

@@ -48,6 +48,17 @@ class BrokerRegistrationResponse:
     broker_epoch: int = int64(default=-1)
 
 
+@struct
+class ReportedLogEnd:
+    """The end of a log outside the ISR. Kafka has no such field, and a controller that does not know it skips it."""
+
+    topic_id: bytes = uuid()
+    partition_index: int = int32()
+    current_leader_epoch: int = int32()
+    last_epoch: int = int32()
+    end_offset: int = int64()
+
+
 @message(key=63, versions=(0, 2), flexible=0)
 class BrokerHeartbeatRequest:
     """A broker reports that it is alive, and whether it wants to be fenced or to shut down."""
@@ -59,6 +70,7 @@ class BrokerHeartbeatRequest:
     want_shut_down: bool = boolean()
     offline_log_dirs: tuple[bytes, ...] = array(uuid, since=1, tag=0)
     cordoned_log_dirs: tuple[bytes, ...] | None = array(uuid, since=2, default=None, nullable=True, tag=1)
+    log_ends: tuple[ReportedLogEnd, ...] = array(ReportedLogEnd, since=2, tag=1000)
 
 
 @message(key=63, versions=(0, 2), flexible=0)

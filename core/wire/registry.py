@@ -18,6 +18,9 @@ BOTH: Final = ("broker", "controller")
 OWN_KEYS: Final = 20000
 """The APIs from this key on are Odradek's own.  Clients ignore keys that they do not know."""
 
+OWN_TAGS: Final = 1000
+"""The tagged fields from this tag on are Odradek's own.  A reader skips tags that it does not know (KIP-482)."""
+
 
 class ApiSchema(NamedTuple):
     """The name, versions and message classes of one API.

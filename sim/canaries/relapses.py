@@ -105,6 +105,12 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "second-quorum-with-a-new-machine": _without(
         "core.raft.voting", " or _is_mistaken_for_a_static_voter(raft, part):", ":", "StaleLeaderResigns"
     ),
+    "last-leader-with-the-shortest-log": _without(
+        "core.quorum.partitions", "if longest_log is None:", "if True:", "AckedSurvives"
+    ),
+    "longer-log-in-a-heartbeat": _without(
+        "core.cluster.registration", "self.out_of_sync.report()", "()", "AckedSurvives"
+    ),
     "journal-gone-before-the-sync": _without(
         "core.log.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"
     ),

@@ -9,7 +9,7 @@ from zipfile import ZipFile
 
 import pytest
 
-from odradek.core.wire.registry import APIS, OWN_KEYS
+from odradek.core.wire.registry import APIS, OWN_KEYS, OWN_TAGS
 from odradek.core.wire.schema import shape
 from tests.support.jvm import jars
 
@@ -47,7 +47,7 @@ def theirs(fields: list[Any], version: int, shared: dict[str, Any]) -> Iterator[
 
 def ours(cls: type, version: int) -> Iterator[Any]:
     for field in shape(cls).fields:
-        if field.carried(version):
+        if field.carried(version) and (field.tag or 0) < OWN_TAGS:
             if isinstance(field.of, type):
                 kind: Any = list(ours(field.of, version))
             else:

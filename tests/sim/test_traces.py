@@ -16,7 +16,7 @@ ROOT = Path(__file__).parent.parent.parent
 TRACES = sorted((ROOT / "traces").glob("*.json"))
 STORY = (ROOT / "traces" / "README.md").read_text()
 VARIANTS = 40
-SHORTEST_LOG = ROOT / "traces" / "open" / "last-leader-with-the-shortest-log.json"
+SHORTEST_LOG = ROOT / "traces" / "last-leader-with-the-shortest-log.json"
 
 
 def test_there_are_traces():
@@ -63,14 +63,6 @@ def test_every_trace_has_an_edit_and_every_scene_a_trace():
 @pytest.mark.parametrize("name", RELAPSES)
 def test_a_fix_can_still_be_taken_back(name):
     assert compile(RELAPSES[name].edit.source(), name, "exec")
-
-
-@pytest.mark.extended
-def test_the_account_does_not_excuse_the_election_of_the_shortest_log():
-    outcome = perform(from_json(SHORTEST_LOG.read_text()), hashed=False)
-
-    assert outcome.rule == "AckedSurvives"
-    assert "offset 0 of loose-0 is missing" in outcome.what
 
 
 @pytest.mark.extended

@@ -75,6 +75,7 @@ class Eligible:
         self.ends = {broker: known.end for broker, known in start.brokers.items()}
         self.known = start.brokers
         self.min_insync = start.terms.min_insync
+        self.allows_unclean = start.terms.unclean
         self.vouched: set[bytes | None] = set()
         """The incarnation ids of processes that had lost nothing, and ended before they were registered."""
         spec = module(self.brokers, start.terms)
@@ -153,6 +154,13 @@ class Eligible:
             self.walk.take([crash, *[step for step in steps if step[0] in JOINS]], seen, bare)
             self.count("brokers with complete logs that registered as unclean")
 
+    def _is_elected_in_place_of(self, leader: int, broker: int) -> bool:
+        """Whether `leader` can be elected only once `broker` is unfenced, because it is not eligible itself, and no
+        other last leader is live."""
+        ctl = self.walk["ctl"]
+        live_last_leaders = ctl["last"] - self.walk["fenced"] - {broker}
+        return not (self.allows_unclean or live_last_leaders or leader in ctl["isr"] | ctl["elr"])
+
     def _steps(self, label: DecisionAction, leader: int) -> list[Step] | None:
         """Return the actions of the specification Elr that correspond to the controller's decision `label`, after which
         `leader` leads. Return None if Elr has no action for such a decision."""
@@ -169,7 +177,7 @@ class Eligible:
                 return [*self._gone(broker), ("Replace", (broker, leader))]
             case "Return" | "Replace", (broker, *_):
                 joins = "Register" if label.action == "Return" else "Replace"
-                other = NO_ONE if leader == broker else leader
+                other = NO_ONE if leader == broker or self._is_elected_in_place_of(leader, broker) else leader
                 last = leader if other == NO_ONE else NO_ONE
                 return [*self._gone(broker), (joins, (broker, other)), ("Unfence", (broker, last))]
             case "AlterIsr", (asks, _, isr):

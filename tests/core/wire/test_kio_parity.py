@@ -24,7 +24,7 @@ from kio.static.constants import EntityType
 from odradek.core.wire import structs
 from odradek.core.wire.embedded import ConsumerProtocolAssignment, ConsumerProtocolSubscription
 from odradek.core.wire.envelope import DefaultPrincipalData
-from odradek.core.wire.registry import OWN_KEYS
+from odradek.core.wire.registry import OWN_KEYS, OWN_TAGS
 from odradek.core.wire.schema import shape
 
 NOT_IN_KIO = {(2, 0), (18, 5), (28, 6), (42, 3), (88, 1), (89, 1), (94, 0)}
@@ -56,6 +56,11 @@ def kio_class(cls: type, version: int) -> Any:
     return getattr(import_module(module), name)
 
 
+def is_own(field: Any) -> bool:
+    """Whether this is a tagged field that Kafka does not have."""
+    return (field.tag or 0) >= OWN_TAGS
+
+
 def plain(name: str) -> str:
     """kio drops the unit of durations, and puts a line behind names that Python uses."""
     return name.rstrip("_").removesuffix("_ms")
@@ -82,7 +87,7 @@ def to_kio(ours: Any, theirs: Any, version: int) -> Any:
     fields = kio_fields(theirs)
     values = {}
     for field in shape(ours).fields:
-        if not field.carried(version):
+        if not field.carried(version) or is_own(field):
             assert plain(field.name) not in fields, f"kio's v{version} has {field.name}"
             continue
         name, nested, kind = fields[plain(field.name)]
@@ -116,7 +121,7 @@ def from_kio(theirs: Any, cls: Any, version: int) -> Any:
     fields = kio_fields(type(theirs))
     values = {}
     for field in shape(cls).fields:
-        if field.carried(version):
+        if field.carried(version) and not is_own(field):
             name, nested, kind = fields[plain(field.name)]
             value = getattr(theirs, name)
             if value is not None or not field.is_nullable(version):
@@ -145,6 +150,8 @@ def value_from_kio(value: Any, nested: Any, kind: str, version: int) -> Any:
 
 def agree(cls: type, version: int, ours: Any) -> None:
     """Both write the same bytes, and both read them back as what was written."""
+    for field in filter(is_own, shape(cls).fields):
+        setattr(ours, field.name, getattr(cls(), field.name))
     theirs = kio_class(cls, version)
     entity = to_kio(ours, theirs, version)
     written = io.BytesIO()

@@ -1,0 +1,85 @@
+"""This module lists, for a broker's heartbeats, where its logs end that are outside the ISR.
+
+The controller compares these ends if a partition has no complete replica left (see `quorum.log_ends`). Logs with
+`durability=sync` are left out, because no crash takes acknowledged records from them.
+"""
+
+from collections.abc import Iterable, Iterator
+from itertools import islice
+
+from odradek.core.cluster.ports import ClusterServices
+from odradek.core.log.config import SYNC
+from odradek.core.log.store import Store, log_name
+from odradek.core.quorum.log_ends import REPORTED_LOGS_MAX, LogEnd
+from odradek.core.quorum.records import Metadata, PartitionChangeRecord
+from odradek.core.types import NO_EPOCH, NO_OFFSET, Offset, TopicPartition
+from odradek.core.wire.brokers import ReportedLogEnd
+
+
+def log_end(store: Store, partition: TopicPartition) -> LogEnd | None:
+    """Return the end of a log on this node, or None if the log is damaged or has `durability=sync`."""
+    log = store.logs.get(log_name(partition))
+    if log is None:  # A power cut may have taken all of its files.
+        return LogEnd(NO_EPOCH, 0)
+    if log.quarantined or log.config.durability is SYNC:
+        return None
+    is_emptied_by_retention = 0 < log.start == log.end
+    return LogEnd(log.latest_epoch if is_emptied_by_retention else log.epochs.at(log.end - 1), log.end)
+
+
+class OutOfSyncLogs:
+    """This class finds the logs that a broker reports. It searches the metadata again only when that has changed."""
+
+    __slots__ = ("_broker", "_leader_epochs", "_searched_at")
+
+    def __init__(self, broker: ClusterServices) -> None:
+        self._broker = broker
+        self._leader_epochs: dict[TopicPartition, int] = {}
+        """The partitions to report, each with its current leader epoch."""
+        self._searched_at: Offset = NO_OFFSET
+        """The offset of the metadata in which they were found."""
+
+    def report(self) -> tuple[ReportedLogEnd, ...]:
+        """Return the log ends for a heartbeat. There are none until the broker has read its own registration."""
+        applied = self._broker.metadata.applied
+        if applied <= self._broker.epoch:
+            return ()
+        if applied != self._searched_at:
+            self._leader_epochs = dict(islice(self._search(), REPORTED_LOGS_MAX))
+            self._searched_at = applied
+        return tuple(
+            ReportedLogEnd(
+                topic_id=partition.topic_id,
+                partition_index=partition.partition,
+                current_leader_epoch=leader_epoch,
+                last_epoch=end.last_epoch,
+                end_offset=end.offset,
+            )
+            for partition, leader_epoch in self._leader_epochs.items()
+            if (end := log_end(self._broker.store, partition)) is not None
+        )
+
+    def is_report_due(self, records: Iterable[Metadata]) -> bool:
+        """Whether these committed records change the ISR of a log that is reported, so that an election may follow."""
+        return any(
+            isinstance(record, PartitionChangeRecord)
+            and record.isr is not None
+            and self._broker.config.node_id not in record.isr
+            and self._has_unsynced_log(TopicPartition(bytes(record.topic_id), record.partition_id))
+            for record in records
+        )
+
+    def _search(self) -> Iterator[tuple[TopicPartition, int]]:
+        node = self._broker.config.node_id
+        for topic in self._broker.metadata.image.topics.values():
+            for index, state in enumerate(topic.partitions):
+                if node in state.isr or node not in state.replicas or len(state.replicas) == 1:
+                    continue
+                partition = TopicPartition(topic.topic_id, index)
+                is_awaited = node in state.last_known_elr and node not in state.elr
+                if is_awaited or self._has_unsynced_log(partition):
+                    yield partition, state.leader_epoch
+
+    def _has_unsynced_log(self, partition: TopicPartition) -> bool:
+        log = self._broker.store.logs.get(log_name(partition))
+        return log is not None and log.config.durability is not SYNC

@@ -1,0 +1,53 @@
+"""Brokers report the ends of their logs, so that a power cut of the last leader costs fewer records."""
+
+from copy import deepcopy
+
+import pytest
+
+from odradek.core.quorum.log_ends import REPORTED_LOGS_MAX
+from odradek.core.wire.topics import (
+    CreatableReplicaAssignment,
+    CreatableTopic,
+    CreatableTopicConfig,
+    CreateTopicsRequest,
+)
+from tests.core.replica.test_set_aside import kill, partition, start
+from tests.support.exchanges import batch, production
+from tests.support.lab_cluster import LabCluster
+
+
+@pytest.mark.parametrize(
+    ("kept", "partitions", "leader", "end"),
+    [
+        (0, 1, 3, 2),
+        (1, 1, 3, 2),
+        (2, 1, 2, 2),
+        (3, 1, 2, 3),
+        pytest.param(1, REPORTED_LOGS_MAX + 1, 3, 2, marks=pytest.mark.extended),
+    ],
+)
+def test_the_longer_log_leads_after_the_last_leader_has_lost_power(kept, partitions, leader, end):
+    """Broker 3 copies two of three records.  The power cut leaves the leader, broker 2, with `kept` of them."""
+    cluster = LabCluster(3, {1: "controller", 2: "broker", 3: "broker"})
+    assert cluster.run(20_000, lambda: cluster.ready)
+    replicas = tuple(
+        CreatableReplicaAssignment(partition_index=index, broker_ids=(2, 3)) for index in range(partitions)
+    )
+    configs = (CreatableTopicConfig(name="durability", value="replicated"),)
+    topic = CreatableTopic(name="t", num_partitions=-1, replication_factor=-1, assignments=replicas, configs=configs)
+    cluster.request(2, CreateTopicsRequest(topics=(topic,), timeout_ms=5_000))
+    disks = [deepcopy(cluster.files[2])]
+    for offset in range(3):
+        if offset == 2:
+            kill(cluster, 3)
+        cluster.request(2, production("t", batch(b"record")), 9)
+        disks.append(deepcopy(cluster.files[2]))
+    kill(cluster, 2)
+    cluster.files[2] = disks[kept]
+
+    start(cluster, 3)
+    start(cluster, 2)
+
+    assert (partition(cluster).leader, sorted(partition(cluster).isr)) == (leader, [2, 3])
+    for node in (2, 3):
+        assert sum(replica.log.end for replica in cluster.labs[node].node.broker.replicas.by_log.values()) == end
