@@ -118,10 +118,11 @@ def test_the_box_has_all_that_is_needed_to_see_it_again(monkeypatch, wanted):
 
 @pytest.mark.parametrize(("copying_ms", "code"), [(1000, OK), (1, STUCK)])
 def test_settling_may_take_longer_only_while_a_replica_copies(monkeypatch, copying_ms, code):
-    scene = Scene("1", 3, 10_000, topic={"segment.bytes": "1024"})
+    scene = Scene("1", 3, 5000, topic={"segment.bytes": "1024"})
     scene.change(net={"delay_us_min": 20_000, "delay_us_max": 21_000, "cuts": False})
-    scene.client("plain", 1, ops=300, acks=1, pad_max=1500)
-    scene.fault(1500, "kill", "n1", down_ms=8500)
+    for _ in range(4):
+        scene.client("plain", 1, ops=150, acks=1, pad_max=1500)
+    scene.fault(1500, "kill", "n1", down_ms=3500)
     monkeypatch.setattr("odradek.sim.run.SETTLING_MS", 1000)
     monkeypatch.setattr("odradek.sim.run.COPYING_MS", copying_ms)
 
