@@ -160,7 +160,7 @@ def _restart(
         view.label(None, "Replace", node_id, broker_epoch, caught_up)
     else:
         view.label(None, "Return" if caught_up else "Register", node_id, broker_epoch)
-    kept = old is not None and not replaced and request.previous_broker_epoch == old.epoch
+    kept = old is not None and not replaced and _covers_all_writes(view.image, old, request.previous_broker_epoch)
     live = _other_live_brokers(view.image, node_id)
     for topic, number, partition in _having(view.image, node_id, replaced):
         if replaced:
@@ -170,6 +170,16 @@ def _restart(
             changes.leave(topic, number, node_id, live, whole)
     if caught_up:
         _elect_missing_leaders(view.image, changes, live | {node_id})
+
+
+def _covers_all_writes(image: Image, old: RegisteredBroker, previous_epoch: int) -> bool:
+    """Return whether logs that are complete up to the broker epoch `previous_epoch` have all that the broker has
+    acknowledged.
+
+    A broker learns its previous epoch from its copy of the metadata. So it names an older one if its last process was
+    killed before it had read its own registration. That process was never unfenced, and has acknowledged nothing.
+    """
+    return image.last_served_epochs.get(old.node_id, old.epoch) <= previous_epoch <= old.epoch
 
 
 def _other_live_brokers(image: Image, node_id: NodeId) -> frozenset[NodeId]:

@@ -143,6 +143,7 @@ class Image:
         "credentials",
         "features",
         "incarnation",
+        "last_served_epochs",
         "mirrors",
         "partition_count",
         "preferred_leader_counts",
@@ -175,6 +176,9 @@ class Image:
         self.subscriptions: dict[str, None] = {}
         """The names of the resources for client metrics that are in `configs`."""
         self.brokers: dict[NodeId, RegisteredBroker] = {}
+        self.last_served_epochs: dict[NodeId, int] = {}
+        """For each broker that has registered again and was not unfenced since, the last broker epoch in which it may
+        have served. An entry is missing after a snapshot of an earlier release."""
         self.controllers: dict[NodeId, RegisteredController] = {}
         self.credentials = Credentials()
         self.mirrors = Mirrors()
@@ -205,6 +209,7 @@ class Image:
         image.configs = {resource: values.copy() for resource, values in self.configs.items()}
         image.subscriptions = self.subscriptions.copy()
         image.brokers = self.brokers.copy()
+        image.last_served_epochs = self.last_served_epochs.copy()
         image.controllers = self.controllers.copy()
         image.credentials = self.credentials.copy()
         image.mirrors = self.mirrors.copy()
@@ -226,6 +231,7 @@ class Image:
         self.configs.clear()
         self.subscriptions.clear()
         self.brokers.clear()
+        self.last_served_epochs.clear()
         self.controllers.clear()
         self.credentials = Credentials()
         self.mirrors = Mirrors()
@@ -310,6 +316,7 @@ class Image:
         elif isinstance(record, r.UnregisterBrokerRecord):
             assert self.brokers[NodeId(record.broker_id)].epoch == record.broker_epoch
             del self.brokers[NodeId(record.broker_id)]
+            self.last_served_epochs.pop(NodeId(record.broker_id), None)
             self.reshapes += 1
         else:
             assert isinstance(record, r.NoOpRecord), record
@@ -320,7 +327,7 @@ class Image:
         for name in sorted(self.features):
             yield r.FeatureLevelRecord(name=name, feature_level=self.features[name])
         for node_id in sorted(self.brokers):
-            yield _registration(self.brokers[node_id])
+            yield _registration(self.brokers[node_id], self.last_served_epochs.get(node_id, -1))
         for node_id in sorted(self.controllers):
             controller = self.controllers[node_id]
             yield r.RegisterControllerRecord(
@@ -460,6 +467,12 @@ class Image:
     def _register(self, record: r.RegisterBrokerRecord) -> None:
         node_id = NodeId(record.broker_id)
         self.reshapes += 1
+        if record.last_served_epoch >= 0:
+            self.last_served_epochs[node_id] = record.last_served_epoch
+        elif record.fenced and node_id in self.brokers:
+            self.last_served_epochs.setdefault(node_id, self.brokers[node_id].epoch)
+        else:
+            self.last_served_epochs.pop(node_id, None)
         self.brokers[node_id] = RegisteredBroker(
             node_id=node_id,
             epoch=record.broker_epoch,
@@ -475,6 +488,9 @@ class Image:
     def _change_registration(self, record: r.BrokerRegistrationChangeRecord) -> None:
         old = self.brokers[NodeId(record.broker_id)]
         assert old.epoch == record.broker_epoch, record
+        is_unfenced = record.fenced == -1
+        if is_unfenced:
+            self.last_served_epochs.pop(old.node_id, None)
         self.brokers[old.node_id] = old._replace(
             fenced=old.fenced if record.fenced == 0 else record.fenced == 1,
             in_controlled_shutdown=old.in_controlled_shutdown or record.in_controlled_shutdown == 1,
@@ -482,7 +498,7 @@ class Image:
         )
 
 
-_content = attrgetter(*[name for name in Image.__slots__ if name != "reshapes"])
+_content = attrgetter(*[name for name in Image.__slots__ if name not in ("last_served_epochs", "reshapes")])
 
 
 def is_true(text: str | None) -> bool:
@@ -543,7 +559,7 @@ def partition_record(topic_id: TopicId, number: int, partition: PartitionImage) 
     )
 
 
-def _registration(broker: RegisteredBroker) -> r.RegisterBrokerRecord:
+def _registration(broker: RegisteredBroker, last_served_epoch: int) -> r.RegisterBrokerRecord:
     return r.RegisterBrokerRecord(
         broker_id=broker.node_id,
         incarnation_id=broker.incarnation,
@@ -554,6 +570,7 @@ def _registration(broker: RegisteredBroker) -> r.RegisterBrokerRecord:
         fenced=broker.fenced,
         in_controlled_shutdown=broker.in_controlled_shutdown,
         log_dirs=broker.log_dirs,
+        last_served_epoch=last_served_epoch,
     )
 
 

@@ -75,6 +75,8 @@ class RegisterBrokerRecord:
     fenced: bool = boolean(default=True)
     in_controlled_shutdown: bool = boolean(since=1)
     log_dirs: tuple[bytes, ...] = array(uuid_, since=3, tag=0)
+    last_served_epoch: int = int64(since=3, default=-1, tag=1000)
+    """Set only in snapshots (see `Image.last_served_epochs`). Kafka lacks this field, and earlier releases skip it."""
 
 
 @record(versions=(0, 0), flexible=0)

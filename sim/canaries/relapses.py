@@ -219,6 +219,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "False",
         "CandidateCompleteness",
         "EveryoneFinishes",
+    )._replace(later_fixes=(Edit("odradek.core.quorum.partitions", "if longest_log is None:", "if True:"),)),
+    "killed-before-reading-its-epoch": _without(
+        "core.quorum.brokers", "image.last_served_epochs.get(old.node_id, old.epoch)", "old.epoch", "AckedSurvives"
     ),
     "index-evicted-as-it-comes": _without(
         "core.log.index_cache",

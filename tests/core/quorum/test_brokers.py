@@ -7,7 +7,7 @@ import pytest
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.limits import Limits
-from odradek.core.quorum.records import FeatureLevelRecord
+from odradek.core.quorum.records import FeatureLevelRecord, decode, encode
 from odradek.core.types import NodeId
 from odradek.core.wire.brokers import BrokerRegistrationRequestFeature
 
@@ -102,6 +102,27 @@ def test_a_broker_that_stopped_cleanly_stays_eligible(three: Any) -> None:
     part = three.topic([1, 0], **REPLICATED)
     three.join(1, clean=True, caught_up=False)
     assert (part(0).leader, part(0).isr, part(0).elr) == (0, (0,), (1,))
+
+
+@pytest.mark.parametrize("from_snapshot", [False, True])
+@pytest.mark.parametrize(("was_unfenced", "elr"), [(False, (1,)), (True, ())])
+def test_an_older_previous_epoch_counts_only_if_the_broker_has_not_served_since(
+    three, was_unfenced, elr, from_snapshot
+):
+    part = three.topic([1, 0], **REPLICATED)
+    served = three.image.brokers[1].epoch
+    three.join(1, clean=True, caught_up=False)
+    if was_unfenced:
+        three.beat(1)
+    if from_snapshot:
+        snapshot = [encode(record) for record in three.image.records()]
+        three.image.clear()
+        for data in snapshot:
+            three.image.apply(decode(data))
+
+    three.join(1, caught_up=False, previous_broker_epoch=served)
+
+    assert part(0).elr == elr
 
 
 def test_a_broker_that_crashed_is_not_eligible(three: Any) -> None:
