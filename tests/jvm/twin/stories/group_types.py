@@ -37,8 +37,8 @@ def first_heartbeat(t, kind):
     return {"member_epoch": 0, "subscribed_topic_names": topics, "rebalance_timeout_ms": 60_000, "topic_partitions": []}
 
 
-def classic_join(t):
-    topic = t.name("a").encode()
+def classic_join(t, topic_name="a"):
+    topic = t.name(topic_name).encode()
     protocols = [{"name": "range", "metadata": struct.pack(">hih", 0, 1, len(topic)) + topic + b"\xff" * 4}]
     timeouts = {"session_timeout_ms": 60_000, "rebalance_timeout_ms": 60_000}
     return timeouts | {"protocol_type": "consumer", "protocols": protocols}
@@ -55,15 +55,15 @@ def wait_for_share_state(t, group, partitions):
         )
 
 
-def make_group(t, kind, name):
-    """A group of this type, with one member if the type has members."""
+def make_group(t, kind, name, classic_topic="a"):
+    """A group of this type, with one member if the type has members.  A classic member reads `classic_topic`."""
     group = t.name(name)
     if kind in ("share", "streams"):
         configure(t, group, WITHOUT_DELAYS)
     if kind not in ("share", "unknown"):
         anchor(t, group)
     if kind == "classic":
-        joined = t.request("JoinGroup", "setup", 3, group_id=group, **classic_join(t))
+        joined = t.request("JoinGroup", "setup", 3, group_id=group, **classic_join(t, classic_topic))
         assignments = [{"member_id": joined["member_id"], "assignment": b""}]
         t.request("SyncGroup", "setup", 2, group_id=group, assignments=assignments, **joined)
     elif kind in HEARTBEATS:
@@ -126,7 +126,9 @@ def every_api_to_every_type_of_group(t):
                 t.request(api, f"to_{kind} {label}".strip(), NAMES[api].highest, **{"group_id": group} | fields)
         for other, api in HEARTBEATS.items():
             if other != kind:
-                group = make_group(t, kind, f"{kind}-{other}")
+                # A consumer can join a classic group.  If both members read one topic, the random id of the classic
+                # member would decide which partition Kafka gives to the new one.
+                group = make_group(t, kind, f"{kind}-{other}", classic_topic="anchor")
                 with contextlib.suppress(Diverged):
                     t.request(api, f"first to_{kind}", 1, group_id=group, member_id="new", **first_heartbeat(t, other))
 
