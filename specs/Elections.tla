@@ -14,6 +14,7 @@ EXTENDS Integers, FiniteSets
 CONSTANTS
     None,       \* no broker
     MinIsr,     \* min.insync.replicas
+    Sync,       \* TRUE: durability sync; FALSE: replicated
     Unclean,    \* TRUE: unclean.leader.election.enable
     Bug         \* "none", or what is planted
 
@@ -30,14 +31,15 @@ Eligible(p, isr, all, lost) ==
 Whole(p, isr, all, lost) == IF isr # {} THEN isr ELSE Eligible(p, isr, all, lost)
 
 (* The possible leaders among live.  The leader of p stays if it can.  If no replica is complete, the partition waits for
-   its last leader.  A live replica that has reported a longer log then takes its place; the reports are not modelled. *)
+   its last leader.  Without Sync, a live replica that has reported a longer log then takes its place; the reports are not
+   modelled. *)
 Leaders(p, isr, all, lost, live) ==
     LET whole == Whole(p, isr, all, lost)
         able  == whole \intersect live
         last  == IF whole = {} THEN p.last \intersect all \intersect live ELSE {}
     IN  CASE p.leader \in able                     -> {p.leader}
           [] able # {}                             -> able
-          [] last # {}                             -> all \intersect live
+          [] last # {}                             -> IF Sync THEN last ELSE all \intersect live
           [] Unclean /\ all \intersect live # {}   -> all \intersect live
           [] OTHER                                 -> {None}
 

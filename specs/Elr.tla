@@ -37,7 +37,6 @@ EXTENDS Elections, TLC
 
 CONSTANTS
     Replicas,   \* brokers that have a replica
-    Sync,       \* TRUE: durability sync; FALSE: replicated
     Acts,       \* what may happen in the small model, of "fence", "isr", "full", "stop", "kill", "visit", "replace", "rot", "force";
                 \* the other actions are always on
     MaxEpoch, MaxRecords,       \* bounds of the small model

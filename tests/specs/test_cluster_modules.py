@@ -250,3 +250,11 @@ def test_a_guard_of_kraft_is_needed_or_says_why_it_is_there():
     listed = {(action, text) for module, action, text, _, _ in GUARDS if module == "KRaft"}
 
     assert {(one.operator.definition.name, one.text) for one in found if one.text not in planted} == listed
+
+
+@pytest.mark.parametrize(("sync", "leaders"), [(True, {1}), (False, {1, 2})])
+def test_another_replica_may_lead_in_place_of_the_last_leader_only_without_sync(sync, leaders):
+    spec = Spec.load(HOME / "Elr.tla", constants={"Sync": sync, "None": 0})
+    partition = {"leader": 0, "isr": set(), "elr": set(), "last": {1}}
+
+    assert spec.evaluate("Leaders", args=(partition, set(), {1, 2}, set(), {1, 2})) == leaders

@@ -43,12 +43,13 @@ applied are dropped from it."""
 
 
 @lru_cache(maxsize=16)
-def module(brokers: frozenset[int], min_isr: int, unclean: bool) -> Spec:
+def module(brokers: frozenset[int], settings: ElectionSettings) -> Spec:
     """The specification for some brokers and settings; its coverage counts over all runs of this process."""
     path = Path(specs.__path__[0]) / "Controller.tla"
     config = read_config(path.with_suffix(".cfg"))
     config.properties = []
-    given = {"Brokers": set(brokers), "None": NO_ONE, "First": set(), "MinIsr": min_isr, "Unclean": unclean}
+    given = {"Brokers": set(brokers), "None": NO_ONE, "First": set(), "Sync": settings.synced}
+    given |= {"MinIsr": settings.min_insync, "Unclean": settings.unclean}
     return Spec.load(path, config, given)
 
 
@@ -110,7 +111,7 @@ class Decided:
         self.brokers = frozenset(start.brokers)
         self.ends = [start.upto]
         """The end offset of each decision."""
-        spec = self._module(start.terms)
+        spec = module(self.brokers, start.terms)
         first = shown(start.image, self.brokers, start.partition)
         since = {broker: apply(first["reg"], broker) if broker in first["isr"] else 0 for broker in self.brokers}
         leads = [
@@ -124,9 +125,6 @@ class Decided:
             led=frozenset([entry for entry in leads if entry[2]]),
         )
         self.walk = Walk(spec, start.name, state, count)
-
-    def _module(self, terms: ElectionSettings) -> Spec:
-        return module(self.brokers, terms.min_insync, terms.unclean)
 
     def decided(self, label: DecisionAction, upto: int, image: Image, partition: PartitionImage) -> None:
         """Check a decision of the controller, which ends at offset `upto` and led to this image and this partition
@@ -202,7 +200,7 @@ class Decided:
 
     def settings_changed(self, terms: ElectionSettings) -> None:
         """Switch to the instance of the specification that matches the topic's new election settings."""
-        spec = self._module(terms)
+        spec = module(self.brokers, terms)
         if spec is not self.walk.spec:
             self.walk = Walk(spec, self.walk.name, self.walk.state, self.count)
 

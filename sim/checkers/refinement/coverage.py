@@ -159,10 +159,11 @@ def tied(nodes: int = 1) -> tuple[Spec, ...]:
     if nodes == 1:
         return logs.module(True), producers.module(), groups.module()
     brokers = frozenset(range(1, nodes + 1))
+    settings = ElectionSettings(MIN_ISR, unclean=False, synced=True)
     return (
         partitions.module(brokers, sync=True, min_isr=MIN_ISR),
-        controllers.module(brokers, MIN_ISR, False),
-        eligible.module(brokers, ElectionSettings(MIN_ISR, False, True)),
+        controllers.module(brokers, settings),
+        eligible.module(brokers, settings),
         voters.module(brokers),
         reconfig.module(frozenset(), frozenset()),
         snapshots.module(frozenset()),
