@@ -78,6 +78,7 @@ class BrokerRegistration:
         "_confirmed_at",
         "_host",
         "_in_flight",
+        "_is_report_due",
         "_leave_by",
         "_no_response_since",
         "_sent_at",
@@ -91,6 +92,8 @@ class BrokerRegistration:
         self._host = host
         self._in_flight = False
         """Whether a registration or a heartbeat is in flight."""
+        self._is_report_due = False
+        """Whether there are log ends to report that no heartbeat has carried yet."""
         self._leave_by: Instant = 0
         """The time at which a controlled shutdown ends even without the controller's permission."""
         self._no_response_since: Instant = 0
@@ -137,11 +140,16 @@ class BrokerRegistration:
     def poke(self, now: Now, out: Out) -> None:
         """Send the next request now, without waiting for the heartbeat interval.
 
-        This is called when there is a new controller, when this broker was fenced, when it has log ends to report, or
-        when a request waits for `in_session`.
+        This is called when there is a new controller, when this broker was fenced, or when a request waits for
+        `in_session`.
         """
         if self.state is not RegistrationState.GONE and not self._in_flight:
             self._send_next(now, out)
+
+    def report_log_ends(self, now: Now, out: Out) -> None:
+        """Send a heartbeat with the log ends now, or as soon as the request in flight has its response."""
+        self._is_report_due = True
+        self.poke(now, out)
 
     def leave(self, within_ms: int, now: Now, out: Out) -> None:
         """Hand over the partitions that this broker leads, and stop: when the controller allows it, or after
@@ -165,6 +173,7 @@ class BrokerRegistration:
         self._in_flight, self._sent_at = True, now.mono
         body: Any = self.request
         if self.state is not RegistrationState.AWAY:
+            self._is_report_due = False
             body = BrokerHeartbeatRequest(
                 broker_id=config.node_id,
                 broker_epoch=self._broker.epoch,
@@ -241,7 +250,7 @@ class BrokerRegistration:
     def _schedule_heartbeat(self, now: Now) -> None:
         """Set the timer for the next heartbeat. No heartbeat is needed if the active controller is in this process."""
         if self._broker.metadata.controller is None:
-            self._schedule(self._broker.config.broker_heartbeat_interval_ms, now)
+            self._schedule(0 if self._is_report_due else self._broker.config.broker_heartbeat_interval_ms, now)
 
     def _join(self, now: Now, out: Out) -> None:
         self.state = RegistrationState.IN

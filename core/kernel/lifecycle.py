@@ -255,7 +255,7 @@ class Life:
                 # The cluster has fenced this broker, or removed its registration.
                 self._broker_registration.poke(now, out)
             elif broker.metadata.controller is None and self._broker_registration.out_of_sync.is_report_due(records):
-                self._broker_registration.poke(now, out)
+                self._broker_registration.report_log_ends(now, out)
         elif self.stage is Stage.STOPPING and list(broker.metadata.image.brokers) == [broker.config.node_id]:
             raft = broker.metadata.raft
             broker.outdated = raft is not None and list(raft.voters.ids) == [broker.config.node_id]
