@@ -4,7 +4,8 @@ Each decision includes the changes to the broker's partitions. `liveness` tracks
 
 The `previous_broker_epoch` of a registration shows whether the broker's logs are complete (KIP-966). It is the last
 epoch of the broker if the logs have everything that they ever acknowledged: after a clean stop, or after a kill if the
-system was not restarted. Otherwise it is -1, or `EMPTY_DIRECTORY`.
+system was not restarted. Otherwise it is -1, or `EMPTY_DIRECTORY`. An older epoch counts too, if the broker was not
+unfenced in any later one.
 
 Invariant: a broker that is fenced or shutting down leads no partition and is in no ISR.
 """
@@ -29,8 +30,6 @@ from odradek.core.wire.brokers import (
 
 RESERVED_DIRECTORIES = 100
 """Directory ids below this number do not name a directory (KIP-858)."""
-
-FENCE, UNFENCE = 1, -1
 
 EMPTY_DIRECTORY: Final = -2
 """The `previous_broker_epoch` of a broker that has no log of any partition, and knows of no earlier registration.  The
@@ -66,7 +65,8 @@ def rejection_message(kind: str, code: ErrorCode) -> str:
 def register(
     view: View, request: BrokerRegistrationRequest, broker_epoch: int, alive: bool, caught_up: bool
 ) -> Decision[BrokerRegistrationResponse]:
-    """Decide BrokerRegistration v0-4; see `Controller.register`."""
+    """Decide BrokerRegistration v0-4 (see `Controller.register`). `alive` means that the broker with this id still
+    has a session, and `caught_up` that the new process has all the metadata."""
     node_id = NodeId(request.broker_id)
     old = view.image.brokers.get(node_id)
     same = old is not None and old.incarnation == request.incarnation_id
@@ -153,17 +153,17 @@ def _restart(
     could notice a difference, and a single node can then start without writing a record for each partition.
     """
     node_id = NodeId(request.broker_id)
-    replaced = old is not None and old.log_dirs not in ((), request.log_dirs)
+    has_new_disk = old is not None and old.log_dirs not in ((), request.log_dirs)
     if request.previous_broker_epoch == EMPTY_DIRECTORY and node_id in view.image.replica_counts:
-        replaced = True
-    if replaced:
+        has_new_disk = True
+    if has_new_disk:
         view.label(None, "Replace", node_id, broker_epoch, caught_up)
     else:
         view.label(None, "Return" if caught_up else "Register", node_id, broker_epoch)
-    kept = old is not None and not replaced and _covers_all_writes(view.image, old, request.previous_broker_epoch)
+    kept = old is not None and not has_new_disk and _covers_all_writes(view.image, old, request.previous_broker_epoch)
     live = _other_live_brokers(view.image, node_id)
-    for topic, number, partition in _having(view.image, node_id, replaced):
-        if replaced:
+    for topic, number, partition in _having(view.image, node_id, has_new_disk):
+        if has_new_disk:
             changes.emptied(topic, number, node_id, live)
         elif not (kept and caught_up and partition.replicas == (node_id,) and partition.leader == node_id):
             whole = kept or (old is not None and changes.election_settings(topic).synced)
@@ -246,7 +246,7 @@ def _unfence(view: View, broker: RegisteredBroker) -> tuple[r.Metadata, ...]:
     view.label(None, "Unfence", broker.node_id)
     changes = PartitionChanges(view)
     _elect_missing_leaders(view.image, changes, _other_live_brokers(view.image, broker.node_id) | {broker.node_id})
-    change = r.BrokerRegistrationChangeRecord(broker_id=broker.node_id, broker_epoch=broker.epoch, fenced=UNFENCE)
+    change = r.BrokerRegistrationChangeRecord(broker_id=broker.node_id, broker_epoch=broker.epoch, fenced=r.UNFENCE)
     return (change, *changes.records())
 
 
@@ -254,7 +254,7 @@ def fence(view: View, broker: RegisteredBroker, why: str = "Fence") -> tuple[r.M
     """Return the records that fence a broker: it leaves every ISR, and other brokers take over its leaderships. `why`
     is the name of the action (see `view.DecisionAction`)."""
     view.label(None, why, broker.node_id)
-    change = r.BrokerRegistrationChangeRecord(broker_id=broker.node_id, broker_epoch=broker.epoch, fenced=FENCE)
+    change = r.BrokerRegistrationChangeRecord(broker_id=broker.node_id, broker_epoch=broker.epoch, fenced=r.FENCE)
     return (*_remove_from_isrs(view, broker.node_id, whole=True), change)
 
 

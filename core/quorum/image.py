@@ -488,17 +488,16 @@ class Image:
     def _change_registration(self, record: r.BrokerRegistrationChangeRecord) -> None:
         old = self.brokers[NodeId(record.broker_id)]
         assert old.epoch == record.broker_epoch, record
-        is_unfenced = record.fenced == -1
-        if is_unfenced:
+        if record.fenced == r.UNFENCE:
             self.last_served_epochs.pop(old.node_id, None)
         self.brokers[old.node_id] = old._replace(
-            fenced=old.fenced if record.fenced == 0 else record.fenced == 1,
+            fenced=old.fenced if record.fenced == 0 else record.fenced == r.FENCE,
             in_controlled_shutdown=old.in_controlled_shutdown or record.in_controlled_shutdown == 1,
             log_dirs=tuple(bytes(directory) for directory in record.log_dirs) or old.log_dirs,
         )
 
 
-_content = attrgetter(*[name for name in Image.__slots__ if name not in ("last_served_epochs", "reshapes")])
+_content = attrgetter(*[name for name in Image.__slots__ if name != "reshapes"])
 
 
 def is_true(text: str | None) -> bool:

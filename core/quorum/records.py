@@ -178,12 +178,16 @@ class ProducerIdsRecord:
     next_producer_id: int = int64()
 
 
+FENCE: Final = 1
+UNFENCE: Final = -1
+
+
 @record(versions=(0, 2), flexible=0)
 class BrokerRegistrationChangeRecord:
     """The state of a registered broker has changed.
 
-    `fenced` is 1 if the broker was fenced, and -1 if it was unfenced. `in_controlled_shutdown` is 1 if the broker is
-    shutting down. In both fields, 0 means no change.
+    `fenced` is `FENCE` or `UNFENCE`. `in_controlled_shutdown` is 1 if the broker is shutting down. In both fields, 0
+    means no change.
     """
 
     broker_id: int = int32()
