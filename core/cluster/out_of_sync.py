@@ -1,7 +1,8 @@
 """This module lists, for a broker's heartbeats, where its logs end that are outside the ISR.
 
 The controller compares these ends if a partition has no complete replica left (see `quorum.log_ends`). Logs with
-`durability=sync` are left out, because no crash takes acknowledged records from them.
+`durability=sync` are left out, because no crash takes acknowledged records from them. A broker reports only its first
+`REPORTED_LOGS_MAX` logs; the others take no part in a comparison.
 """
 
 from collections.abc import Iterable, Iterator
@@ -23,6 +24,7 @@ def log_end(store: Store, partition: TopicPartition) -> LogEnd | None:
         return LogEnd(NO_EPOCH, 0)
     if log.quarantined or log.config.durability is SYNC:
         return None
+    # The latest epoch may have no record yet, so it is used only if no record is left to give its own.
     is_emptied_by_retention = 0 < log.start == log.end
     return LogEnd(log.latest_epoch if is_emptied_by_retention else log.epochs.at(log.end - 1), log.end)
 
@@ -42,7 +44,7 @@ class OutOfSyncLogs:
     def report(self) -> tuple[ReportedLogEnd, ...]:
         """Return the log ends for a heartbeat. There are none until the broker has read its own registration."""
         applied = self._broker.metadata.applied
-        if applied <= self._broker.epoch:
+        if applied <= self._broker.epoch:  # A broker epoch is an offset in the metadata log.
             return ()
         if applied != self._searched_at:
             self._leader_epochs = dict(islice(self._search(), REPORTED_LOGS_MAX))
@@ -60,12 +62,13 @@ class OutOfSyncLogs:
         )
 
     def is_report_due(self, records: Iterable[Metadata]) -> bool:
-        """Whether these committed records change the ISR of a log that is reported, so that an election may follow."""
+        """Whether these committed records change the ISR of a log that is reported. An election may follow, so the
+        broker then sends its next heartbeat early."""
         return any(
             isinstance(record, PartitionChangeRecord)
             and record.isr is not None
             and self._broker.config.node_id not in record.isr
-            and self._has_unsynced_log(TopicPartition(bytes(record.topic_id), record.partition_id))
+            and self._acknowledges_before_fsync(TopicPartition(bytes(record.topic_id), record.partition_id))
             for record in records
         )
 
@@ -76,10 +79,11 @@ class OutOfSyncLogs:
                 if node in state.isr or node not in state.replicas or len(state.replicas) == 1:
                     continue
                 partition = TopicPartition(topic.topic_id, index)
-                is_awaited = node in state.last_known_elr and node not in state.elr
-                if is_awaited or self._has_unsynced_log(partition):
+                # A last leader also reports a log whose files are gone, so that any other log counts as longer.
+                is_crashed_last_leader = node in state.last_known_elr and node not in state.elr
+                if is_crashed_last_leader or self._acknowledges_before_fsync(partition):
                     yield partition, state.leader_epoch
 
-    def _has_unsynced_log(self, partition: TopicPartition) -> bool:
+    def _acknowledges_before_fsync(self, partition: TopicPartition) -> bool:
         log = self._broker.store.logs.get(log_name(partition))
         return log is not None and log.config.durability is not SYNC

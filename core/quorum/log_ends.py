@@ -1,11 +1,11 @@
-"""This module lets the controller compare the logs of a partition that has no complete replica left.
+"""This module lets the controller compare the logs of a partition in which every replica may lack committed records.
 
-Without `durability=sync`, crashes can empty both the ISR and the eligible leader replicas (ELR). Kafka then elects the
-last leader, even if a power cut has shortened its log, and the other replicas truncate theirs. Here each broker reports
-in its heartbeats where its out-of-sync logs end, and a live replica whose log extends the last leader's is elected
-instead. The reports are kept in memory only.
+Unless a topic has `durability=sync`, replicas acknowledge records before an fsync. Crashes can then empty both the ISR
+and the eligible leader replicas (ELR). Kafka elects the last leader, even if a power cut has shortened its log, and the
+other replicas truncate theirs. Here each broker reports in its heartbeats the ends of its logs that are outside the
+ISR. A live replica whose log extends the last leader's is elected instead. The reports are kept in memory only.
 
-Invariant: no election waits for a report. Without the reports of both replicas, the last leader is elected.
+Invariant: no election waits for a report. A replica takes the last leader's place only if both have reported.
 """
 
 from collections.abc import Callable, Iterable
@@ -58,6 +58,7 @@ class LogEnds:
             return
         self._reports.pop(node, None)
         if heartbeat.log_ends:
+            # Dropping the reports of unregistered brokers keeps the table bounded.
             self._reports = {known: report for known, report in self._reports.items() if known in image.brokers}
             logs = {
                 TopicPartition(bytes(log.topic_id), log.partition_index): log
@@ -66,13 +67,14 @@ class LogEnds:
             self._reports[node] = BrokerReport(heartbeat.broker_epoch, logs)
 
     def longest(self, image: Image, partition: TopicPartition, last_leader: NodeId, others: Iterable[NodeId]) -> NodeId:
-        """Return the replica among `others` whose log extends that of `last_leader` most, or else `last_leader`."""
+        """Return a replica among `others` whose log extends that of `last_leader`, or else `last_leader`. Among several
+        such logs, the latest leader epoch wins, and then the highest offset."""
         state = image.partition(partition)
         # The log of the last leader may have grown since a report from an earlier leader epoch.
         end = None if state is None else self._end(image, partition, last_leader, state.leader_epoch)
         if end is None:
             return last_leader
-        ends = {node: self._end(image, partition, node, 0) for node in others}
+        ends = {node: self._end(image, partition, node, since_epoch=0) for node in others}
         longer = {node: other for node, other in ends.items() if other is not None and other.extends(end)}
         return max(longer, key=longer.__getitem__, default=last_leader)
 
