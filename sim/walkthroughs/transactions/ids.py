@@ -43,6 +43,7 @@ def ids_are_listed_until_they_expire(sandbox: Sandbox) -> None:
         if sandbox.happens(0.7):
             client.end(producer, commit=sandbox.happens())
             expiries_ms[producer.transactional_id] = sandbox.now_ms + expiration_ms
+    sandbox.sleep(100)  # An id is idle from the record that completes its transaction, which is written after EndTxn.
     _check_filters(client, [producer.transactional_id for producer in producers])
 
     remaining = client.listed()
