@@ -95,7 +95,8 @@ class Watch:
                 for leader in node.broker.replicas.by_log.values():
                     if not leader.log.quarantined:
                         check_derived(leader.name, leader.log, host.disk)
-        if type(event) is ev.Failed and host.timed_disk.fatal_error:
+        # ENOSPC comes from before the fatal error, of which the node has not been notified yet.
+        if type(event) is ev.Failed and event.why != "ENOSPC" and host.timed_disk.fatal_error:
             marks.dead = True
         if marks.steps % BURST_STEPS == 0:
             self._paced(host, marks)

@@ -157,7 +157,9 @@ class Ballots:
             return
         for before in [self.to_values(part)["log"] for part in self.cuts]:
             if before[: len(log)] == log:
-                self.walk.stand({"log": with_value(self.walk["log"], self.me, before)})
+                # The high watermark refers to the log that the crash has undone, and is lost in the same crash.
+                high_watermarks = with_value(self.walk["hw"], self.me, 0)
+                self.walk.stand({"log": with_value(self.walk["log"], self.me, before), "hw": high_watermarks})
                 return
 
     # Roles -----------------------------------------------------------------------------------------------------------
