@@ -266,6 +266,7 @@ class Life:
         """Apply the whole image, because a snapshot has replaced it (see `Publisher`)."""
         if self._broker.ready:
             self._catalog.open_all(now, out)
+            self._broker.replicas.review(now, out)  # A follower that a high watermark waits for may be fenced now.
             self.scrub.configure(now)
             self._poke_cleaner(now)
 
