@@ -30,7 +30,7 @@ from odradek.core.log.segment import Mark, Segment, index_file, log_file
 from odradek.core.log.state import LogState
 from odradek.core.log.state import decode as decode_state
 from odradek.core.log.torn_batch import why_not_torn
-from odradek.core.log.write_back import sync_journaled, write_back
+from odradek.core.log.write_back import remove_unused_tails, sync_journaled, write_back
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
 from odradek.core.records.thin import is_thinned
 from odradek.core.types import FileName, Now, Offset
@@ -116,6 +116,7 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
 
     if states is not None:
         directory.clean = {name: decode_state(data) for name, data in states.items()}
+        yield from remove_unused_tails(directory.files, out)
         return directory
     if directory.journals or directory.names:
         out.note(RECOVERING, level="warning", journals=len(directory.journals))
@@ -132,6 +133,7 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
             if puts_back and (why := (yield from write_back(directory.files, file, known, directory.whole, out))):
                 directory.lost[name] = why
             known.runs.clear()  # Before anything that stays is allocated between them.
+    yield from remove_unused_tails(directory.files, out)
     yield from _finish_removals(directory)
     return directory
 

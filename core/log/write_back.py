@@ -1,7 +1,9 @@
 """This module restores the bytes of a segment file that were durable only as a copy in the commit journal.
 
 A power cut may leave such a file short, or with holes. Files can only be truncated and appended to, so a hole is filled
-by writing the file again from there on: first the journal's copy, and then the bytes that followed it.
+by writing the file again from there on: first the journal's copy, and then the bytes that followed it. Those bytes
+may be acknowledged records that the journal lacks. So they are first saved in a *tail file* beside the segment, which
+is removed when the segment is synced. A recovery that finds a tail file repeats the interrupted write from it.
 
 Invariant: after a power cut, a read error never keeps the journal's copy out of the file. The journal is removed soon
 after the recovery, and may have the only copy of acknowledged records.
@@ -11,15 +13,17 @@ from collections.abc import Generator
 from typing import Final
 
 from odradek.core.base.machine import Out
-from odradek.core.effects import Append, Effect, Read, Sync, Truncate
+from odradek.core.effects import Append, Effect, Read, Remove, Replace, Sync, Truncate
 from odradek.core.log.boot import Fault, Unrecoverable, Values
-from odradek.core.log.inventory import Inventory
+from odradek.core.log.inventory import FILE_NAME, Inventory
 from odradek.core.log.replay import LogPicture, Picture
 from odradek.core.log.segment import log_file
 from odradek.core.types import Buffer, FileName
 
 BLOCK_BYTES: Final = 4096
 """The unit in which a disk fails to read."""
+
+TAIL_SUFFIX: Final = ".tail"
 
 
 def write_back(
@@ -37,11 +41,15 @@ def write_back(
             return f"{file} ends at byte {size}, durable bytes before {copy.at} are missing"
         copy_end = copy.at + len(copy.data)
         overlap = min(size, copy_end) - copy.at
-        on_disk = yield from _read(file, copy.at, overlap)
         effects: list[Effect] = []
         missing = copy.data[overlap:]
         following: Buffer = b""
-        if on_disk != copy.data[:overlap]:
+        tail_file = f"{file}.{copy_end}{TAIL_SUFFIX}"
+        if tail_file in files:
+            following = yield from _readable_blocks(tail_file, 0, files.get(tail_file), out)
+            effects.append(Truncate(file, copy.at, None))
+            missing = copy.data
+        elif (yield from _read(file, copy.at, overlap)) != copy.data[:overlap]:
             result = yield from _read(file, copy_end, size - copy_end)
             if isinstance(result, Fault):
                 problem = f"{file} cannot be read: {result.why}"
@@ -51,15 +59,47 @@ def write_back(
             effects.append(Truncate(file, copy.at, None))
             missing = copy.data
             following = result
+            if following:
+                yield from _save_tail(files, tail_file, following, out)
         if not missing:
             continue
         out.note("journaled bytes restored", file=file, at=copy.at, size=len(missing))
         effects.append(Append(file, (bytes(missing), following), None))
-        for value in (yield effects):
-            if isinstance(value, Fault):
-                raise Unrecoverable(f"replaying the journal into {file} failed: {value.why}")
-        files.put(file, max(size, copy_end))
+        yield from _perform(file, effects)
+        files.put(file, copy_end + len(following))
+        if tail_file in files:
+            yield from _perform(file, [Sync(file, None)])
+            yield from _perform(file, [Remove(tail_file, None)])
+            files.drop(tail_file)
     return problem
+
+
+def remove_unused_tails(files: Inventory, out: Out) -> Generator[list[Effect], Values, None]:
+    """Remove the tail files that `write_back` has not used, so that no later recovery takes them for current. One
+    remains if the journal is damaged, or if an earlier release has completed the interrupted recovery."""
+    for file in files.files:
+        if file.endswith(TAIL_SUFFIX) and FILE_NAME.match(file):
+            out.note("the unused copy of a segment's tail is removed", level="warning", file=file, size=files[file])
+            yield from _perform(file, [Remove(file, None)])
+            files.drop(file)
+
+
+def _save_tail(files: Inventory, tail_file: FileName, data: Buffer, out: Out) -> Generator[list[Effect], Values, None]:
+    """Write a tail file durably. On a full disk the recovery goes on without one, so that the node can start."""
+    [result] = yield [Replace(tail_file, bytes(data), None)]
+    if not isinstance(result, Fault):
+        files.put(tail_file, len(data))
+    elif result.why == "ENOSPC":
+        out.note("a segment's tail is rewritten without a copy, the disk is full", level="warning", file=tail_file)
+    else:
+        raise Unrecoverable(f"{tail_file} cannot be written: {result.why}")
+
+
+def _perform(file: FileName, effects: list[Effect]) -> Generator[list[Effect], Values, None]:
+    """Perform effects that restore `file`. Raises `Unrecoverable` if one fails."""
+    for value in (yield effects):
+        if isinstance(value, Fault):
+            raise Unrecoverable(f"replaying the journal into {file} failed: {value.why}")
 
 
 def sync_journaled(files: Inventory, name: str, picture: LogPicture) -> Generator[list[Effect], Values, None]:

@@ -223,6 +223,10 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "killed-before-reading-its-epoch": _without(
         "core.quorum.brokers", "image.last_served_epochs.get(old.node_id, old.epoch)", "old.epoch", "AckedSurvives"
     ),
+    "tail-lost-while-rewritten": _without("core.log.write_back", "if following:", "if False:", "AckedSurvives"),
+    "follower-fenced-in-a-snapshot": _without(
+        "core.kernel.lifecycle", "self._broker.replicas.review(now, out)  #", "#", "WriteResolved"
+    ),
     "index-evicted-as-it-comes": _without(
         "core.log.index_cache",
         "        self.size += size\n",
