@@ -1,7 +1,7 @@
 """This program counts what one small Produce request costs in Python calls and bytecodes, function by function.
 
 It runs the real hub and node with clients on the same thread, so that nothing runs but what is counted. It measures no
-time. The counts are the same on every machine, however busy it is.
+time. The counts do not depend on how fast or busy the machine is.
 
     python tests/io/broker/cost.py 64      the list, for a round with one request of each of 64 clients
     python tests/io/broker/cost.py 4 16    the same for 4 clients that have 16 requests in flight each
@@ -12,12 +12,14 @@ import select
 import socket
 import sys
 import tempfile
+import time
 from collections import Counter
 from collections.abc import Iterator
 from itertools import count, islice, repeat
 from random import Random
 from types import FrameType
 from typing import Any, NamedTuple
+from unittest.mock import patch
 
 from odradek.core.configs import parse_broker
 from odradek.core.events import Started
@@ -32,6 +34,8 @@ from odradek.io.broker.driver import Hub
 from odradek.io.broker.net import bind
 
 ROUNDS = 8
+WARM_UP_REQUESTS = 512
+"""A node measures the duration of most of its first requests, and of few later ones.  Its clock selects them."""
 SHOWN = 60
 PRODUCE, CREATE_TOPICS = 0, 19
 
@@ -148,16 +152,19 @@ def measured(clients: int, in_flight: int = 1, partitions: int = 0, **settings: 
         bench = Bench(directory, clients, partitions or 1, **settings)
         topic_id = bench.hub.node.broker.topics["t"].id
         frames = wide_produces(partitions, topic_id) if partitions else repeat(small_produce())
-        rounds = [list(islice(frames, in_flight)) for _ in range(2 * ROUNDS)]
-        for requests in rounds[:ROUNDS]:
-            bench.requests(requests)
-        sys.settrace(counting.trace)
-        try:
-            for requests in rounds[ROUNDS:]:
+        warm_up_rounds = ROUNDS if partitions else max(ROUNDS, WARM_UP_REQUESTS // (clients * in_flight))
+        rounds = [list(islice(frames, in_flight)) for _ in range(warm_up_rounds + ROUNDS)]
+        # Each reading advances the clock by a microsecond, so that a busy machine makes no more timers expire.
+        with patch("time.monotonic_ns", count(time.monotonic_ns(), 1000).__next__):
+            for requests in rounds[:-ROUNDS]:
                 bench.requests(requests)
-        finally:
-            sys.settrace(None)
-            bench.close()
+            sys.settrace(counting.trace)
+            try:
+                for requests in rounds[-ROUNDS:]:
+                    bench.requests(requests)
+            finally:
+                sys.settrace(None)
+                bench.close()
     batches = clients * in_flight * ROUNDS * (partitions or 1)
     calls, bytecodes = (
         {place: number / batches for place, number in counter.items()}
