@@ -103,7 +103,7 @@ def tail_files(world):
 
 @pytest.mark.parametrize("crash", [World.kill, World.power])
 @pytest.mark.parametrize("last_effect", [Replace, Truncate, Append, Sync, Remove])
-def test_a_crash_while_a_segment_is_mended_loses_no_later_batch(crash, last_effect, monkeypatch):
+def test_a_crash_while_a_segment_is_restored_loses_no_later_batch(crash, last_effect, monkeypatch):
     world, acknowledged = world_with_damage_before_a_synced_batch()
     perform, name = type(world.disk)._perform, world.log("t").active.file
 
@@ -123,7 +123,7 @@ def test_a_crash_while_a_segment_is_mended_loses_no_later_batch(crash, last_effe
     assert tail_files(world) == []
 
 
-def test_a_segment_is_mended_with_a_warning_if_the_disk_has_no_space_for_its_tail(monkeypatch):
+def test_a_segment_is_restored_with_a_warning_if_the_disk_has_no_space_for_its_tail(monkeypatch):
     world, acknowledged = world_with_damage_before_a_synced_batch()
     perform = type(world.disk)._perform
 
