@@ -12,7 +12,8 @@
 
    cache and disk are sets, because each segment is a file.  Batches arrive in order within a file and in any order across
    files, so either set may have holes.  written and durable are the offsets below which there is no hole.  stale holds
-   batches that were truncated from a file that has not been synced since: a power cut may bring them back.
+   batches that were truncated from a file that has not been synced since: a power cut may bring them back.  So may a
+   kill, because the process truncates its log in memory first, and the file some time later.
 
    Promises.  Clients may see only what is below the high watermark hw.  It never passes durable with Sync, and never
    passes written otherwise.  acked holds the batches that a producer got an acknowledgement for, or that a consumer read.
@@ -205,6 +206,9 @@ Write(b) ==
     /\ written' = PrefixEnd(mem, cache', start)
     /\ UNCHANGED <<phase, mem, start, durable, hw, active, epochCache, ioFailed, trusted, cutting, stale, disk, journal, cleanMark, leaderEpoch, acked>>
 
+(* The batch lies before all that was truncated from its file, so its sync may be older than the truncation. *)
+BeforeCut(a) == \A b \in stale : b.seg = a.seg => a.next <= b.base
+
 (* A round of syncs is done: the batches of U are on the disk, and everything below d is promised to be. *)
 Flush(U, d) ==
     /\ phase \in {"up", "closing"}     \* defensive: without a process there is no log in memory
@@ -214,7 +218,7 @@ Flush(U, d) ==
     /\ d >= durable     \* defensive: less may be promised than is durable
     /\ d <= Max2(durable, PrefixEnd(mem, disk', start))
     /\ durable' = d
-    /\ stale' = {b \in stale : \A u \in U : u.seg # b.seg}
+    /\ stale' = {b \in stale : \A u \in U : u.seg = b.seg => BeforeCut(u)}
     /\ UNCHANGED <<phase, mem, start, written, hw, active, epochCache, ioFailed, trusted, cutting, cache, journal, cleanMark, leaderEpoch, acked>>
 
 (* The high watermark advances. *)
@@ -258,7 +262,7 @@ TruncateTo(o) ==
         /\ IF gone \intersect disk = {}
            THEN /\ cutting' = -1
                 /\ cache' = cache \ gone
-                /\ stale' = stale \union Back(cache \intersect gone)
+                /\ stale' = stale \union Back(gone)     \* a write may have happened although the process has not seen its completion
            ELSE /\ cutting' = o
                 /\ UNCHANGED <<cache, stale>>
         /\ UNCHANGED <<phase, start, hw, ioFailed, trusted, disk, journal, cleanMark, leaderEpoch, acked>>
@@ -282,6 +286,12 @@ CutFiles ==
         /\ stale' = stale \union Back(gone)
         /\ cutting' = -1
         /\ UNCHANGED <<phase, mem, start, written, durable, hw, active, epochCache, ioFailed, trusted, journal, cleanMark, leaderEpoch, acked>>
+
+(* The truncation or the removal of the segment file s is durable. *)
+SyncCut(s) ==
+    /\ phase \in {"up", "closing"}
+    /\ stale' = {b \in stale : b.seg # s}
+    /\ UNCHANGED <<phase, volatile, cache, disk, journal, cleanMark, leaderEpoch, acked>>
 
 -----------------------------------------------------------------------------
 (* Cutting the start. *)
@@ -369,11 +379,15 @@ Places(S) == {<<b.seg, b.base>> : b \in S}
 (* A position in a file holds one batch. *)
 OneEach(S) == Cardinality(Places(S)) = Cardinality(S)
 
-(* The process is killed.  S is what its files hold then: all completed writes, and any part of the pending ones. *)
+(* The truncated batches that may still be in their file, because no later write to it has completed. *)
+Uncut == {b \in stale : \A a \in cache : a.seg = b.seg => BeforeCut(a)}
+
+(* The process is killed.  S is what its files hold then: all completed writes, any part of the pending ones, and what a
+   pending truncation has not removed yet. *)
 Kill(S) ==
     /\ phase # "down"     \* defensive: a second crash changes nothing
     /\ cache \subseteq S
-    /\ \A b \in S : b \in cache \/ \E a \in Range(mem) : b = a \/ b = Torn(a)     \* defensive: files hold what was written to them
+    /\ \A b \in S : b \in cache \/ \E a \in Range(mem) \union Uncut : b = a \/ b = Torn(a)     \* defensive: files hold what was written to them
     /\ OneEach(S \ cache)     \* defensive: a position in a file holds one batch
     /\ phase' = "down"
     /\ cache' = S
@@ -486,11 +500,12 @@ NextFlush    == \E s \in {b.seg : b \in Range(mem)}, d \in Offsets :
 NextHw       == \E h \in Offsets : AdvanceHw(h)
 NextAck      == \E o \in Offsets : LET B == {b \in Range(mem) : b.next <= o} IN ~(B \subseteq acked) /\ Ack(B)     \* defensive: fewer states
 NextTruncate == Cuts /\ \E o \in Offsets : TruncateTo(o)
+NextSyncCut  == \E s \in {b.seg : b \in stale} : SyncCut(s)
 NextDelete   == Deletes /\ \E o \in Offsets : DeleteRecords(o) \/ Retention(o)
 NextStart    == \/ \E o \in Offsets : RecordStart(o)
                 \/ \E s \in {b.seg : b \in cache} : RemoveFiles(s)
 NextCertify  == \E o \in Offsets : Certify(o)
-NextKill     == LET L == Range(mem) \ cache
+NextKill     == LET L == (Range(mem) \union Uncut) \ cache
                 IN  Kill({}) \/ \E f \in Fates(L) : Kill(cache \union Outcome(L, f))
 NextPowerCut == LET L == (Range(mem) \union cache \union stale) \ disk
                 IN  Powers /\ (PowerCut({}) \/ \E f \in Fates(L) : PowerCut(disk \union Outcome(L, f)))
@@ -504,7 +519,7 @@ NextRecover  == \E f \in {FirstBase} \union {b.seg : b \in cache} :
 
 Next ==
     \/ NextAppend \/ NextEpoch \/ Roll \/ NextWrite \/ NextFlush \/ NextHw \/ NextAck
-    \/ NextTruncate \/ RecordCut \/ CutFiles
+    \/ NextTruncate \/ RecordCut \/ CutFiles \/ NextSyncCut
     \/ NextDelete \/ NextStart \/ NextCertify
     \/ DiskError \/ Stop \/ CleanShutdown \/ NextKill \/ NextPowerCut \/ NextRot
     \/ Boot \/ TakeMarkDown \/ NextRecover \/ Quarantine \/ FindDamage

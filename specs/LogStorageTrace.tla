@@ -79,6 +79,7 @@ TraceAllows(k) ==
         \/ name = "TruncateTo"    /\ TruncateTo(w(1))
         \/ name = "RecordCut"     /\ RecordCut
         \/ name = "CutFiles"      /\ CutFiles
+        \/ name = "SyncCut"       /\ SyncCut(w(1))
         \/ name = "DeleteRecords" /\ DeleteRecords(w(1))
         \/ name = "Retention"     /\ Retention(w(1))
         \/ name = "RecordStart"   /\ RecordStart(w(1))

@@ -28,6 +28,7 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.kernel.lifecycle import Stage
 from odradek.core.log.config import Durability
+from odradek.core.log.inventory import base_of
 from odradek.core.log.log import Log
 from odradek.core.log.tokens import Appended, Removed
 from odradek.core.node import Node
@@ -324,7 +325,7 @@ class LogWalk:
         removed: list[int],
         passed: tuple[Sequence[Value], Sequence[Value]],
     ) -> list[Label]:
-        labels: list[Label] = []
+        labels = _synced_cuts(walk, log)
         active = walk["active"]
         known = walk["epochCache"]
         if log.generation != self.generation:
@@ -399,6 +400,16 @@ class LogWalk:
         if not epochs or epochs[0]["start"] >= self.floor:
             return epochs
         return module(self.sync).evaluate("CutStart", args=(epochs, self.floor))
+
+
+def _synced_cuts(walk: Walk, log: Log) -> list[Label]:
+    """Return an action for each segment whose truncation or removal the node now takes to be durable. From then on,
+    the specification lets no crash bring the truncated batches back."""
+    if not walk["stale"]:
+        return []
+    pending = {segment.base for segment in log.segments if segment.stale}
+    pending.update(base_of(removal.file) for removal in log.undone_removals)
+    return [("SyncCut", (base,)) for base in sorted({batch["seg"] for batch in walk["stale"]} - pending)]
 
 
 def _removals(walk: Walk, log: Log, removed: list[int]) -> list[Label]:

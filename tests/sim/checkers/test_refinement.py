@@ -79,6 +79,17 @@ def test_several_actions_make_one_step():
     assert len(walk["mem"]) == 2
 
 
+@pytest.mark.parametrize("crash", ["Kill", "PowerCut"])
+def test_a_crash_may_bring_an_undone_batch_back_only_until_the_truncation_is_synced(crash):
+    undone = logs.piece(parse(build([Record(0, 0, None, b"value")]))._replace(leader_epoch=0), 0, 0).batch
+    undo = [("BeginEpoch", (0,)), ("LeaderAppend", (undone,)), ("TruncateTo", (0,))]
+    found = frozenset([undone])
+
+    log_walk().take([*undo, (crash, (found,))], {"cache": found})
+    with pytest.raises(Violation, match=rf"{crash}\(.* is not allowed"):
+        log_walk().take([*undo, ("SyncCut", (0,)), (crash, (found,))], {})
+
+
 @pytest.mark.interpreted
 def test_an_acknowledgement_before_the_sync_is_found(monkeypatch):
     monkeypatch.setattr(Log, "acked_end", property(lambda log: log.written))
