@@ -8,8 +8,8 @@ side is in `quorum.damage`, and the repair of the log is in `replica`.
 A replica that is not eligible is reported too, before it empties its log.  The controller then marks it as catching up,
 and does not elect it as the last resort while another replica may have records.
 
-Invariant: a log is reported as lost only while it is quarantined or lacks expired tombstones, and only if another
-replica is eligible.
+Invariant: a log is reported as lost only while it is quarantined or must be copied again because of compaction,
+and only if another replica is eligible.
 """
 
 from __future__ import annotations

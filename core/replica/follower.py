@@ -64,7 +64,7 @@ class Follower:
         "leader_high_watermark",
         "listeners",
         "log",
-        "missed_tombstones",
+        "must_be_emptied",
         "name",
         "partition",
         "throttle",
@@ -94,9 +94,10 @@ class Follower:
         self.emptying_announced = not context.announces_emptying
         """The controller knows that this log is about to be deleted and copied again, so the replica will not win an
         election against one that has kept its log."""
-        self.missed_tombstones = False
-        """Whether this log lacks tombstones that have already expired at the leader, so that it might keep deleted
-        records. It is deleted and replicated again once the controller knows (`emptying_announced`)."""
+        self.must_be_emptied = False
+        """Whether this log cannot follow the leader's, because compaction has removed records that it needs: either
+        tombstones at the leader, or older values here that count again after an unclean election. The log is deleted
+        and replicated again once the controller knows (`emptying_announced`)."""
         self.damage_unconfirmed = True
         """Whether the leader has not yet responded, in this epoch, to a fetch that reports this log as damaged. Until
         it has, the log must be kept. The leader may have proposed an ISR with this replica, or may have no data itself,
@@ -203,7 +204,8 @@ class Follower:
             self._refused(ErrorCode(data.error_code), data, now, out)
             return
         if data.diverging_epoch is not None:
-            self._errors = 0
+            if not self.must_be_emptied:  # Otherwise the back-off grows until the controller has responded.
+                self._errors = 0
             self._diverged(data.diverging_epoch, now, out)
             return
         if requested.last_fetched_epoch == NO_EPOCH:
@@ -288,13 +290,18 @@ class Follower:
     def _copy_again(self, start: Offset, now: Now, out: Out) -> None:
         """Empty this log and replicate it again from the offset `start`, because it lacks tombstones that have expired
         at the leader. If the controller does not know that yet, report it and back off instead."""
-        self.missed_tombstones = not self.emptying_announced
-        if self.missed_tombstones:
-            out.emit(ReplicaDamaged(self.partition))
-            self._back_off(now)
+        if not self.emptying_announced:
+            self._announce_emptying(now, out)
             return
         out.note(REPLICA_MISSED_TOMBSTONES, topic=self.name, log=self.log.name)
         self._begin_at(start, now, out)
+
+    def _announce_emptying(self, now: Now, out: Out) -> None:
+        """Have the controller notified that this log must be emptied, and fetch again later. If the log were emptied
+        while the replica can be elected, it could become the leader, and all other replicas would empty theirs."""
+        self.must_be_emptied = True
+        out.emit(ReplicaDamaged(self.partition))
+        self._back_off(now)
 
     def undone(self, now: Now, out: Out) -> None:
         """Handle the rollback of appends that could not be written. Their records will be fetched again.
@@ -340,7 +347,7 @@ class Follower:
         start = start if self.log.tier is None else max(start, self.log.tier.end)
         out.note("log of a replica reset", log=self.log.name, end=self.log.end, start=start)
         self.log.reset(start, now, out)
-        self.missed_tombstones = False
+        self.must_be_emptied = False
         self.high_watermark = self.leader_high_watermark = start
         if self.log.remote is not None:
             self.log.remote.want_producers(self.log)
@@ -362,7 +369,7 @@ class Follower:
     def waits_for_controller(self) -> bool:
         """Whether the log must be emptied, and the controller does not know that yet."""
         damaged = bool(self.log.quarantined) and not self.electable
-        return (damaged or self.missed_tombstones) and not self.emptying_announced
+        return (damaged or self.must_be_emptied) and not self.emptying_announced
 
     @property
     def waits_for_tier(self) -> bool:
@@ -411,18 +418,28 @@ class Follower:
         self._kept = True
         self._cut(now, out)
 
+    def _undoes_compaction(self, to: Offset) -> bool:
+        """Whether a truncation to `to` removes committed records from a log that has been compacted. Compaction may
+        have removed older values because of them. Those values count again, so the whole log must be copied anew."""
+        log = self.log
+        thinned_end = log.cleaned.thinned_end
+        copied = 0 <= log.epochs.at(thinned_end - 1) < self.copied_before
+        return bool(thinned_end) and to < max(log.cleaned.end if copied else thinned_end, self.high_watermark)
+
     def _cut(self, now: Now, out: Out) -> None:
         to, log = self.cut_to, self.log
         assert to is not None
         if log.closed:
             return
+        empties_log = self._undoes_compaction(to)
+        if empties_log and not self.emptying_announced:
+            self.cut_to = None
+            self._announce_emptying(now, out)
+            return
         if self.keep_records is not None and not self._kept and self._may_be_committed(max(to, log.start)):
             self.keep_records(self, now, out)
             return
-        thinned_end = log.cleaned.thinned_end
-        copied = 0 <= log.epochs.at(thinned_end - 1) < self.copied_before
-        if thinned_end and to < max(log.cleaned.end if copied else thinned_end, self.high_watermark):
-            # Committed records are lost.  Compaction may have removed older ones for them, which count again now.
+        if empties_log:
             self.cut_to = None
             self._begin_at(min(to, log.start), now, out)
             return

@@ -198,6 +198,25 @@ def test_a_replica_that_missed_tombstones_is_marked_before_it_is_emptied():
     assert (partition(cluster).catching_up, follower.log.end) == ((3,), 0)
 
 
+def test_a_compacted_replica_that_diverges_is_marked_before_it_is_emptied():
+    cluster = one_holder()
+    start(cluster, 3)
+    elect_uncleanly(cluster, 3)
+    cluster.cut = {(2, 3)}
+    start(cluster, 2)
+    log(cluster, 2).cleaned = log(cluster, 2).cleaned._replace(end=4, thinned_end=4)
+    cluster.cut = {(2, 1)}
+    cluster.disconnect(2)
+    cluster.run(3_000)
+    assert log(cluster, 2).end == 5
+
+    cluster.cut = set()
+    cluster.disconnect(2)
+    assert cluster.run(60_000, lambda: 2 in partition(cluster).isr)
+    assert (log(cluster, 2).end, kept_offsets(cluster, 2)) == (2, [2, 3, 4])
+    assert cluster.labs[2].noted("log of a replica reset")
+
+
 def after_a_crash(nodes, replicas, durability, power_cut):
     """All nodes end at once, and start again.  Only partition 0 has a record.  Returns the partitions with losses."""
     cluster = LabCluster(nodes, boot_id="boot", durability=durability)
