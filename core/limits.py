@@ -191,6 +191,10 @@ class Limits:
     """The maximum number of logs whose state is written to a new journal in one piece. The next piece is written when
     the previous one is durable."""
 
+    journal_repeat_distance_bytes: int = 4 * KIB
+    """The least distance between the two frames of the commit journal that record a start offset inside a segment. It
+    is the size of a disk block, so that one bad block cannot destroy both."""
+
     journal_range_bytes_max: int = 256 * KIB
     """A file with more unsynced bytes than this is synced directly, because writing them twice would cost more."""
 

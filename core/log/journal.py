@@ -77,6 +77,14 @@ class Frame(NamedTuple):
     size: int
 
 
+class _StoredFrame(NamedTuple):
+    """An intact frame that occupies the bytes from `position` to before `end` of a journal file."""
+
+    sequence: int
+    position: int
+    end: int
+
+
 class Parsed(NamedTuple):
     """The result of parsing one journal file."""
 
@@ -88,7 +96,7 @@ class Parsed(NamedTuple):
     has_gap: bool
     """Whether whole frames follow a frame that is not whole."""
     damaged: bool = False
-    """Whether a frame is broken although a later frame records it as durable. A crash cannot cause this."""
+    """Whether a frame is broken or out of order although another one records it as durable. No crash causes this."""
     garbled: bool = False
     """Whether the journal has bytes other than complete frames and the beginning of one more frame. Killing the process
     leaves no such bytes, so they come from a power cut or from damage."""
@@ -141,30 +149,44 @@ def parse(data: Buffer, salt: int, take: Callable[[list[JournalEntry]], None] | 
     """Parse a journal, and return the entries of all its intact frames in order. If `take` is given, it receives the
     entries frame by frame, and they are not kept in the result."""
     view = memoryview(data)
-    entries: list[JournalEntry] = []
-    at, last, torn, damaged = 0, -1, False, False
-    before_gap: int | None = None
-    headless = True
-    while at < len(view):
-        whole_frame = _frame_at(view, at, salt, last)
-        if whole_frame is None:
-            torn = True
-            following = _next_frame(data, view, at + 1, salt, last)
-            if following is None:
-                break
-            if before_gap is None:
-                before_gap = _numbers(last)[0]
-            at = following
+    frames = list(_intact_frames(data, salt))
+    ascending: dict[int, _StoredFrame] = {}
+    end = 0
+    last_sequence = -1
+    damaged = False
+    number_before_gap: int | None = None
+    for stored in frames:
+        number, durable = _numbers(stored.sequence)
+        if stored.sequence in ascending:
             continue
-        last, payload = whole_frame
-        headless = headless and at > 0
-        damaged = damaged or (before_gap is not None and _numbers(last)[1] > before_gap)
-        (take or entries.extend)(list(_entries(payload)))
-        at += _FRAME.size + len(payload)
-        torn = False
-    has_gap = before_gap is not None
-    garbled = has_gap or (torn and not _is_beginning(view[at:], salt))
-    return Parsed(entries, at, torn, has_gap, damaged, garbled, headless)
+        if stored.sequence <= last_sequence:
+            # This is the rest of a write that a full disk refused, unless an earlier frame of the file records it as
+            # durable. Then the disk has written that frame to a wrong position.
+            damaged = damaged or 0 < number <= _numbers(last_sequence)[1]
+            continue
+        if stored.position != end and number_before_gap is None:
+            number_before_gap = _numbers(last_sequence)[0]
+        damaged = damaged or (number_before_gap is not None and durable > number_before_gap)
+        ascending[stored.sequence] = stored
+        last_sequence = stored.sequence
+        end = stored.end
+
+    entries: list[JournalEntry] = []
+    accepted = _in_order_of_writing(frames) if damaged else ascending.values()
+    for stored in accepted:
+        (take or entries.extend)(list(_entries(view[stored.position + _FRAME.size : stored.end])))
+    torn = end < len(view)
+    has_gap = number_before_gap is not None
+    garbled = has_gap or (torn and not _is_beginning(view[end:], salt))
+    headless = not frames or frames[0].position > 0
+    return Parsed(entries, end, torn, has_gap, damaged, garbled, headless)
+
+
+def _in_order_of_writing(frames: list[_StoredFrame]) -> list[_StoredFrame]:
+    """Return each frame once, sorted by sequence. A misplaced frame must not hide the older frames that follow it in
+    the file, because they may have the only copies of acknowledged records."""
+    by_sequence = {stored.sequence: stored for stored in frames}
+    return [by_sequence[sequence] for sequence in sorted(by_sequence)]
 
 
 def _numbers(sequence: int) -> tuple[int, int]:
@@ -187,30 +209,20 @@ def _is_beginning(rest: memoryview, salt: int) -> bool:
     return (magic, owner) == (_MAGIC, salt) and len(payload) < length and not whole
 
 
-def _frame_at(view: memoryview, at: int, salt: int, last: int) -> tuple[int, memoryview] | None:
-    if len(view) - at < _FRAME.size:
-        return None
-    magic, owner, sequence, length, crc = _FRAME.unpack_from(view, at)
-    if magic != _MAGIC or owner != salt or sequence <= last or len(view) - at - _FRAME.size < length:
-        return None
-    payload = view[at + _FRAME.size : at + _FRAME.size + length]
-    if crc32c(payload, crc32c(_SEALED.pack(owner, sequence, length))) != crc:
-        return None
-    return sequence, payload
-
-
-def _next_frame(data: Buffer, view: memoryview, at: int, salt: int, last: int) -> int | None:
-    """Return the position of the next intact frame after a broken one, or None. If there is such a frame, the broken
-    one is not a torn tail, and the journal is damaged."""
-    needle = _MAGIC + struct.pack(">q", salt)
-    whole = data if isinstance(data, bytes | bytearray) else bytes(view)
-    while True:
-        at = whole.find(needle, at)
-        if at < 0:
-            return None
-        if _frame_at(view, at, salt, last) is not None:
-            return at
-        at += 1
+def _intact_frames(data: Buffer, salt: int) -> Iterator[_StoredFrame]:
+    """Yield every frame of this journal whose CRC is right, in the order of the file. Other bytes are skipped."""
+    view = memoryview(data)
+    searchable = data if isinstance(data, bytes | bytearray) else bytes(view)
+    beginning = _MAGIC + struct.pack(">q", salt)
+    position = searchable.find(beginning)
+    while 0 <= position <= len(view) - _FRAME.size:
+        _, _, sequence, length, crc = _FRAME.unpack_from(view, position)
+        end = position + _FRAME.size + length
+        payload = view[position + _FRAME.size : end]
+        is_intact = end <= len(view) and crc32c(payload, crc32c(_SEALED.pack(salt, sequence, length))) == crc
+        if is_intact:
+            yield _StoredFrame(sequence, position, end)
+        position = searchable.find(beginning, end if is_intact else position + 1)
 
 
 def _entries(payload: memoryview) -> Iterator[JournalEntry]:

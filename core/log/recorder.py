@@ -20,6 +20,7 @@ from odradek.core.limits import Limits
 from odradek.core.log import journal, state
 from odradek.core.log.deferred_removals import DeferredRemovals
 from odradek.core.log.journal import JournalEntry
+from odradek.core.log.repeated_starts import RepeatedStarts
 from odradek.core.log.rounds import FrameSynced, FrameWritten
 from odradek.core.log.segment import Segment
 from odradek.core.log.tokens import Removed
@@ -37,6 +38,7 @@ class Recorder:
         "_first",
         "_pending",
         "_refused_frames",
+        "_repeated_starts",
         "_starts",
         "_to_describe",
         "certificates",
@@ -111,6 +113,7 @@ class Recorder:
         """Logs that the next frame describes again."""
         self._starts: dict[str, Offset] = {}
         """Log starts for the next frame."""
+        self._repeated_starts = RepeatedStarts(logs, limits.journal_repeat_distance_bytes)
         self._refused_frames: list[int] = []
         """The sequence numbers of the frames whose write failed on a full disk, and whose sync is still in flight. The
         success of that sync does not make them durable."""
@@ -243,6 +246,7 @@ class Recorder:
         self.file = journal.journal_file(self.journal_id, self.salt)
         self.size = self.described_bytes = 0
         self._first = self.sequence + 1
+        self._repeated_starts.due.clear()
 
     def allow_growth(self) -> None:
         """Let a new journal grow to at least twice its current size before it is replaced. So far it holds the states
@@ -258,7 +262,9 @@ class Recorder:
         sequence = self.sequence
         pending, self._pending = self._pending, []
         self._derived[sequence] = derived = self._new_descriptions() + self._certified()
-        self.in_flight[sequence] = pending + [entry for entry in entries if entry.kind != journal.RANGE]
+        if self._repeated_starts.due:
+            derived += self._repeated_starts.take(self.size)
+        self.in_flight[sequence] = changes = pending + [entry for entry in entries if entry.kind != journal.RANGE]
         for name, waiting in self.pending_cuts.items():
             if waiting == 0:
                 self.pending_cuts[name] = sequence
@@ -272,6 +278,8 @@ class Recorder:
         out.do(made(Append, (self.file, packed.chunks, written, False)))
         out.do(made(Sync, (self.file, synced, round_number == 0)))
         self.size += packed.size
+        if changes:
+            self._repeated_starts.schedule(changes, self.size)
         return sequence
 
     def _new_descriptions(self) -> list[JournalEntry]:

@@ -56,6 +56,22 @@ def test_sequences_ascend() -> None:
     assert (len(parsed.entries), parsed.end, parsed.torn) == (2, len(packed(5)), True)
 
 
+def test_a_frame_that_is_written_to_a_wrong_position_hides_no_intact_frame() -> None:
+    frames = [
+        b"".join(journal.frame(SALT, number, [JournalEntry(journal.GONE, "a-0", number, 0, b"")], number - 1).chunks)
+        for number in range(1, 7)
+    ]
+    size = len(frames[0])
+    for position in range(3 * size):
+        data = bytearray(b"".join(frames[:-1]) + bytes(size))
+        data[position : position + size] = frames[-1]
+        parsed = journal.parse(data, SALT)
+        untouched = [index + 1 for index in range(5) if abs(index * size - position) >= size]
+        found = [entry.base for entry in parsed.entries]
+        assert parsed.damaged
+        assert found == sorted({*found, *untouched, 6})
+
+
 def test_a_certificate_carries_its_mark() -> None:
     mark = Mark(100, 12, 60, 0xDEADBEEF)
     entry = journal.certificate("t", 3, mark, 4)
