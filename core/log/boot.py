@@ -1,10 +1,13 @@
-"""This module has the types that boot scripts share.
+"""This module has what the boot scripts share.
 
 A boot script is a generator that runs before anything is served. It yields a list of disk effects, whose `then` the
 caller fills in, and receives the list of their results.
 """
 
+from collections.abc import Generator
 from typing import Any, NamedTuple
+
+from odradek.core.effects import Effect
 
 
 class Fault(NamedTuple):
@@ -19,3 +22,12 @@ class Unrecoverable(Exception):
 
 
 Values = list[Any]
+
+
+def perform_or_fail(effects: list[Effect], failure: str) -> Generator[list[Effect], Values, None]:
+    """Perform the effects. If one fails, raise `Unrecoverable` with the text `failure` and the disk's error."""
+    if not effects:
+        return
+    for value in (yield effects):
+        if isinstance(value, Fault):
+            raise Unrecoverable(f"{failure}: {value.why}")

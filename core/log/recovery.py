@@ -10,13 +10,14 @@ The functions are generators that yield disk effects, and receive their results 
 from __future__ import annotations
 
 from collections.abc import Generator
+from typing import NamedTuple
 
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import JOURNAL_DAMAGED, RECOVERING, TORN_FRAME, TORN_TAIL
 from odradek.core.effects import Effect, List, Read, Remove, Replace, Sync, Truncate
 from odradek.core.limits import Limits
 from odradek.core.log import journal
-from odradek.core.log.boot import Fault, Unrecoverable, Values
+from odradek.core.log.boot import Fault, Unrecoverable, Values, perform_or_fail
 from odradek.core.log.config import LogConfig
 from odradek.core.log.fullness import RESERVE
 from odradek.core.log.inventory import FILE_NAME, Inventory, base_of, revision_of
@@ -29,8 +30,9 @@ from odradek.core.log.revisions import leftovers
 from odradek.core.log.segment import Mark, Segment, index_file, log_file
 from odradek.core.log.state import LogState
 from odradek.core.log.state import decode as decode_state
+from odradek.core.log.tail_files import TailFiles
 from odradek.core.log.torn_batch import why_not_torn
-from odradek.core.log.write_back import remove_unused_tails, sync_journaled, write_back
+from odradek.core.log.write_back import WriteBack, sync_journaled
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, check_crc, parse
 from odradek.core.records.thin import is_thinned
 from odradek.core.types import FileName, Now, Offset
@@ -39,10 +41,34 @@ Opening = Generator[list[Effect], Values, "Directory"]
 LogOpening = Generator[list[Effect], Values, Log]
 
 
+class DroppedTail(NamedTuple):
+    """The end of a log that recovery has removed, because it is broken and the journal does not prove it durable."""
+
+    first_offset: Offset
+    size: int
+    """The number of bytes removed, in all files."""
+    file: FileName
+    position: int
+    """The first removed byte of `file`."""
+    removed_files: tuple[FileName, ...]
+    why: str
+
+
 class Directory:
     """This class holds the files that recovery found on the disk, and what the last run recorded about them."""
 
-    __slots__ = ("clean", "damaged", "files", "has_gaps", "journal_id", "journals", "lost", "pictures", "whole")
+    __slots__ = (
+        "clean",
+        "damaged",
+        "dropped_tails",
+        "files",
+        "has_gaps",
+        "journal_id",
+        "journals",
+        "lost",
+        "pictures",
+        "whole",
+    )
 
     def __init__(self, files: Inventory) -> None:
         self.files = files
@@ -60,6 +86,8 @@ class Directory:
         """The name of a journal in which a durable frame is missing or broken, or "" if there is none."""
         self.lost: dict[str, str] = {}
         """By log, why it must be quarantined after the attempt to write its journaled bytes back."""
+        self.dropped_tails: dict[str, DroppedTail] = {}
+        """By log, what this recovery has removed from its end."""
 
     @property
     def knows_log_starts(self) -> bool:
@@ -114,9 +142,10 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
     if isinstance(done, Fault):
         raise Unrecoverable(f"the clean-shutdown marker cannot be replaced: {done.why}")
 
+    tails = TailFiles(directory.files, directory.journal_id, out)
     if states is not None:
         directory.clean = {name: decode_state(data) for name, data in states.items()}
-        yield from remove_unused_tails(directory.files, out)
+        tails.warn_of_leftovers()
         return directory
     if directory.journals or directory.names:
         out.note(RECOVERING, level="warning", journals=len(directory.journals))
@@ -125,15 +154,16 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
     yield from _make_durable(directory.journals)
     # A lost frame may have made states and ranges void.  After a kill the files are complete without the ranges.
     puts_back = not (directory.damaged and directory.whole)
+    write_back = WriteBack(directory.files, tails, directory.whole, out)
     for name, picture in directory.pictures.logs.items():
         if directory.damaged:
             picture.states.clear()
         for base, known in picture.files.items():
             file = log_file(name, base, picture.revisions.get(base, 0))
-            if puts_back and (why := (yield from write_back(directory.files, file, known, directory.whole, out))):
+            if puts_back and (why := (yield from write_back.restore(file, known))):
                 directory.lost[name] = why
             known.runs.clear()  # Before anything that stays is allocated between them.
-    yield from remove_unused_tails(directory.files, out)
+    tails.warn_of_leftovers()
     yield from _finish_removals(directory)
     return directory
 
@@ -141,9 +171,7 @@ def open_directory(boot_id: str, limits: Limits, out: Out) -> Opening:
 def _make_durable(journals: list[FileName]) -> Generator[list[Effect], Values, None]:
     """Sync the journals. After the process was killed, the last frame may be only in the page cache. A power cut could
     then lose it after this run has acknowledged the records in it."""
-    for value in (yield [Sync(file, None) for file in journals]) if journals else ():
-        if isinstance(value, Fault):
-            raise Unrecoverable(f"the commit journal cannot be synced: {value.why}")
+    yield from perform_or_fail([Sync(file, None) for file in journals], "the commit journal cannot be synced")
 
 
 def _journal_id(file: FileName) -> int:
@@ -222,9 +250,7 @@ def open_log(
         _list_files(directory, log, now)
     elif spare:
         out.note("files left by compaction removed", log=name, count=len(spare))
-        for value in (yield [Remove(file, None) for file in spare]):
-            if isinstance(value, Fault):
-                raise Unrecoverable(f"removing a file of {name} failed: {value.why}")
+        yield from perform_or_fail([Remove(file, None) for file in spare], f"removing a file of {name} failed")
     return log
 
 
@@ -532,9 +558,9 @@ class Scanner:
         self.directory.whole = False
         self.out.note("damaged tail dropped: acknowledged records may be missing", level="warning", log=self.name)
         # This removes the boot id from the marker. Unlike a replacement of the file, it needs no free space.
-        for value in (yield [Truncate(MARKER, len(OPEN), None), Sync(MARKER, None)]):
-            if isinstance(value, Fault):
-                raise Unrecoverable(f"the clean-shutdown marker cannot be changed: {value.why}")
+        yield from perform_or_fail(
+            [Truncate(MARKER, len(OPEN), None), Sync(MARKER, None)], "the clean-shutdown marker cannot be changed"
+        )
 
     def _batches(self, segment: Segment, size: int) -> Generator[list[Effect], Values, str]:
         """Read the segment's file, and add every complete batch to the log. Returns the reason for stopping before the
@@ -639,10 +665,11 @@ class Scanner:
                 dropped["bytes"] += directory.files.get(self._file(base)) if base > segment.base else 0
                 effects.append(Remove(self._file(base), None))
                 directory.files.drop(self._file(base))
+        removed = tuple(effect.file for effect in effects if isinstance(effect, Remove))
+        tail = DroppedTail(log.end, dropped["bytes"], segment.file, segment.size, removed, why)
+        directory.dropped_tails[self.name] = tail
         self.out.note(TORN_TAIL, log=self.name, segment=segment.base, at=segment.size, size=size, **dropped, why=why)
-        for value in (yield effects):
-            if isinstance(value, Fault):
-                raise Unrecoverable(f"cutting {segment.file} failed: {value.why}")
+        yield from perform_or_fail(effects, f"cutting {segment.file} failed")
 
     def _finish(self) -> None:
         log = self.log

@@ -25,6 +25,10 @@ class FileRange(NamedTuple):
     at: int
     data: bytearray
 
+    @property
+    def end(self) -> int:
+        return self.at + len(self.data)
+
 
 class Picture:
     """A picture is what the journals record about one segment file."""

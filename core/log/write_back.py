@@ -1,9 +1,10 @@
 """This module restores the bytes of a segment file that were durable only as a copy in the commit journal.
 
 A power cut may leave such a file short, or with holes. Files can only be truncated and appended to, so a hole is filled
-by writing the file again from there on: first the journal's copy, and then the bytes that followed it. Those bytes
-may be acknowledged records that the journal lacks. So they are first saved in a *tail file* beside the segment, which
-is removed when the segment is synced. A recovery that finds a tail file repeats the interrupted write from it.
+by writing the file again from there on: first the journal's copy, and then the bytes that followed it, the *tail*.
+The tail may hold acknowledged records that the journal lacks. So it is first saved in a *tail file* beside the segment.
+A recovery that finds a tail file repeats the interrupted write. On a full disk there is no tail file, so a crash during
+the write can lose the tail.
 
 Invariant: after a power cut, a read error never keeps the journal's copy out of the file. The journal is removed soon
 after the recovery, and may have the only copy of acknowledged records.
@@ -13,93 +14,98 @@ from collections.abc import Generator
 from typing import Final
 
 from odradek.core.base.machine import Out
-from odradek.core.effects import Append, Effect, Read, Remove, Replace, Sync, Truncate
-from odradek.core.log.boot import Fault, Unrecoverable, Values
-from odradek.core.log.inventory import FILE_NAME, Inventory
-from odradek.core.log.replay import LogPicture, Picture
+from odradek.core.effects import Append, Effect, Read, Sync, Truncate
+from odradek.core.log.boot import Fault, Values, perform_or_fail
+from odradek.core.log.inventory import Inventory
+from odradek.core.log.replay import FileRange, LogPicture, Picture
 from odradek.core.log.segment import log_file
+from odradek.core.log.tail_files import TailFile, TailFiles
 from odradek.core.types import Buffer, FileName
 
 BLOCK_BYTES: Final = 4096
 """The unit in which a disk fails to read."""
 
-TAIL_SUFFIX: Final = ".tail"
+Restoring = Generator[list[Effect], Values, str]
+"""A generator that returns why the file's log must be quarantined (taken out of service), or an empty string."""
 
 
-def write_back(
-    files: Inventory, file: FileName, journaled: Picture, is_cache_intact: bool, out: Out
-) -> Generator[list[Effect], Values, str]:
-    """Write the journaled bytes that a file lacks. Returns why its log must be quarantined, or "".
+class WriteBack:
+    """This class writes the journaled bytes back to the segments of one data directory.
 
-    `files` has the size of each file, and `journaled` is what the journal records about this one.
-    `is_cache_intact` means that only the process has ended since the file was written, and not the machine.
+    `files` has the size of each file. `is_cache_intact` means that no write can be missing from the files: only
+    processes have ended since the logs were last known to be complete, and not the machine. The generators yield lists
+    of disk effects, and receive their results.
     """
-    problem = ""
-    for copy in journaled.unsynced_runs():
-        size = files.get(file)
-        if size < copy.at:
-            return f"{file} ends at byte {size}, durable bytes before {copy.at} are missing"
-        copy_end = copy.at + len(copy.data)
-        overlap = min(size, copy_end) - copy.at
+
+    def __init__(self, files: Inventory, tails: TailFiles, is_cache_intact: bool, out: Out) -> None:
+        self._files = files
+        self._tails = tails
+        self._is_cache_intact = is_cache_intact
+        self._out = out
+
+    def restore(self, file: FileName, journaled: Picture) -> Restoring:
+        """Write the bytes that a segment file lacks. `journaled` is what the journal records about the file;
+        its `unsynced_runs` are the ranges that are durable only in the journal. A range that cannot be read counts as
+        wrong. If the file has lost synced bytes before a range, that range and the later ones cannot be restored."""
+        problem = ""
+        for copy in journaled.unsynced_runs():
+            size = self._files.get(file)
+            if size < copy.at:
+                return f"{file} ends at byte {size}, durable bytes before {copy.at} are missing"
+            overlap = min(size, copy.end) - copy.at
+            if tail_file := self._tails.find(file, copy.end):
+                problem = (yield from self._resume_rewrite(file, copy, tail_file)) or problem
+            elif (yield from _read(file, copy.at, overlap)) != copy.data[:overlap]:
+                problem = (yield from self._rewrite(file, copy)) or problem
+            elif size < copy.end:
+                yield from self._write(file, FileRange(size, copy.data[overlap:]), b"")
+        return problem
+
+    def _rewrite(self, file: FileName, copy: FileRange) -> Restoring:
+        """Replace a range of the file that is wrong or unreadable with the journal's copy, and keep the tail."""
+        size = self._files[file]
+        problem = ""
+        tail = yield from _read(file, copy.end, size - copy.end)
+        if isinstance(tail, Fault):
+            problem = f"{file} cannot be read: {tail.why}"
+            if self._is_cache_intact:
+                return problem  # The file has no holes to fill, and may be readable again later.
+            tail = yield from _readable_blocks(file, copy.end, size, self._out)
+        tail_file = None
+        if tail:
+            tail_file = yield from self._tails.save(file, copy.end, tail)
+        yield from self._write(file, copy, tail)
+        if tail_file is not None:
+            yield from self._tails.release(file, tail_file)
+        return problem
+
+    def _resume_rewrite(self, file: FileName, copy: FileRange, tail_file: TailFile) -> Restoring:
+        """Repeat a rewrite that a crash has interrupted, with the tail from the tail file.
+
+        If that file is damaged, the segment's own tail is used, provided that the segment still has its full length.
+        If neither matches the checksum, the log is quarantined and the tail file stays.
+        """
+        size = self._files.get(file)
+        tail = yield from _readable_blocks(tail_file.name, 0, self._files[tail_file.name], self._out)
+        if not tail_file.matches(tail) and size >= copy.end + len(tail):
+            tail = yield from _readable_blocks(file, copy.end, size, self._out)
+            if tail_file.matches(tail):
+                yield from self._tails.save(file, copy.end, tail)  # This replaces the damaged tail file.
+        yield from self._write(file, copy, tail)
+        if not tail_file.matches(tail):
+            return f"the end of {file} is damaged or missing, and its copy {tail_file.name} is damaged"
+        yield from self._tails.release(file, tail_file)
+        return ""
+
+    def _write(self, file: FileName, copy: FileRange, tail: Buffer) -> Generator[list[Effect], Values, None]:
+        """Make `copy` and `tail` the content of the file from the position of `copy` on."""
+        self._out.note("journaled bytes restored", file=file, at=copy.at, size=len(copy.data))
         effects: list[Effect] = []
-        missing = copy.data[overlap:]
-        following: Buffer = b""
-        tail_file = f"{file}.{copy_end}{TAIL_SUFFIX}"
-        if tail_file in files:
-            following = yield from _readable_blocks(tail_file, 0, files.get(tail_file), out)
+        if self._files.get(file) > copy.at:
             effects.append(Truncate(file, copy.at, None))
-            missing = copy.data
-        elif (yield from _read(file, copy.at, overlap)) != copy.data[:overlap]:
-            result = yield from _read(file, copy_end, size - copy_end)
-            if isinstance(result, Fault):
-                problem = f"{file} cannot be read: {result.why}"
-                if is_cache_intact:
-                    return problem  # The file has no holes to fill, and may be readable again later.
-                result = yield from _readable_blocks(file, copy_end, size, out)
-            effects.append(Truncate(file, copy.at, None))
-            missing = copy.data
-            following = result
-            if following:
-                yield from _save_tail(files, tail_file, following, out)
-        if not missing:
-            continue
-        out.note("journaled bytes restored", file=file, at=copy.at, size=len(missing))
-        effects.append(Append(file, (bytes(missing), following), None))
-        yield from _perform(file, effects)
-        files.put(file, copy_end + len(following))
-        if tail_file in files:
-            yield from _perform(file, [Sync(file, None)])
-            yield from _perform(file, [Remove(tail_file, None)])
-            files.drop(tail_file)
-    return problem
-
-
-def remove_unused_tails(files: Inventory, out: Out) -> Generator[list[Effect], Values, None]:
-    """Remove the tail files that `write_back` has not used, so that no later recovery takes them for current. One
-    remains if the journal is damaged, or if an earlier release has completed the interrupted recovery."""
-    for file in files.files:
-        if file.endswith(TAIL_SUFFIX) and FILE_NAME.match(file):
-            out.note("the unused copy of a segment's tail is removed", level="warning", file=file, size=files[file])
-            yield from _perform(file, [Remove(file, None)])
-            files.drop(file)
-
-
-def _save_tail(files: Inventory, tail_file: FileName, data: Buffer, out: Out) -> Generator[list[Effect], Values, None]:
-    """Write a tail file durably. On a full disk the recovery goes on without one, so that the node can start."""
-    [result] = yield [Replace(tail_file, bytes(data), None)]
-    if not isinstance(result, Fault):
-        files.put(tail_file, len(data))
-    elif result.why == "ENOSPC":
-        out.note("a segment's tail is rewritten without a copy, the disk is full", level="warning", file=tail_file)
-    else:
-        raise Unrecoverable(f"{tail_file} cannot be written: {result.why}")
-
-
-def _perform(file: FileName, effects: list[Effect]) -> Generator[list[Effect], Values, None]:
-    """Perform effects that restore `file`. Raises `Unrecoverable` if one fails."""
-    for value in (yield effects):
-        if isinstance(value, Fault):
-            raise Unrecoverable(f"replaying the journal into {file} failed: {value.why}")
+        effects.append(Append(file, (bytes(copy.data), tail), None))
+        yield from perform_or_fail(effects, f"replaying the journal into {file} failed")
+        self._files.put(file, copy.end + len(tail))
 
 
 def sync_journaled(files: Inventory, name: str, picture: LogPicture) -> Generator[list[Effect], Values, None]:
@@ -112,9 +118,7 @@ def sync_journaled(files: Inventory, name: str, picture: LogPicture) -> Generato
     for base, journaled in picture.files.items():
         file = log_file(name, base, picture.revisions.get(base, 0))
         if journaled.synced.position < journaled.proven and file in files:
-            [result] = yield [Sync(file, None)]
-            if isinstance(result, Fault):
-                raise Unrecoverable(f"{file} cannot be synced: {result.why}")
+            yield from perform_or_fail([Sync(file, None)], f"{file} cannot be synced")
 
 
 def _read(file: FileName, at: int, size: int) -> Generator[list[Effect], Values, Buffer | Fault]:
@@ -125,7 +129,7 @@ def _read(file: FileName, at: int, size: int) -> Generator[list[Effect], Values,
 
 
 def _readable_blocks(file: FileName, at: int, end: int, out: Out) -> Generator[list[Effect], Values, bytes]:
-    """Read a range again, block by block. A block that fails again becomes zeros, which a repair reports as lost."""
+    """Read a range block by block. A block that cannot be read becomes zeros, which a repair reports as lost."""
     data = bytearray()
     while at < end:
         size = min(end - at, BLOCK_BYTES - at % BLOCK_BYTES)

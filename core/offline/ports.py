@@ -67,6 +67,9 @@ class WritableDisk(OfflineDisk, Protocol):
     def set_aside(self, files: Iterable[FileName], report: Sequence[Row], now: Now) -> str:
         """Preserve these files and the report, if it has rows, in a new folder. Return the folder's path."""
 
+    def set_tail_aside(self, file: FileName, position: int, folder: str) -> None:
+        """Copy the bytes of a file from `position` on into the `folder` that `set_aside` has returned."""
+
     def perform(self, effect: ef.Effect) -> object:
         """Perform an effect, and return the value of its `Done` event."""
         match effect:

@@ -2,7 +2,7 @@
 be repaired, and orders the writes; `patching.py` plans their bytes.
 
 Invariant: a log stays quarantined until all its files are repaired, so after an interruption nothing wrong is served,
-and the next run plans the rest. No file is replaced or removed before it is kept aside.
+and the next run plans the rest. No file is replaced, shortened or removed before its bytes are kept aside.
 
     1. keep the journals and the files that will change
     2. recover, and begin a journal that says of these logs only that they are quarantined
@@ -44,7 +44,10 @@ EFFECTS = {
 }
 COMPACTED = "the topic is compacted: a key whose last value or tombstone is lost has an older value again, or none"
 FETCHED_AGAIN = "the node fetches the metadata from offset {} again: start it only while the other voters have a leader"
-JOURNAL_LOST = "the commit journal is damaged: the last records may be missing without a trace"
+JOURNAL_LOST = (
+    "the commit journal is damaged: the last records may be missing without a trace, and records that DeleteRecords"
+    " deleted may be readable again"
+)
 
 
 class RepairChoice(NamedTuple):
@@ -96,6 +99,24 @@ class Repair:
                     log.quarantine(f"a batch has leader epoch {log.latest_epoch}, the partition {owner.epoch}", Out())
                 if log.quarantined:
                     self._plan(log, owner, choice)
+        if self.patches:
+            self.rows += self._truncations()
+
+    def _truncations(self) -> Iterator[Row]:
+        """Describe the broken ends of logs that the recovery inside `apply` removes, as a starting node would. This
+        concerns all logs, also those that the user has not chosen."""
+        for name, tail in self._survey.dropped_tails.items():
+            owner = self._owner_of(name)
+            yield {
+                "kind": "truncated",
+                "topic": owner.topic,
+                "partition": owner.partition,
+                "first_offset": tail.first_offset,
+                "file": tail.file,
+                "position": tail.position,
+                "bytes": tail.size,
+                "why": tail.why,
+            }
 
     def _owner_of(self, name: str) -> _LogOwner:
         image, me = self._metadata.image, self._survey.node.node_id
@@ -192,7 +213,11 @@ class Repair:
             for name, patch in self.patches.items()
         }
         changing = [file for name, patch in self.patches.items() for file in (*patch.changed, *spare[name])]
+        changing += [file for tail in survey.dropped_tails.values() for file in tail.removed_files]
         folder = files.set_aside([*_journals(survey.files.files), *changing], self.rows, survey.node.now)
+        for tail in survey.dropped_tails.values():
+            if tail.file not in tail.removed_files:
+                files.set_tail_aside(tail.file, tail.position, folder)
         if self._former_metadata_end is not None:
             files.replace(METADATA_END_FILE, (b"%d" % self._former_metadata_end,))
 

@@ -93,6 +93,9 @@ class Survey:
         self.disk = Overlay(disk)
         self.store = recovered(self.disk, node)
         self.files = inventory(self.disk)
+        assert self.store.directory is not None
+        self.dropped_tails = self.store.directory.dropped_tails
+        """By log, the bytes at its end that the recovery takes for an interrupted write."""
 
     def segments(self, name: str) -> dict[FileName, int]:
         """The sizes of a log's segment files."""

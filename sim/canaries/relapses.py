@@ -114,7 +114,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "journal-gone-before-the-sync": _without(
         "core.log.write_back", " and file in files:", " and False:", "QuarantineKeepsJournaledRecords"
     ),
-    "journal-behind-a-read-error": _without("core.log.write_back", "if is_cache_intact:", "if True:", "AckedSurvives"),
+    "journal-behind-a-read-error": _without(
+        "core.log.write_back", "if self._is_cache_intact:", "if True:", "AckedSurvives"
+    ),
     "last-copy-behind-lost-metadata": _without(
         "core.offline.repair", "if log.name == METADATA_LOG and not", "if False and not", "AckedSurvives"
     ),
@@ -223,7 +225,14 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "killed-before-reading-its-epoch": _without(
         "core.quorum.brokers", "image.last_served_epochs.get(old.node_id, old.epoch)", "old.epoch", "AckedSurvives"
     ),
-    "tail-lost-while-rewritten": _without("core.log.write_back", "if following:", "if False:", "AckedSurvives"),
+    "tail-lost-while-rewritten": _without("core.log.write_back", "if tail:", "if False:", "AckedSurvives"),
+    "frames-behind-a-misplaced-one": _without(
+        "core.log.journal", "if damaged else ascending", "if False else ascending", "DeletedStaysDeleted"
+    ),
+    "compacted-log-emptied-too-soon": _without(
+        "core.replica.follower", "if empties_log and not", "if False and not", "AckedSurvives"
+    ),
+    "repair-cuts-in-silence": _without("core.offline.repair", "if self.patches:", "if False:", "RepairListsLosses"),
     "follower-fenced-in-a-snapshot": _without(
         "core.kernel.lifecycle", "self._broker.replicas.review(now, out)  #", "#", "WriteResolved"
     ),

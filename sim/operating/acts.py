@@ -15,9 +15,11 @@ from odradek.core.quorum.leaders import UNCLEAN
 from odradek.core.wire.placement import ElectLeadersRequest
 from odradek.core.wire.quorum import AddRaftVoterRequest, AddRaftVoterRequestListener
 from odradek.sim.checkers.account.evidence import Evidence
+from odradek.sim.checkers.account.stored import log_of
 from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
 from odradek.sim.operating.files import SimulatedFiles, survey_of
 from odradek.sim.plans.plan import QUORUM_PORT
+from odradek.sim.world import Violation
 from odradek.sim.world.faults import Faults
 from odradek.sim.world.host import AMONG_NODES, Host
 
@@ -25,6 +27,15 @@ OPERATOR: Final = "operator: "
 """The prefix of a run's counters of the operator's acts."""
 POLL_MS: Final = 100
 REQUEST_MS: Final = 3000
+
+
+def _check_truncations_are_listed(host: Host, repair: Repair, sizes_before: dict[str, int]) -> None:
+    """Check that a repair has printed a row for each segment that it has shortened outside of the repaired logs."""
+    listed = {(row["file"], row["position"]) for row in repair.rows if row["kind"] == "truncated"}
+    for file, size in host.disk.listing():
+        is_shortened = file.endswith(".log") and size < sizes_before.get(file, 0)
+        if is_shortened and log_of(file) not in repair.patches and (file, size) not in listed:
+            raise Violation("RepairListsLosses", f"a repair on {host.name} cuts {file} to {size} bytes without a row")
 
 
 def wait_until(condition: Callable[[], object], ms: int) -> Generator[ClientOperation, Any, bool]:
@@ -113,7 +124,11 @@ class Operator:
         host.disk.capacity = host.capacity
         repair = Repair(survey_of(host), RepairChoice(topic))
         if repair.patches:
+            for evidence in self._all_evidence:
+                evidence.before_recovery(host)
+            sizes_before = dict(host.disk.listing())
             repair.apply(SimulatedFiles(host.disk))
+            _check_truncations_are_listed(host, repair, sizes_before)
         for log in repair.patches:
             self.did("logs repaired", host.name)
             if topic is not None:

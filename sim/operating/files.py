@@ -39,6 +39,9 @@ class SimulatedFiles(WritableDisk):
         """Keep nothing: no node reads the files that a repair has replaced."""
         return ""
 
+    def set_tail_aside(self, file: FileName, position: int, folder: str) -> None:
+        """Keep nothing, as `set_aside` does."""
+
     def listing(self) -> tuple[tuple[FileName, int], ...]:
         return self.disk.listing()
 

@@ -9,11 +9,12 @@ import os
 import shutil
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from itertools import count
+from itertools import count, takewhile
 from pathlib import Path
 from random import Random
 from time import gmtime, strftime, time
 
+from odradek.core.limits import MIB
 from odradek.core.offline.ports import Row, StoppedNode, WritableDisk
 from odradek.core.offline.survey import Survey
 from odradek.core.quorum.identity import Identity
@@ -124,6 +125,13 @@ class DurableFiles(WritableDisk):
         for file in files:
             self.keep(file, folder)
         return str(self.root / folder)
+
+    def set_tail_aside(self, file: FileName, position: int, folder: str) -> None:
+        """Copy the bytes of a file from `position` on into the `folder` that `set_aside` has returned. A hard link
+        would not do, because the file is then truncated in place."""
+        starts = count(position, MIB)
+        chunks = takewhile(len, (self.read(file, start, MIB) for start in starts))
+        self.replace(f"{Path(folder).relative_to(self.root)}/{file}.from-{position}", chunks)
 
     def keep(self, file: FileName, folder: str) -> None:
         """Preserve the file in `folder`, as a hard link if possible and otherwise as a copy. A hard link takes no

@@ -216,6 +216,10 @@ class Evidence:
             for name, file in host.disk.files.items():
                 if file.dropped:
                     self.risks.damage_in(log_of(name))
+        self.before_recovery(host)
+
+    def before_recovery(self, host: Host) -> None:
+        """Examine a disk that a starting node or a repair is about to recover."""
         if any(file.corruptions for file in host.disk.files.values()):
             self._recovers(host)
 

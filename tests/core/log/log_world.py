@@ -264,3 +264,17 @@ class World:
             lookup.learn(found, self.disk.read(found.file, found.at, found.size), self.now, out)
             self.take(out)
         raise AssertionError("a lookup does not end")
+
+
+def world_with_a_journaled_batch():
+    """Return a world, and its one segment file: a synced batch, and then one that is durable only in the journal."""
+    world = World(7, attrs.evolve(TINY, journal_bytes_max=1 << 20, direct_sync_files=0)).boot()
+    world.create("t")
+    world.append("t", batch(2, fill=1))
+    world.run()
+    world = world.stop()
+    world.append("t", batch(2, fill=2))
+    world.run()
+    file = world.disk.files[world.log("t").active.file]
+    assert 0 < len(file.platter) < len(file.cache)
+    return world, file

@@ -11,6 +11,7 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
 from odradek.core.log.marker import MARKER, OPEN
+from odradek.core.log.tail_files import LEFT_OVER
 from odradek.core.offline.salvage import BLOCK_BYTES, IntactBatch, salvage
 from odradek.core.quorum import level
 from odradek.core.records.build import Record, build
@@ -88,6 +89,32 @@ def test_the_plan_changes_nothing_and_the_repair_keeps_the_damaged_file(log, cop
     assert done[:-1] == plan[:-1]
     assert (Path(done[-1]["kept_in"]) / damaged.relative_to(copy)).read_bytes() == before[damaged]
     assert log("repair", copy, "--execute")[0]["logs"] == 0
+
+
+def test_a_repair_lists_and_keeps_the_broken_end_of_another_log(log, stored, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    root = shutil.copytree(stored["killed"], Path("copy"))
+    end = extent(log, root, "table")[1]
+    flip(files(log, root, "plain")[1], 300)
+    last = files(log, root, "table")[-1]
+    intact, broken = last.read_bytes(), b"x" * 100
+    last.write_bytes(intact + broken)
+
+    rows = log("repair", root, "-t", "plain", "--execute")
+
+    [row] = [row for row in rows if row["kind"] == "truncated"]
+    assert (row["topic"], row["first_offset"], row["position"], row["bytes"]) == ("table", end, len(intact), 100)
+    assert Path(rows[-1]["kept_in"], f"{row['file']}.from-{len(intact)}").read_bytes() == broken
+    assert last.read_bytes() == intact
+
+
+def test_the_records_of_a_leftover_tail_file_can_be_dumped(log, copy):
+    segment = files(log, copy, "plain")[0]
+    tail_file = shutil.copy(segment, f"{segment}.1.0.00000000.tail")
+    expected = log("dump", segment, "--records", kind="record")
+
+    assert log("dump", tail_file, "--records", kind="record") == expected != []
+    assert any(LEFT_OVER in row["text"] for row in log("verify", copy, kind="note"))
 
 
 def zero(path, at, size):
