@@ -19,6 +19,7 @@ from odradek.core.limits import MIB
 from odradek.core.log.journal import JournalEntry
 from odradek.core.log.recorder import Recorder, described
 from odradek.core.log.rounds import FlushedBehind
+from odradek.core.log.segment import Segment
 from odradek.core.log.tokens import Dropped
 from odradek.core.types import FileName
 
@@ -82,11 +83,15 @@ class Checkpoint:
         for log in logs:
             log.restart_certification()
             for segment in log.gapless_segments():
-                if segment.durable.position < segment.written.position:
-                    token = FlushedBehind(log.name, log.generation, segment.base, segment.written, True)
-                    out.do(Sync(segment.file, token, behind=True))
-                    self._waiting += 1
+                self._sync(log, segment, out)
         self._certify_if_ready(out)
+
+    def _sync(self, log: Log, segment: Segment, out: Out) -> None:
+        """Sync a segment if it has bytes that are not durable in its own file, and wait for that sync."""
+        if segment.durable.position < segment.written.position:
+            token = FlushedBehind(log.name, log.generation, segment.base, segment.written, True)
+            out.do(Sync(segment.file, token, behind=True))
+            self._waiting += 1
 
     def _certify_if_ready(self, out: Out) -> None:
         if self.described and self._waiting == 0 and self._certified_by == 0:
@@ -108,8 +113,17 @@ class Checkpoint:
         if self._undescribed and self._piece <= self._recorder.synced:
             self._put_piece(out)
 
-    def file_synced(self, out: Out) -> None:
-        """One of the files that the checkpoint waits for is durable."""
+    def file_synced(self, token: FlushedBehind, out: Out) -> None:
+        """Handle the completion of one of the syncs that the checkpoint waits for.
+
+        If the log was truncated meanwhile, it has a new generation, and has ignored this sync. The sync is then
+        repeated, because otherwise no journal would record that the remaining bytes are durable.
+        """
+        log = self._recorder.logs.get(token.name)
+        if log is not None and log.generation != token.generation and not log.closed:
+            for segment in log.gapless_segments():
+                if segment.base == token.base and not segment.stale:  # A truncation syncs the file that it shortens.
+                    self._sync(log, segment, out)
         self._waiting -= 1
         self._certify_if_ready(out)
 

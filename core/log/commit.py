@@ -263,7 +263,7 @@ class Committer:
     def flushed(self, token: FlushedBehind, now: Now, out: Out) -> None:
         self._flushed(token.name, token.generation, token.base, token.mark, now, out)
         if token.checkpoint and self.checkpoint is not None:
-            self.checkpoint.file_synced(out)
+            self.checkpoint.file_synced(token, out)
 
     def _flushed(self, name: str, generation: int, base: Offset, mark: Mark, now: Now, out: Out) -> None:
         log = self.logs.get(name)

@@ -233,6 +233,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
         "core.replica.follower", "if empties_log and not", "if False and not", "AckedSurvives"
     ),
     "repair-cuts-in-silence": _without("core.offline.repair", "if self.patches:", "if False:", "RepairListsLosses"),
+    "checkpoint-sync-made-void": _without(
+        "core.log.checkpoint", "log.generation != token.generation", "False", "FullDiskRecovers"
+    ),
     "follower-fenced-in-a-snapshot": _without(
         "core.kernel.lifecycle", "self._broker.replicas.review(now, out)  #", "#", "WriteResolved"
     ),
