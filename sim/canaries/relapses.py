@@ -99,6 +99,9 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "time-lookup-trusts-a-header": _without(
         "core.log.lookup", "if self._is_misplaced(header):", "if False:", "ReadersFindDamage"
     ),
+    "manifest-before-its-segment": _without(
+        "core.features.tiering.upload", "if self._puts:", "if False:", "RestoreComplete"
+    ),
     "member-back-after-its-leave": _without(
         "core.features.groups.classic.rules", "had_members and not group.members", "False", "OffsetsExpireOnTime"
     ),

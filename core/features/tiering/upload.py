@@ -4,8 +4,9 @@ For each segment, an upload reads the batches from the log, has the log check th
 the snapshot of producers, the index, and any new pages. The manifest comes last. `LedTier` decides what is due, and
 proposes the result to the controller.
 
-Invariant: the bytes that are put are the bytes that were checked. A manifest is proposed only when all objects that it
-refers to are stored.
+Invariant: the bytes that are put are the bytes that were checked. A manifest is put only when all objects that it
+refers to are stored. A restore that cannot read the cluster's metadata relies on the newest manifest in the bucket, and
+would report the objects of an unfinished upload as lost.
 """
 
 from __future__ import annotations
@@ -124,6 +125,7 @@ class TierUpload:
     __slots__ = (
         "_draft",
         "_folder",
+        "_has_all_segments",
         "_in_flight",
         "_over",
         "_producers",
@@ -152,6 +154,8 @@ class TierUpload:
         self._root: list[ManifestEntry] | None = None
         self._producers: Producers | None = None
         self._draft: SegmentDraft | None = None
+        self._has_all_segments = False
+        """Whether the upload takes no further segment, so that only its manifest remains to be put."""
         self._in_flight: Probe | Unchecked | None = None
         """The read of the log that is in flight."""
         self._unwalked = b""
@@ -201,7 +205,11 @@ class TierUpload:
         tiering, draft = self.led.tiering, self._draft
         if self.new.manifest or sum(put.size for put in self._puts) > tiering.broker.limits.tier_part_bytes:
             return False
-        if draft is None:
+        if self._has_all_segments:
+            if self._puts:
+                return False
+            self._put_manifest(now, out)
+        elif draft is None:
             self._begin_segment(now, out)
         elif self._unwalked:
             self._walk(draft)
@@ -225,7 +233,7 @@ class TierUpload:
         enough = self.uploaded >= SEGMENTS_MAX or self.new.size - size >= BYTES_ENOUGH
         upto = None if enough else led.due(self.new.end, now)
         if upto is None:
-            self._put_manifest(now, out)
+            self._has_all_segments = True
             return
         if self._producers is None:
             table = self._last_producers(out)

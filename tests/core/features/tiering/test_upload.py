@@ -70,6 +70,21 @@ def test_nothing_leaves_the_disk_before_the_decision_is_committed():
     assert log_of(lab).start == 25
 
 
+def test_a_manifest_is_put_only_when_the_objects_that_it_names_are_stored():
+    lab, client = filled(1)
+    lab.fail = lambda effect: UNAVAILABLE if type(effect) is ef.PutObject and effect.name.endswith(".index") else None
+    fill(lab, client, range(1, 8))
+    lab.sleep(3 * CHECK_MS)
+    kinds = {name.kind for name in stored(lab)}
+    assert names.part_kind(0) in kinds
+    assert names.MANIFEST not in kinds
+
+    lab.fail = fails(None)
+    lab.sleep(20_000)
+
+    assert log_of(lab).tier.end == 5
+
+
 def test_damaged_records_are_not_uploaded():
     lab, client = filled(1)
     fill(lab, client, range(1, 8))
