@@ -76,6 +76,7 @@ class Raft:
         "cluster",
         "config",
         "deadline",
+        "has_refused_a_static_quorum",
         "high_watermark",
         "history",
         "key",
@@ -123,6 +124,8 @@ class Raft:
         """The offset below which the node has applied every record of the log to its metadata."""
         self.role: Role = Unattached(0)
         self.stopping = False
+        self.has_refused_a_static_quorum = False
+        """Whether this node has logged that it refuses the candidates of a static quorum. They retry without end."""
         self.retry_at: Instant | None = None
         """When to retry a write of the election state that failed because the disk was full."""
         self.deadline: Instant | None = None

@@ -11,7 +11,7 @@ responds (KIP-996).
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from odradek.core.base.machine import Out
 from odradek.core.errors import ErrorCode
@@ -25,6 +25,10 @@ from odradek.core.wire import quorum as q
 
 if TYPE_CHECKING:
     from odradek.core.raft.raft import Raft
+
+REFUSES_STATIC_QUORUM: Final = (
+    "a vote is refused: the candidate has a static quorum, but this node has no controller.quorum.voters"
+)
 
 Due = tuple[Instant | None, ...]
 """The `act` function of each role returns these times, at which more work will be due. None entries are ignored."""
@@ -166,7 +170,12 @@ def _vote(raft: Raft, voter: int, part: q.VoteRequestPartitionData, now: Now, ou
         return ErrorCode.INVALID_REQUEST, False
     if part.replica_epoch < raft.epoch:
         return ErrorCode.FENCED_LEADER_EPOCH, False
-    if not meant_for(raft, voter, part.voter_directory_id) or _is_mistaken_for_a_static_voter(raft, part):
+    if not meant_for(raft, voter, part.voter_directory_id):
+        return ErrorCode.INVALID_VOTER_KEY, False
+    if _is_mistaken_for_a_static_voter(raft, part):
+        if not raft.has_refused_a_static_quorum:
+            raft.has_refused_a_static_quorum = True
+            out.note(REFUSES_STATIC_QUORUM, level="warning", candidate=part.replica_id)
         return ErrorCode.INVALID_VOTER_KEY, False
 
     candidate = ReplicaKey(NodeId(part.replica_id), bytes(part.replica_directory_id))

@@ -3,6 +3,7 @@
 import pytest
 
 from odradek.core.base.machine import Out
+from odradek.core.effects import Note
 from odradek.core.errors import ErrorCode
 from odradek.core.raft import messages as m
 from odradek.core.raft.ballot import ElectionStored
@@ -10,7 +11,7 @@ from odradek.core.raft.history import VoterHistory
 from odradek.core.raft.ports import SendRequest, SendResponse
 from odradek.core.raft.roles import Candidate, RaftFollower
 from odradek.core.raft.voters import ReplicaKey, VoterSet
-from odradek.core.raft.voting import up_to_date
+from odradek.core.raft.voting import REFUSES_STATIC_QUORUM, up_to_date
 from tests.core.raft.raft_world import CLUSTER, Plan, World
 
 QUIET = dict.fromkeys(("drop", "double", "crashes", "partitions", "snapshots", "resigns"), 0)
@@ -105,6 +106,18 @@ def test_an_empty_node_votes_in_a_static_quorum_only_if_its_settings_name_voters
     response = answer(ask(node, 0, pre=True, candidate=candidate.raft.key, last=(0, 0), voter=voter))
 
     assert (response.error_code, response.vote_granted) == (code, code == ErrorCode.NONE)
+
+
+def test_an_empty_node_warns_once_that_it_refuses_a_static_quorum():
+    node, candidate, *_ = World(1, Plan(**QUIET, seconds=0, observers=0)).all()
+    node.raft.history = VoterHistory(VoterSet())
+
+    first, second = [
+        ask(node, 0, pre=True, candidate=candidate.raft.key, last=(0, 0), voter=ReplicaKey(node.id)) for _ in range(2)
+    ]
+
+    assert first.effects == [Note(REFUSES_STATIC_QUORUM, {"level": "warning", "candidate": candidate.id})]
+    assert second.effects == []
 
 
 def test_another_cluster_is_refused(follower):
