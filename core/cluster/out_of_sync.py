@@ -2,12 +2,14 @@
 
 The controller compares these ends if a partition has no complete replica left (see `quorum.log_ends`). Logs with
 `durability=sync` are left out, because no crash takes acknowledged records from them. A broker reports only its first
-`REPORTED_LOGS_MAX` logs; the others take no part in a comparison.
+`REPORTED_LOGS_MAX` logs, and warns if it has more; the others take no part in a comparison.
 """
 
 from collections.abc import Iterable, Iterator
 from itertools import islice
+from typing import Final
 
+from odradek.core.base.machine import Out
 from odradek.core.cluster.ports import ClusterServices
 from odradek.core.log.config import SYNC
 from odradek.core.log.store import Store, log_name
@@ -15,6 +17,8 @@ from odradek.core.quorum.log_ends import REPORTED_LOGS_MAX, LogEnd
 from odradek.core.quorum.records import Metadata, PartitionChangeRecord
 from odradek.core.types import NO_EPOCH, NO_OFFSET, Offset, TopicPartition
 from odradek.core.wire.brokers import ReportedLogEnd
+
+REPORT_IS_INCOMPLETE: Final = "too many replicas are out of sync to report all their log ends to the controller"
 
 
 def log_end(store: Store, partition: TopicPartition) -> LogEnd | None:
@@ -32,7 +36,7 @@ def log_end(store: Store, partition: TopicPartition) -> LogEnd | None:
 class OutOfSyncLogs:
     """This class finds the logs that a broker reports. It searches the metadata again only when that has changed."""
 
-    __slots__ = ("_broker", "_leader_epochs", "_searched_at")
+    __slots__ = ("_broker", "_is_incomplete", "_leader_epochs", "_searched_at")
 
     def __init__(self, broker: ClusterServices) -> None:
         self._broker = broker
@@ -40,14 +44,16 @@ class OutOfSyncLogs:
         """The partitions to report, each with its current leader epoch."""
         self._searched_at: Offset = NO_OFFSET
         """The offset of the metadata in which they were found."""
+        self._is_incomplete = False
+        """Whether the last search found more partitions than a report may have."""
 
-    def report(self) -> tuple[ReportedLogEnd, ...]:
+    def report(self, out: Out) -> tuple[ReportedLogEnd, ...]:
         """Return the log ends for a heartbeat. There are none until the broker has read its own registration."""
         applied = self._broker.metadata.applied
         if applied <= self._broker.epoch:  # A broker epoch is an offset in the metadata log.
             return ()
         if applied != self._searched_at:
-            self._leader_epochs = dict(islice(self._search(), REPORTED_LOGS_MAX))
+            self._select_partitions(out)
             self._searched_at = applied
         return tuple(
             ReportedLogEnd(
@@ -71,6 +77,15 @@ class OutOfSyncLogs:
             and self._acknowledges_before_fsync(TopicPartition(bytes(record.topic_id), record.partition_id))
             for record in records
         )
+
+    def _select_partitions(self, out: Out) -> None:
+        """Choose the partitions to report, and warn when they begin to exceed the bound."""
+        found = self._search()
+        self._leader_epochs = dict(islice(found, REPORTED_LOGS_MAX))
+        was_incomplete = self._is_incomplete
+        self._is_incomplete = next(found, None) is not None
+        if self._is_incomplete and not was_incomplete:
+            out.note(REPORT_IS_INCOMPLETE, level="warning", reported=REPORTED_LOGS_MAX)
 
     def _search(self) -> Iterator[tuple[TopicPartition, int]]:
         node = self._broker.config.node_id

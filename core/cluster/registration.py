@@ -179,7 +179,7 @@ class BrokerRegistration:
                 broker_epoch=self._broker.epoch,
                 current_metadata_offset=metadata.applied - 1,
                 want_shut_down=self.state is RegistrationState.LEAVING,
-                log_ends=self.out_of_sync.report(),
+                log_ends=self.out_of_sync.report(out),
             )
         self._broker.controllers.send_request(body, config.broker_session_timeout_ms // 2, self, now, out)
         if self.state is RegistrationState.LEAVING:

@@ -373,10 +373,10 @@ class MetadataLog:
             for record in batch.records:
                 if had_levels and isinstance(record, r.FeatureLevelRecord):
                     self._report_level(record, out)
+                elif isinstance(record, r.PartitionChangeRecord) and record.leader_recovery_state == r.RECOVERING:
+                    self._report_unclean(record, out)
                 topic = self.image.apply(record)
-                if isinstance(record, r.PartitionChangeRecord) and record.leader_recovery_state == r.RECOVERING:
-                    self._report_unclean(record, topic, out)
-                elif isinstance(record, r.PartitionRecord) and record.leader_epoch > 0:
+                if isinstance(record, r.PartitionRecord) and record.leader_epoch > 0:
                     self._report_skipped_epochs(record, topic, out)
             self.applied = batch.end
             if batch.records:
@@ -397,18 +397,23 @@ class MetadataLog:
         if self.controller is not None and record.feature_level > before:
             out.note(LEVEL_RAISED, level="warning", feature=record.name, before=before, after=record.feature_level)
 
-    def _report_unclean(self, record: r.PartitionChangeRecord, topic: TopicImage | None, out: Out) -> None:
-        """Log an unclean leader election.
+    def _report_unclean(self, record: r.PartitionChangeRecord, out: Out) -> None:
+        """Log an unclean leader election, before its record is applied.
 
-        Only the controller that decided it logs it, so it is reported once, and not again after a restart.
+        The line also names the replicas for which the partition has waited. Another one is elected on request, or if it
+        has a longer log. Only the controller that decided it logs it, so it is reported once, and not again after a
+        restart.
         """
+        topic = self.image.topics_by_id.get(bytes(record.topic_id))
         if self.controller is not None and topic is not None:
+            before = topic.partitions[record.partition_id]
             out.note(
                 UNCLEAN_ELECTION,
                 level="warning",
                 topic=topic.name,
                 partition=record.partition_id,
                 leader=record.leader,
+                waited_for=list(before.elr or before.last_known_elr),
             )
 
     def _report_skipped_epochs(self, record: r.PartitionRecord, topic: TopicImage | None, out: Out) -> None:

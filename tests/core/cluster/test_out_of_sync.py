@@ -4,6 +4,8 @@ from copy import deepcopy
 
 import pytest
 
+from odradek.core.base.notes import UNCLEAN_ELECTION
+from odradek.core.cluster.out_of_sync import REPORT_IS_INCOMPLETE
 from odradek.core.quorum.log_ends import REPORTED_LOGS_MAX
 from odradek.core.wire.topics import (
     CreatableReplicaAssignment,
@@ -51,3 +53,7 @@ def test_the_longer_log_leads_after_the_last_leader_has_lost_power(kept, partiti
     assert (partition(cluster).leader, sorted(partition(cluster).isr)) == (leader, [2, 3])
     for node in (2, 3):
         assert sum(replica.log.end for replica in cluster.labs[node].node.broker.replicas.by_log.values()) == end
+    elections = [note.fields for note in cluster.labs[1].notes if note.text == UNCLEAN_ELECTION]
+    assert (elections[0]["leader"], elections[0]["waited_for"]) == (leader, [2])
+    warnings = [note for note in cluster.labs[3].notes if note.text == REPORT_IS_INCOMPLETE]
+    assert len(warnings) == (partitions > REPORTED_LOGS_MAX)
