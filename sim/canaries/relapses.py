@@ -99,6 +99,12 @@ RELAPSES: Final[dict[str, Relapse]] = {
     "time-lookup-trusts-a-header": _without(
         "core.log.lookup", "if self._is_misplaced(header):", "if False:", "ReadersFindDamage"
     ),
+    "emptied-before-it-led": _without(
+        "sim.checkers.refinement.tied", " or walk.has_lost_unsynced_records(log)", "", "StepAllowed"
+    ),
+    "compacted-group-log-shortened": _without(
+        "sim.checkers.refinement.tied", "if log.end < shard.high_watermark and", "if False and", "StateEqualsReplay"
+    ),
     "manifest-before-its-segment": _without(
         "core.features.tiering.upload", "if self._puts:", "if False:", "RestoreComplete"
     ),

@@ -168,6 +168,10 @@ class LogWalk:
         """Return whether the log, as a new process has found it, ends below its former high watermark."""
         return self.walk is not None and log.end < self.walk["hw"]
 
+    def has_lost_unsynced_records(self, log: Log) -> bool:
+        """Return whether a power cut has taken committed records from a log whose durability allows that."""
+        return any(self.deaths) and not self.sync and self.has_lost(log)
+
     # Restarts --------------------------------------------------------------------------------------------------------
 
     def begin(self, log: Log, partition: NamedPartition | None) -> None:

@@ -14,6 +14,7 @@ from odradek.core.features.groups.feature import GROUPS
 from odradek.core.log.log import Log
 from odradek.core.log.tokens import Appended
 from odradek.core.metadata.metadata_log import METADATA_LOG
+from odradek.core.node import Node
 from odradek.core.records.batch import Header
 from odradek.core.replica.follower import Follower
 from odradek.core.replica.leader import Leader
@@ -23,7 +24,7 @@ from odradek.sim.checkers.refinement.branches import Branches
 from odradek.sim.checkers.refinement.changed_logs import ChangedLogs
 from odradek.sim.checkers.refinement.damage import Damage
 from odradek.sim.checkers.refinement.groups import GroupWalk, ShardWalk
-from odradek.sim.checkers.refinement.logs import LogWalk, appended_pieces, leading_quorum, removed_segments
+from odradek.sim.checkers.refinement.logs import Leads, LogWalk, appended_pieces, leading_quorum, removed_segments
 from odradek.sim.checkers.refinement.producers import ProducerWalk
 from odradek.sim.checkers.refinement.stages import Piece
 from odradek.sim.checkers.refinement.tie import Compared, Tie, Unspecified
@@ -49,6 +50,14 @@ def clocked(method: Callable[Concatenate["Tied", Given], Made]) -> Callable[Conc
             tie.spent_ns += perf_counter_ns() - began
 
     return taken
+
+
+def _leader_of(node: Node, log: str) -> Leads | None:
+    """Return the leader of a log, or None if the node does not lead it yet."""
+    if log == METADATA_LOG:
+        return leading_quorum(node)
+    replica = node.broker.replicas.by_log.get(log)
+    return replica if isinstance(replica, Leader) else None
 
 
 class Tied(Tie):
@@ -89,10 +98,6 @@ class Tied(Tie):
             walk.died(False, frozenset())  # The tool is one more process. It may mark the directory as clean.
         if log in self.producers[host.name]:
             self.producers[host.name][log].walk = None
-        self._leave_groups(log)
-
-    def _leave_groups(self, log: str) -> None:
-        """Stop comparing the groups whose records are in this log."""
         for shard in self.shards.values():
             if shard.host is not None and shard.host.leader.log.name == log:
                 shard.leave_all()
@@ -129,6 +134,9 @@ class Tied(Tie):
                 shard = self.shards[index] = ShardWalk(f"{host.name} shard {index}", self.world.count)
             # Requests do not reach the shard of a quarantined log.
             if not shard.same(shard_host) and not shard_host.leader.log.quarantined:
+                log = shard_host.leader.log
+                if log.end < shard.high_watermark and self.damage.affects(host, log.name):
+                    shard.leave_all()
                 shard.stepped(shard_host)
         self.spent_ns += perf_counter_ns() - began
 
@@ -150,7 +158,7 @@ class Tied(Tie):
             if log is None or self._is_compacted(host, log):
                 continue
             leader = node.broker.replicas.by_log.get(name)
-            leads = leading_quorum(node) if name == METADATA_LOG else leader
+            leads = _leader_of(node, name)
             walk = walks.get(name)
             if walk is None:
                 walk = walks[name] = self._met(host, log, leader, effects)
@@ -160,12 +168,12 @@ class Tied(Tie):
                 if walk.followed:
                     walk.quarantined(new, damaged)
                 continue
-            if damaged and leads is None and name != METADATA_LOG:
-                continue  # No checksum covers the epoch of a batch: that damage is found when the log gets its role.
-            if damaged and walk.has_lost(log):
-                if name == METADATA_LOG:
-                    raise Unspecified("damage has shortened the only metadata log")
-                self._leave_groups(name)
+            if leads is None and name != METADATA_LOG and (damaged or walk.has_lost_unsynced_records(log)):
+                # The walk of such a log begins again, and the log can still change before it gets its leader. Damage
+                # to the epoch of a batch is found only then, and a log that lacks uploaded records is emptied then.
+                continue
+            if damaged and name == METADATA_LOG and walk.has_lost(log):
+                raise Unspecified("damage has shortened the only metadata log")
             if walk.deaths and walk.followed:
                 walk.recovered(log, host.disk, node.life.clean, new, damaged)
             if walk.followed:
